@@ -3,6 +3,7 @@
 
 pub(crate) mod checks;
 pub(crate) mod disk_space;
+pub(crate) mod memory;
 pub(crate) mod nearly_full;
 mod unstarted;
 
@@ -148,6 +149,7 @@ fn degradations(node: &Node) -> Vec<Finding> {
         inner.context.journal.degraded().map(|why| FindingCode::JournalDegraded.finding(why)),
     );
     findings.extend(disk_space_warning(node).map(|why| FindingCode::DiskSpaceLow.finding(why)));
+    findings.extend(memory::findings(node));
     findings.extend(nearly_full::findings(node));
     findings.extend(inner.projections.warnings());
     findings.extend(inner.tables.warnings());

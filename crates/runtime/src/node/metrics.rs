@@ -11,6 +11,7 @@ use crate::base::metrics::{Family, Metrics, gauge_value};
 use crate::base::supervisor::WorkMetrics;
 use crate::node::applications::ApplicationMetrics;
 use crate::node::health::disk_space::free_disk_bytes;
+use crate::node::health::memory::Memory;
 
 /// Returns the fill level of a table; none once the table no longer exists.
 type Table = Box<dyn Fn() -> Option<FillLevel> + Send + Sync>;
@@ -21,6 +22,7 @@ pub(crate) struct Gauges {
     applied: Gauge,
     behind: Family<Gauge>,
     checkpointed: Family<Gauge>,
+    view_size: Family<Gauge>,
     paused: Family<Gauge>,
     owned: Family<Gauge>,
     dead_letters: Family<Gauge>,
@@ -32,6 +34,8 @@ pub(crate) struct Gauges {
     pub(super) tables: Mutex<Vec<Table>>,
     /// Registered if the node has a data directory.
     disk_free: OnceLock<Gauge>,
+    /// The resident memory and its limit. Registered if the system reports them.
+    memory: OnceLock<[Gauge; 2]>,
     /// Registered if the log is on the disk of the node.
     slow_syncs: OnceLock<Family<Counter>>,
     /// Registered if the node has a certificate.
@@ -55,6 +59,11 @@ impl Gauges {
                 "projection_checkpointed_offset",
                 "Offset of the last checkpoint of a projection: a start folds only the effects after it",
             ),
+            view_size: metrics.add(
+                "view_size",
+                "Size of the last checkpoint of a projection, or of the files of a table",
+                Some(Unit::Bytes),
+            ),
             paused: family(
                 "subscriber_paused",
                 "1 if a subscriber is paused because of a failed event",
@@ -77,6 +86,7 @@ impl Gauges {
             work: metrics.register(WorkMetrics::new),
             tables: Mutex::default(),
             disk_free: OnceLock::new(),
+            memory: OnceLock::new(),
             slow_syncs: OnceLock::new(),
             certificate: OnceLock::new(),
             applications: OnceLock::new(),
@@ -93,6 +103,28 @@ impl Gauges {
         all
     }
 
+    fn update_sizes(&self, node: &Node) {
+        for (name, bytes) in node.0.projections.sizes() {
+            self.view_size.set(&[("kind", "projection"), ("name", name)], bytes);
+        }
+        for (name, bytes) in node.0.tables.sizes() {
+            self.view_size.set(&[("kind", "table"), ("name", name)], bytes);
+        }
+        let Some(memory) = Memory::of(node) else { return };
+        let add = |name, help| node.0.metrics.add(name, help, Some(Unit::Bytes));
+        let [resident, limit] = self.memory.get_or_init(|| {
+            [
+                add("memory_resident", "Resident memory of the process"),
+                add(
+                    "memory_limit",
+                    "Memory limit of its container, or else the memory of the machine",
+                ),
+            ]
+        });
+        resident.set(gauge_value(memory.resident));
+        limit.set(gauge_value(memory.limit));
+    }
+
     pub(crate) fn text(&self, node: &Node) -> String {
         let metrics = &node.0.metrics;
         self.applied.set(gauge_value(node.position().offset.0));
@@ -104,6 +136,7 @@ impl Gauges {
                 self.checkpointed.set(name, offset.0);
             }
         }
+        self.update_sizes(node);
         for subscriber in node.subscribers() {
             let paused = matches!(subscriber.state, crate::SubscriberState::Paused { .. });
             let name = &[("name", subscriber.name)];

@@ -269,6 +269,11 @@ impl Tables {
         self.0.iter().map(|table| (table.definition.name, table.dead_letters().counts().0))
     }
 
+    /// The name of each table with files on this node, and their size.
+    pub(crate) fn sizes(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        self.0.iter().filter_map(|it| Some((it.definition.name, it.queries.get()?.file_bytes()?)))
+    }
+
     pub(crate) fn warnings(&self) -> Vec<Finding> {
         let mut found = Vec::new();
         self.0.iter().for_each(|table| table.add_findings(&mut found));

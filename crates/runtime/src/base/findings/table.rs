@@ -101,6 +101,8 @@ findings! {
         /// A holder of [leases](../reference/lease-rules.md#when-a-lease-passes-on) has a `limits.lease_time` of more
         /// than ten minutes.
         LeaseTimeLong = "lease-time-long" (), Day, "A holder of leases has a long lease time";
+        /// The process has 80 % of the [memory](monitor.md#memory) of its container or machine.
+        MemoryLow = "memory-low" (), Cause, "Memory is low on {node}";
         /// Events were recorded without their caller, tenant and cause, since an [engine
         /// version](upgrade.md#engine-versions) before 4 is active.
         MetadataDropped = "metadata-dropped" (), Day, "Events were recorded without their metadata";
@@ -236,6 +238,8 @@ findings! {
         /// [`Personal`](../reference/personal-data-rules.md#values-from-outside), which may be that of any person. For
         /// the program's code, it lasts until a restart.
         PersonalUnverified = "personal-unverified" (inbox), Day, "Personal data was read without a check";
+        /// Its checkpoint has [32 MiB or more](../reference/view-rules.md#large-states). Keep what grows in a table.
+        ProjectionLarge = "projection-large" (pub projection), Cause, "The projection {projection} is large";
         /// A command with `Some(None)` or a similar value has got a recorded answer, which may be that of the command
         /// with `None`. Use an enum.
         RetryInDoubt = "retry-in-doubt" (command), Day, "A command may have got the answer of another";

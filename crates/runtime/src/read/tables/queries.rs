@@ -82,6 +82,11 @@ impl Queries {
         shared.store.take()
     }
 
+    pub(super) fn file_bytes(&self) -> Option<u64> {
+        let store = self.shared.lock().store.clone()?;
+        store.file_bytes()
+    }
+
     /// Makes the committed rows durable, on a thread of its own.
     pub(super) async fn sync(&self) -> Result<(), String> {
         let store = self.shared.lock().store.clone().ok_or("it is closed")?;
