@@ -104,6 +104,7 @@ fn golden() -> Vec<PathBuf> {
         "stream-tenants",
         "tables",
         "unique-values",
+        "view-frames",
     ];
     found.retain(|path| !others.iter().any(|name| path.ends_with(name)));
     assert!(!found.is_empty(), "there is none");
