@@ -49,7 +49,7 @@ pub(crate) use self::backward_reader::BackwardReader;
 pub(crate) use self::corrupt_segments::CorruptSegments;
 pub(crate) use self::manifest::{ArchiveManifest, TailState};
 pub(crate) use self::record_writer::Form;
-pub(crate) use self::records::read_segment;
+pub(crate) use self::records::{continues_tail, read_segment};
 pub(crate) use self::rewrite::RewrittenSegment;
 pub(crate) use self::sealed::SealedSegment;
 pub(crate) use self::segment_dir::SegmentName;
@@ -169,6 +169,12 @@ impl Archive {
     /// The sealed segment with the record at `offset`.
     pub(crate) fn sealed_with(&self, offset: u64) -> Option<SealedSegment> {
         self.sealed_index_of(offset).map(|index| self.sealed[index])
+    }
+
+    /// The sealed segments with the records `first` to `last`; none unless all of these are sealed.
+    pub(crate) fn sealed_between(&self, first: u64, last: u64) -> &[SealedSegment] {
+        let indexes = self.sealed_index_of(first).zip(self.sealed_index_of(last));
+        indexes.and_then(|(from, to)| self.sealed.get(from..=to)).unwrap_or_default()
     }
 
     /// The sealed segment that begins at `first`.
