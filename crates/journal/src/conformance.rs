@@ -2,7 +2,7 @@
 //!
 //! The author of a log implements [`LogHarness`], and runs [`log_suite`], and [`log_faults`] with
 //! many seeds. The author of a journal runs [`journal_suite`]. Every check is also a function of
-//! its own.
+//! its own. The author of a store for backups runs [`check_objects`].
 
 mod random;
 mod report;
@@ -24,6 +24,8 @@ mod journal_answers;
 mod journal_history;
 mod journal_pages;
 mod journal_records;
+
+mod objects;
 
 pub use harness::{Abilities, JournalHarness, LogHarness};
 pub use journal::journal_suite;
@@ -52,6 +54,7 @@ pub use log_snapshots::{
     log_8_an_installed_snapshot_is_followed_by_what_is_above_it,
     log_9_trimming_drops_only_what_restarts_can_do_without,
 };
+pub use objects::check_objects;
 #[cfg(test)]
 pub(crate) use random::Random;
 pub use recorder::{Recorder, RecordingApplier};

@@ -39,6 +39,7 @@ pub use port::log::{
 pub use port::log_index::LogIndex;
 pub use port::log_snapshot::LogSnapshot;
 pub use port::members::{MemberState, MemberStatus, MembershipChange, MembershipError, PeerError};
+pub use port::objects::{ObjectError, Objects};
 pub use port::page::{PAGE_BYTES, Page};
 pub use port::pending::{Committed, Counted, Pending};
 pub use port::pieces::{
@@ -58,6 +59,7 @@ pub use storage::checkpoint::{
     RebuildGap, RestorePoint, Which, WholeBackup, dump_history, verify_history,
 };
 pub use storage::locked_files::LockedFiles;
+pub use storage::objects::DirectoryObjects;
 pub use storage::segment;
 
 #[allow(deprecated, reason = "programs may still use the old name")]

@@ -16,6 +16,7 @@ pub(crate) mod log;
 pub(crate) mod log_index;
 pub(crate) mod log_snapshot;
 pub(crate) mod members;
+pub(crate) mod objects;
 pub(crate) mod page;
 pub(crate) mod pending;
 pub(crate) mod pieces;

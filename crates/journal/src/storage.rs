@@ -10,6 +10,7 @@ pub(crate) mod history;
 pub(crate) mod index;
 pub(crate) mod locked_files;
 pub(crate) mod numbers;
+pub(crate) mod objects;
 mod partition;
 pub(crate) mod plural;
 pub(crate) mod record;

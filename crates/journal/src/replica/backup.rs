@@ -12,11 +12,12 @@ use super::checkpointer::LOG_DELAY;
 use super::dyn_log::DynLog;
 use super::shared::ReplicaShared;
 use super::{faults, index_repair};
-use crate::storage::checkpoint::backups::{BackupOrigin, BackupStore};
+use crate::storage::checkpoint::backups::{AddedBackup, BackupOrigin, BackupStore};
 use crate::storage::checkpoint::{Manifest, OutgoingPieces};
 use crate::{Backup, BackupError, Backups};
 
-/// The maximum number of attempts. A backup is retried if a piece is corrupt or a repair has changed it.
+/// The maximum number of attempts. A backup is retried if a piece is corrupt or a repair has changed it, or if
+/// another backup has taken its number.
 const ATTEMPTS: u32 = 5;
 
 /// The time for a repair from another node before the next attempt.
@@ -36,8 +37,15 @@ pub(super) fn backup(
         let source = BackupSource { log, shared, host: Arc::clone(&host) };
         let (done, made) = oneshot::channel();
         let task = async move {
+            let (made, unswept) = match source.back_up(&into, from).await {
+                Ok((backup, unswept)) => (Ok(backup), unswept),
+                Err(error) => (Err(error), None),
+            };
             // The receiver is gone if the caller was dropped.
-            let _ = done.send(source.back_up(&into, from).await);
+            let _ = done.send(made);
+            if let Some((store, added)) = unswept {
+                source.note_removals(&into, &added, source.sweep(&store, &added).await);
+            }
         };
         drop(host.spawn_behind("backup", Box::pin(task)));
         made.await.unwrap_or_else(|_| Err(Fault::internal("the backup was cancelled").into()))
@@ -52,28 +60,71 @@ struct BackupSource {
 }
 
 impl BackupSource {
-    async fn back_up(&self, into: &Backups, from: Offset) -> Result<Backup, BackupError> {
+    /// Returns the backup, and what a sweep needs that the caller should not wait for.
+    async fn back_up(
+        &self,
+        into: &Backups,
+        from: Offset,
+    ) -> Result<(Backup, Option<(BackupStore, AddedBackup)>), BackupError> {
+        let begun = Timestamp::from_millis(self.host.wall_ms());
         let store = BackupStore::make(&self.host.files(), into).await?;
         let _lock = store.lock()?;
-        let at = Timestamp::from_millis(self.host.wall_ms());
-        let weak = self.shared.clone();
-        let check_cancelled = move || upgrade(&weak).map(drop);
+        let added = Box::pin(self.add(&store, into, from, begun)).await?;
+        let removed = match added.remove_old(&store).await {
+            Ok(()) if added.sweeps_behind(&store) => {
+                return Ok((added.backup.clone(), Some((store, added))));
+            }
+            Ok(()) => self.sweep(&store, &added).await,
+            failed => failed,
+        };
+        self.note_removals(into, &added, removed);
+        Ok((added.backup, None))
+    }
+
+    async fn sweep(&self, store: &BackupStore, added: &AddedBackup) -> Result<(), BackupError> {
+        added.sweep(store, self.host.wall_ms(), &|| upgrade(&self.shared).map(drop)).await
+    }
+
+    fn note_removals(&self, into: &Backups, added: &AddedBackup, removed: Result<(), BackupError>) {
+        if let Ok(shared) = upgrade(&self.shared)
+            && let Some(disk) = &shared.disk
+        {
+            let removed = removed.map_err(|error| error.to_string());
+            disk.checkpoints.removals.note(into.dir(), Some(added.backup.at), removed);
+        }
+    }
+
+    async fn add(
+        &self,
+        store: &BackupStore,
+        into: &Backups,
+        mut from: Offset,
+        begun: Timestamp,
+    ) -> Result<AddedBackup, BackupError> {
+        let check_cancelled = || upgrade(&self.shared).map(drop);
         let mut attempts_left = ATTEMPTS;
         loop {
             attempts_left -= 1;
-            let (mut manifest, mut pieces, origin) = self.checkpoint(from, at).await?;
+            let (mut manifest, pieces, origin) = self.checkpoint(from, begun).await?;
             if let Some(point) = into.restore_point
                 && (point.to, point.upto) == (manifest.incarnation, manifest.offset().0)
             {
                 manifest.incarnation = point.from;
             }
-            match store.add(&mut pieces, &manifest, &origin, &check_cancelled).await {
-                Ok(backup_manifest) => {
-                    let (backup, node) = (backup_manifest.backup(), &origin.node);
-                    let Backup { number, new_pieces, new_bytes, .. } = backup;
-                    let position = backup.position;
+            match store.add(pieces, manifest, &origin, &check_cancelled).await {
+                Ok(added) => {
+                    let Backup { number, position, new_pieces, new_bytes, .. } = added.backup;
+                    let node = &origin.node;
                     tracing::info!(%node, number, %position, new_pieces, new_bytes, "backed up");
-                    return Ok(backup);
+                    if let Some((log, bookmark)) = self.log.upgrade().zip(origin.bookmark) {
+                        log.note_backup(into.dir(), bookmark);
+                    }
+                    return Ok(added);
+                }
+                Err(BackupError::InUse { .. }) if attempts_left > 0 => {
+                    // The other backup may have later effects.
+                    self.host.sleep(REPAIR_TIME).await;
+                    from = from.max(upgrade(&self.shared)?.applied.get());
                 }
                 Err(BackupError::Journal(fault)) if attempts_left > 0 && is_retryable(&fault) => {
                     tracing::warn!(node = %origin.node, %fault, "backup failed; retrying");
@@ -105,7 +156,7 @@ impl BackupSource {
     async fn checkpoint(
         &self,
         from: Offset,
-        at: Timestamp,
+        begun: Timestamp,
     ) -> Result<(Manifest, OutgoingPieces, BackupOrigin), BackupError> {
         loop {
             let shared = upgrade(&self.shared)?;
@@ -134,8 +185,16 @@ impl BackupSource {
                             Err(_) if index_repair::is_due(&shared) => continue,
                             opened => opened?,
                         };
-                    let (cluster, node) = (disk.options.cluster.clone(), shared.node.clone());
-                    return Ok((newest, opened, BackupOrigin { cluster, node, at }));
+                    let log = self.log.upgrade().ok_or_else(faults::shutting_down)?;
+                    let origin = BackupOrigin {
+                        cluster: disk.options.cluster.clone(),
+                        node: shared.node.clone(),
+                        begun,
+                        at: Timestamp::from_millis(self.host.wall_ms()),
+                        engine_version: shared.engine_version(),
+                        bookmark: log.bookmark(newest.index)?,
+                    };
+                    return Ok((newest, opened, origin));
                 }
             }
             if shared.read(|state| state.index)?.is_none() {

@@ -1,9 +1,13 @@
 //! Backups and restores of a replica, on simulated disks.
 
+mod bucket;
+mod buckets;
 mod corruption;
 mod erasures;
+mod golden;
 mod interruptions;
 mod journals;
+mod lists;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{FaultCode, Offset, SessionId};
+use catga_engine::{Directive, ENGINE_VERSION, Effect};
 use catga_host::{Files, Host, Open};
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::{Call, CrashStates, Fault, Lost, SimDisk};
@@ -20,7 +25,7 @@ use super::replica::{memory, options};
 use super::scripted::{ScriptedLog, scripted_replica, scripted_replica_on};
 use super::snapshots::visible_state;
 use crate::conformance::Random;
-use crate::conformance::effects::open_session;
+use crate::conformance::effects::{append, counted, open_session};
 use crate::{
     Backup, BackupError, Backups, Delivered, DiskOptions, FileReport, Journal, LogIndex, Replica,
     ReplicaOptions, Which, dump_history, verify_history,
@@ -82,6 +87,29 @@ impl Fixture {
         self.entries = self.replica.log().delivered();
     }
 
+    /// Commits an event that cannot be compressed.
+    async fn append(&mut self, bytes: usize) {
+        let mut effect = self.next_effect();
+        effect.events[0].payload = noise(&mut self.random, bytes).into();
+        self.count(effect).await;
+    }
+
+    /// Directories get lists of pieces from here on.
+    async fn raise_engine(&mut self) {
+        let directive = Some(Directive::RaiseEngine { to: ENGINE_VERSION });
+        self.count(Effect { directive, events: Vec::new(), ..self.next_effect() }).await;
+    }
+
+    /// Its id is above those of random effects.
+    fn next_effect(&self) -> Effect {
+        append(SessionId(1), 100 + self.entries.len() as u64, "appended/1")
+    }
+
+    async fn count(&mut self, effect: Effect) {
+        counted(&self.replica.commit(effect).await.expect("a verdict")).expect("it counts");
+        self.entries = self.replica.log().delivered();
+    }
+
     fn files(&self) -> Arc<dyn Files> {
         self.host.files()
     }
@@ -114,6 +142,10 @@ impl Fixture {
     }
 }
 
+fn noise(random: &mut Random, bytes: usize) -> Vec<u8> {
+    (0..bytes.div_ceil(8)).flat_map(|_| random.next().to_le_bytes()).collect()
+}
+
 /// All backups in `files`. Their manifests must be intact.
 fn listed(files: &Arc<dyn Files>) -> Vec<Backup> {
     let list = Backups::new(DIR).list(files).expect("a directory of backups");
@@ -123,7 +155,16 @@ fn listed(files: &Arc<dyn Files>) -> Vec<Backup> {
 /// Restores a backup, and checks that the replica equals one with `entries` and continues from
 /// there.
 async fn check_restored(files: &Arc<dyn Files>, which: Which, entries: &[Delivered]) -> Backup {
-    let whole = Backups::new(DIR).whole(files, which).expect("it is whole");
+    check_restored_from(&Backups::new(DIR), files, which, entries).await
+}
+
+async fn check_restored_from(
+    backups: &Backups,
+    files: &Arc<dyn Files>,
+    which: Which,
+    entries: &[Delivered],
+) -> Backup {
+    let whole = backups.whole(files, which).expect("it is whole");
     let host = machine(SimDisk::new(77), 77);
     let restored = whole.restore(&host.files(), "/data".as_ref(), NEXT_LIFE).await;
     let snapshot = restored.expect("restored");

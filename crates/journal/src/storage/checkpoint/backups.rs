@@ -1,11 +1,14 @@
-//! Backups: copies of a replica's checkpoints in one directory, outside of any node.
+//! Backups: copies of a replica's checkpoints in one directory or bucket, outside of any node.
 //!
 //! ```text
-//! lock              locked while a backup is added or restored
+//! lock              in a directory: locked while a backup is added or restored
 //! 00000001.backup   the manifest of one backup; written last
 //! pieces/           the pieces of all backups, each stored once, named by hash and length
 //! erased-people     the people whose data a restore erases again
 //! erased-since-HASH those whom one node has seen erased after a backup
+//! erased/           in a bucket: both of these
+//! catalog, unused   caches: the times of the backups, and of the pieces that none lists
+//! probe             in a bucket: tests conditional writes
 //! ```
 //!
 //! A backup is a snapshot for another node: a [manifest](super::Manifest) and its pieces. Sealed
@@ -14,28 +17,38 @@
 
 mod add;
 mod backup;
+mod catalog;
 mod cleanup;
 mod effects;
+mod erased_lists;
 mod erased_people;
 mod error;
-mod journals;
 mod manifest;
+mod reading;
 mod restore;
 mod restore_point;
 mod store;
 mod stored_piece;
+mod sweep;
+mod upload;
 mod verify;
+mod whole_files;
+
+#[cfg(test)]
+mod fuzz;
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_host::Files;
+use catga_host::{File, Files};
 
-use crate::FileReport;
-use crate::storage::segment::AtPath;
+use self::catalog::Catalog;
+use crate::{FileReport, Objects};
 
-pub(crate) use self::add::BackupOrigin;
+pub(crate) use self::add::{AddedBackup, BackupOrigin};
 pub use self::backup::{Backup, ParseWhichError, Which};
 pub use self::erased_people::ErasedPeople;
 pub use self::error::BackupError;
@@ -43,7 +56,7 @@ pub use self::restore::WholeBackup;
 pub use self::restore_point::RestorePoint;
 pub(crate) use self::store::BackupStore;
 
-/// A directory of backups, and the number of backups to keep.
+/// A directory or a bucket of backups, and which backups to keep. Functions that take [`Files`] block.
 ///
 /// ```
 /// use catga_journal::Backups;
@@ -58,12 +71,73 @@ pub struct Backups {
     keep: Option<usize>,
     erased: ErasedPeople,
     pub(crate) restore_point: Option<RestorePoint>,
+    objects: Option<Shared<dyn Objects>>,
+    is_thinned: bool,
+    attached: Vec<(String, Shared<dyn File>)>,
+    lacking: Vec<String>,
+    progress: Option<Shared<Progress>>,
 }
+
+type Progress = dyn Fn(u64, u64) + Send + Sync;
+
+/// An option that equals only its clones, so that [`Backups`] has the traits of plain data.
+struct Shared<T: ?Sized>(AssertUnwindSafe<Arc<T>>);
 
 impl Backups {
     /// The backups in `dir`, which the first backup creates.
     pub fn new(dir: impl Into<PathBuf>) -> Self {
-        Self { dir: dir.into(), keep: None, erased: ErasedPeople::default(), restore_point: None }
+        Self {
+            dir: dir.into(),
+            keep: None,
+            erased: ErasedPeople::default(),
+            restore_point: None,
+            objects: None,
+            is_thinned: false,
+            attached: Vec::new(),
+            lacking: Vec::new(),
+            progress: None,
+        }
+    }
+
+    /// Stores the backups in `objects`, such as a bucket. [`dir`](Self::dir) then only names them in messages.
+    #[must_use]
+    pub fn in_objects(self, objects: Arc<dyn Objects>) -> Self {
+        Self { objects: Some(Shared::new(objects)), ..self }
+    }
+
+    /// The store of [`in_objects`](Self::in_objects); none for a directory.
+    pub fn objects(&self) -> Option<&Arc<dyn Objects>> {
+        self.objects.as_ref().map(Shared::get)
+    }
+
+    /// Keeps each backup for a day, and then the last one of each day in UTC. Removes only backups of the same journal
+    /// that were made with this option. [`keep`](Self::keep) overrides it.
+    #[must_use]
+    pub fn thinned(self) -> Self {
+        Self { is_thinned: true, ..self }
+    }
+
+    /// Adds a file to the next backup, which sends only its changed parts. It must not change until that backup ends.
+    /// Before engine version 6, a directory takes no such files, and names them in [`Backup::lacking`].
+    #[must_use]
+    pub fn attach(mut self, name: impl Into<String>, file: Arc<dyn File>) -> Self {
+        self.attached.push((name.into(), Shared::new(file)));
+        self
+    }
+
+    /// Adds `views` to [`Backup::lacking`] of the next backup.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lacking(mut self, views: Vec<String>) -> Self {
+        self.lacking.extend(views);
+        self
+    }
+
+    /// Calls `report` during a restore, with the bytes that are restored and those of the whole backup.
+    #[must_use]
+    pub fn on_progress(self, report: impl Fn(u64, u64) + Send + Sync + 'static) -> Self {
+        let report: Arc<Progress> = Arc::new(report);
+        Self { progress: Some(Shared::new(report)), ..self }
     }
 
     /// Keeps only the newest `newest` readable backups, at least one. Older ones are removed after
@@ -81,7 +155,7 @@ impl Backups {
     #[doc(hidden)]
     #[must_use]
     pub fn with_dir(self, dir: PathBuf) -> Self {
-        Self { dir, ..self }
+        Self { objects: self.objects.filter(|_| dir == self.dir), dir, ..self }
     }
 
     /// Adds `erased` to the list beside the backups, before the next backup is complete.
@@ -97,10 +171,18 @@ impl Backups {
     #[doc(hidden)]
     #[must_use]
     pub fn with_restore_point(self, point: RestorePoint) -> Self {
-        Self { restore_point: Some(point), keep: None, ..self }
+        Self { restore_point: Some(point), keep: None, is_thinned: false, ..self }
     }
 
-    /// The directory.
+    /// True if `dir` is an address such as `s3://bucket`, which must not become a local directory.
+    #[doc(hidden)]
+    pub fn is_url(dir: &Path) -> bool {
+        dir.to_string_lossy().split_once(':').is_some_and(|(scheme, rest)| {
+            scheme.eq_ignore_ascii_case("s3") || (rest.starts_with("//") && !scheme.contains('/'))
+        })
+    }
+
+    /// The directory, or the address of the bucket.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
@@ -111,6 +193,27 @@ impl Backups {
     /// When it cannot be listed.
     pub fn are_in(files: &dyn Files, dir: &Path) -> std::io::Result<bool> {
         Ok(store::are_backups(&files.list(dir)?))
+    }
+
+    /// As [`are_in`](Self::are_in), also for a bucket.
+    ///
+    /// # Errors
+    /// When it cannot be listed.
+    pub fn exist(&self, files: &Arc<dyn Files>) -> Result<bool, BackupError> {
+        Ok(store::are_backups(&BackupStore::new(files, self)?.names()?))
+    }
+
+    /// The newest backup whose manifest is intact; none also if the directory is missing. Reads no older manifest.
+    ///
+    /// # Errors
+    /// On an I/O error.
+    pub fn newest(&self, files: &Arc<dyn Files>) -> Result<Option<Backup>, BackupError> {
+        let store = BackupStore::new(files, self)?;
+        let numbers = match store.numbers() {
+            Err(error) if error.is_not_found() => return Ok(None),
+            numbers => numbers?,
+        };
+        Ok(store.first_intact(&mut numbers.into_iter().rev())?.map(|it| it.backup()))
     }
 
     /// True if `dir` has the manifest of a backup, so that it must not become the directory of a node.
@@ -128,15 +231,18 @@ impl Backups {
     /// The directory may be created.
     #[doc(hidden)]
     pub async fn prepare(&self, files: &Arc<dyn Files>) -> Result<bool, BackupError> {
-        BackupStore::make(files, self).await?;
-        Ok(Self::are_in(&**files, &self.dir).at(&self.dir)?)
+        BackupStore::make(files, self).await?.check_conditions().await?;
+        self.exist(files)
     }
 
     /// Logs a warning if the directory has backups that are not of the journal `incarnation`.
     #[doc(hidden)]
     pub fn warn_of_other_journals(&self, files: &Arc<dyn Files>, incarnation: u64) {
-        if let Ok(store) = BackupStore::open(files, &self.dir) {
-            store.warn_of_other_journals(incarnation);
+        // The next backup reports a store that cannot be read.
+        if let Ok(store) = BackupStore::new(files, self)
+            && let Ok(catalog) = store.numbers().and_then(|all| Catalog::read(&store, &all))
+        {
+            catalog.warn_of_other_journals(&self.dir, incarnation);
         }
     }
 
@@ -150,10 +256,16 @@ impl Backups {
         &self,
         files: &Arc<dyn Files>,
     ) -> Result<BTreeMap<u64, Result<Backup, BackupError>>, BackupError> {
-        let store = BackupStore::open(files, &self.dir)?;
+        let store = BackupStore::open(files, self)?;
         let mut list = BTreeMap::new();
         for number in store.numbers()? {
-            list.insert(number, store.read(number).map(|it| it.backup()).map_err(Into::into));
+            match store.read_if_found(number).transpose() {
+                Some(Err(error)) if store.is_outage(&error) => return Err(error.into()),
+                Some(read) => {
+                    _ = list.insert(number, read.map(|it| it.backup()).map_err(Into::into))
+                }
+                None => {}
+            }
         }
         Ok(list)
     }
@@ -165,24 +277,55 @@ impl Backups {
     /// When the directory does not contain backups, or a backup is being made there.
     #[inline]
     pub fn verify(&self, files: &Arc<dyn Files>) -> Result<Vec<FileReport>, BackupError> {
-        let store = BackupStore::open(files, &self.dir)?;
+        let store = BackupStore::open(files, self)?;
         let _lock = store.lock_if_any()?;
-        Ok(verify::verify(&store))
+        Ok(verify::verify(&store)?)
     }
 
-    /// Verifies every byte of one backup.
+    /// Verifies every byte of one backup. In a bucket it checks only that the files exist, and the restore verifies
+    /// them while it downloads them.
     ///
     /// # Errors
     /// When the backup does not exist, or any of its files is missing or corrupt; the error lists them all. Also when
     /// the list of erased people lacks people who were erased after the backup.
     #[inline]
     pub fn whole(&self, files: &Arc<dyn Files>, which: Which) -> Result<WholeBackup, BackupError> {
-        WholeBackup::read(BackupStore::open(files, &self.dir)?, which)
+        WholeBackup::read(BackupStore::open(files, self)?, which)
     }
 }
 
 impl<P: Into<PathBuf>> From<P> for Backups {
     fn from(dir: P) -> Self {
         Self::new(dir)
+    }
+}
+
+impl<T: ?Sized> Shared<T> {
+    fn new(value: Arc<T>) -> Self {
+        Self(AssertUnwindSafe(value))
+    }
+
+    fn get(&self) -> &Arc<T> {
+        &self.0
+    }
+}
+
+impl<T: ?Sized> Clone for Shared<T> {
+    fn clone(&self) -> Self {
+        Self::new(Arc::clone(self.get()))
+    }
+}
+
+impl<T: ?Sized> PartialEq for Shared<T> {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(self.get(), other.get())
+    }
+}
+
+impl<T: ?Sized> Eq for Shared<T> {}
+
+impl<T: ?Sized> fmt::Debug for Shared<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
     }
 }

@@ -1,5 +1,5 @@
 //! Corrupt checkpoints, manifests and records, and corrupt pieces from another node.
 
 mod directory;
-mod formats;
+pub(super) mod formats;
 mod pieces;

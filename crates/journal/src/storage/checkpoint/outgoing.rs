@@ -12,7 +12,8 @@ use super::storage_fault;
 use super::store::{CheckpointStore, SegmentPin};
 use crate::storage::archive::{SealedSegment, SegmentName, TailState};
 use crate::storage::index::{Index, table_path};
-use crate::storage::segment::{AtPath, SegmentError};
+use crate::storage::objects::memory_file;
+use crate::storage::segment::{AtPath, FileKind, SegmentError, SegmentReader};
 use crate::{LogSnapshot, Outgoing, PieceOffset};
 
 /// The pieces of a checkpoint that is being sent.
@@ -22,7 +23,7 @@ use crate::{LogSnapshot, Outgoing, PieceOffset};
 /// pinned instead, and opened one at a time.
 #[derive(Debug)]
 pub(crate) struct OutgoingPieces {
-    pub(super) checkpoints: CheckpointStore,
+    checkpoints: CheckpointStore,
     snapshot: LogSnapshot,
     pieces: Vec<Piece>,
     /// The open files by piece number; none for sealed segments.
@@ -90,6 +91,29 @@ impl OutgoingPieces {
         }
         let snapshot = LogSnapshot { upto: Some(manifest.index), data: manifest.encode() };
         Ok(Self { checkpoints, snapshot, pieces, open_files, sealed: None, index: None, _pin })
+    }
+
+    /// Opens the segment that is the piece `number`.
+    pub(super) fn segment(&mut self, number: u32) -> Result<SegmentReader, SegmentError> {
+        let piece = self.pieces[number as usize];
+        let PieceFile { file, path, .. } = self.opened(number, &piece)?;
+        SegmentReader::of(file, &path, FileKind::History)
+    }
+
+    /// Verifies the piece `number`, and starts its repair if it is corrupt.
+    pub(super) fn check(&mut self, number: u32) -> Result<(), SegmentError> {
+        let piece = self.pieces[number as usize];
+        let checked =
+            self.opened(number, &piece).and_then(|PieceFile { mut file, path, start }| {
+                if start > 0 {
+                    let mut bytes = vec![0; piece.length() as usize];
+                    file.read_at(&mut bytes, start).at(&path)?;
+                    file = memory_file(bytes.into());
+                }
+                let all = (piece.length(), piece.length());
+                PieceCheck::new(&piece, &LocalPieces::default()).advance(&file, &path, all)
+            });
+        checked.inspect_err(|error| self.report(&piece, error))
     }
 
     /// Starts the repair of `piece`, if `error` is a loss.
@@ -161,16 +185,9 @@ impl Outgoing for OutgoingPieces {
     }
 
     fn doubt(&mut self, number: u32) {
-        let Some(piece) = self.pieces.get(number as usize).copied() else { return };
-        if matches!(piece, Piece::Engine(_)) {
-            return;
-        }
-        let checked = self.opened(number, &piece).and_then(|PieceFile { file, path, .. }| {
-            let all = (piece.length(), piece.length());
-            PieceCheck::new(&piece, &LocalPieces::default()).advance(&file, &path, all)
-        });
-        if let Err(error) = checked {
-            self.report(&piece, &error);
+        if !matches!(self.pieces.get(number as usize), None | Some(Piece::Engine(_))) {
+            // The receiver has reported the error.
+            let _ = self.check(number);
         }
     }
 }

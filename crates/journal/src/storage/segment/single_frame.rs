@@ -38,9 +38,7 @@ pub async fn write_whole_noted(
     payload: &[u8],
 ) -> Result<(), SegmentError> {
     let new = unfinished(files, path).at(path)?;
-    let salt = catga_core::payload_hash(payload);
-    let mut bytes = Head { kind, first: position, salt, note }.encode().to_vec();
-    put(&mut bytes, salt, HEAD_BYTES as u64, FrameKind::OWNER, position, &[payload]);
+    let bytes = encode_whole(kind, (position, note), payload);
     let file = files.open(&new, Open::Create).at(path)?;
     let written = write_synced(&*file, &bytes, !unsynced(kind)).await;
     if let Err(error) = written {
@@ -52,6 +50,18 @@ pub async fn write_whole_noted(
         return Ok(());
     }
     files.sync_dir(path.parent().unwrap_or(Path::new(""))).await.at(path)
+}
+
+/// The contents of a file with a single frame.
+pub(crate) fn encode_whole(
+    kind: FileKind,
+    (position, note): (u64, u64),
+    payload: &[u8],
+) -> Vec<u8> {
+    let salt = catga_core::payload_hash(payload);
+    let mut bytes = Head { kind, first: position, salt, note }.encode().to_vec();
+    put(&mut bytes, salt, HEAD_BYTES as u64, FrameKind::OWNER, position, &[payload]);
+    bytes
 }
 
 /// The temporary path for a file at `path`. Removes what a failed attempt left there.
@@ -96,7 +106,7 @@ pub(crate) fn remove_with_extension(
 }
 
 /// Writes `bytes`, with a sync after each part.
-async fn write_synced(file: &dyn File, bytes: &[u8], synced: bool) -> io::Result<()> {
+pub(crate) async fn write_synced(file: &dyn File, bytes: &[u8], synced: bool) -> io::Result<()> {
     for (piece, at) in bytes.chunks(SYNC_BYTES as usize).zip((0..).step_by(SYNC_BYTES as usize)) {
         file.write_at(piece, at)?;
         if synced {
@@ -125,11 +135,16 @@ pub fn read_whole(
         Err(error) if error.is_not_found() => return Ok(None),
         Err(error) => return Err(error),
     };
+    only_frame(&reader).map(Some)
+}
+
+/// The position and the payload of a file with a single frame.
+pub(crate) fn only_frame(reader: &SegmentReader) -> Result<(u64, Bytes), SegmentError> {
     let frame = reader.read(HEAD_BYTES as u64)?;
     let len = reader.len()?;
     if len != frame_end(HEAD_BYTES as u64, frame.payload.len()) {
         return Err(reader.corrupt(len, "the file does not end after its frame"));
     }
     debug_assert!(frame.at + FRAME_BYTES as u64 <= len);
-    Ok(Some((frame.position, frame.payload)))
+    Ok((frame.position, frame.payload))
 }

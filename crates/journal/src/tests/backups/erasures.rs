@@ -3,7 +3,7 @@
 use super::*;
 use crate::ErasedPeople;
 
-fn list_of(ids: &[&str]) -> ErasedPeople {
+pub(super) fn list_of(ids: &[&str]) -> ErasedPeople {
     let mut list = ErasedPeople::default();
     list.extend(ids.iter().map(|id| (*id).to_owned()), (7, Offset(1)));
     list

@@ -10,6 +10,9 @@ fn power_failure_leaves_only_complete_backups() {
             let mut fixture = Fixture::new(seed).await;
             fixture.back_up().await;
             fixture.commit(25).await;
+            if seed > 0 {
+                fixture.raise_engine().await;
+            }
             fixture.host.disk().record();
             fixture.back_up().await;
             let second = fixture.host.disk().recorded();
@@ -123,10 +126,15 @@ fn backup_fails_while_no_checkpoint_can_be_written() {
 /// After a failed sync, earlier writes may be lost, whatever is synced later.
 #[test]
 fn files_of_a_failed_sync_are_not_reused() {
-    for call in [Call::Sync, Call::SyncDir] {
+    for (call, has_lists) in
+        [(Call::Sync, false), (Call::SyncDir, false), (Call::Sync, true), (Call::SyncDir, true)]
+    {
         for nth in 1..16 {
             catga_testkit::run(nth, async |_| {
-                let fixture = Fixture::new(1).await;
+                let mut fixture = Fixture::new(1).await;
+                if has_lists {
+                    fixture.raise_engine().await;
+                }
                 fixture.replica.log().checkpoint().await.expect("a checkpoint");
                 let disk = fixture.host.disk();
                 disk.fail(Fault::of(call).nth(nth).on(|path| path.starts_with(DIR)));

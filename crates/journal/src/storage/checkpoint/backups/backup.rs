@@ -11,7 +11,7 @@ pub struct Backup {
     pub number: u64,
     /// The position of the last effect in the backup.
     pub position: Position,
-    /// The start time, by the node's clock.
+    /// When the copy began, by the node's clock. The backup has no later effect.
     pub at: Timestamp,
     /// The cluster id; empty without a cluster.
     pub cluster: String,
@@ -25,6 +25,10 @@ pub struct Backup {
     pub new_pieces: u64,
     /// The bytes that were copied.
     pub new_bytes: u64,
+    /// The names of the [attached](super::Backups::attach) files.
+    pub attached: Vec<String>,
+    /// The views that it neither has nor can rebuild.
+    pub lacking: Vec<String>,
 }
 
 /// Selects a backup in a directory.
@@ -36,6 +40,8 @@ pub enum Which {
     Latest,
     /// The one with this number.
     Number(u64),
+    /// The newest one whose [time](Backup::at) is before this one.
+    Before(Timestamp),
 }
 
 /// The error for a text that does not select a backup.
@@ -48,6 +54,7 @@ impl fmt::Display for Which {
         match self {
             Self::Latest => f.write_str("latest"),
             Self::Number(number) => write!(f, "{number}"),
+            Self::Before(time) => write!(f, "before {time}"),
         }
     }
 }

@@ -1,77 +1,74 @@
-use catga_core::sorted::VecSet;
+//! Removes old backups after a new one.
 
-use super::store::{BackupStore, number};
-use super::stored_piece::StoredPiece;
-use crate::storage::segment::{AtPath, SegmentError};
+use super::add::{AddedBackup, CancelCheck};
+use super::store::{BackupStore, file_name};
+use super::{BackupError, sweep};
 
-/// The extension of an incomplete piece.
-pub(super) const PART: &str = ".part";
+pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-impl BackupStore {
-    /// Removes pieces of failed backups before the next one, since they may have filled the volume.
-    pub(super) async fn remove_leftovers(&self, names: Vec<String>) {
-        // The removal of a manifest that has listed them may not be durable yet.
-        if !names.is_empty() && self.files.sync_dir(&self.dir).await.is_ok() {
-            for name in names {
-                // Only disk space is wasted. The clean-up after the backup reports it.
-                let _ = self.remove(&self.pieces_dir().join(name));
-            }
-        }
-    }
-
-    /// Removes old backups of the journal `incarnation`, and files that no backup needs. The caller
-    /// holds the lock, and no backup is in progress.
-    pub(super) async fn clean_up(&self, incarnation: u64) -> Result<(), SegmentError> {
-        self.remove_old(incarnation).await?;
-        let mut named = VecSet::new();
-        for number in self.numbers()? {
-            // An unreadable manifest may list any piece, so none is removed.
-            named.extend(self.read(number)?.stored.iter().copied());
-        }
-        let dir = self.pieces_dir();
-        for name in self.list(&dir)? {
-            if StoredPiece::of_name(&name).map_or(name.ends_with(PART), |it| !named.contains(&it)) {
-                self.remove(&dir.join(name))?;
-            }
-        }
-        for name in self.list(&self.dir)? {
-            // The temporary file of an interrupted manifest.
-            let of = name.strip_suffix(".new").map(|stem| format!("{stem}.backup"));
-            if of.is_some_and(|manifest| number(&manifest).is_some()) {
-                self.remove(&self.dir.join(name))?;
-            }
+impl AddedBackup {
+    /// Removes the manifests of old backups of the same journal, durably.
+    pub(crate) async fn remove_old(&self, store: &BackupStore) -> Result<(), BackupError> {
+        let old = match store.options.keep {
+            Some(keep) => self.beyond(keep),
+            None if store.options.is_thinned => self.thinned_out(),
+            None => Vec::new(),
+        };
+        for number in old.into_iter().rev() {
+            store.delete(&file_name(number)).await?;
         }
         Ok(())
     }
 
-    /// Removes the manifests of old backups durably, before any of their pieces.
-    async fn remove_old(&self, incarnation: u64) -> Result<(), SegmentError> {
-        let Some(keep) = self.keep else { return Ok(()) };
+    /// True if the sweep may take minutes, and holds no lock that the next backup needs.
+    pub(crate) fn sweeps_behind(&self, store: &BackupStore) -> bool {
+        self.is_sweep_due
+            && store.options.is_thinned
+            && !store.is_directory()
+            && !self.catalog.has_few()
+    }
+
+    /// Removes the pieces that no backup needs, if that is due.
+    pub(crate) async fn sweep(
+        &self,
+        store: &BackupStore,
+        now_ms: u64,
+        check_cancelled: CancelCheck<'_>,
+    ) -> Result<(), BackupError> {
+        if self.is_sweep_due {
+            sweep::run(store, self.backup.number, now_ms, check_cancelled).await?;
+        }
+        Ok(())
+    }
+
+    /// The backups before the newest `keep` readable ones, newest first.
+    fn beyond(&self, keep: usize) -> Vec<u64> {
         let (mut kept, mut old) = (0, Vec::new());
-        for number in self.numbers()?.into_iter().rev() {
-            match self.read(number) {
-                Ok(backup) if backup.manifest.incarnation != incarnation => {}
+        for (number, entry) in self.catalog.backups.iter().rev() {
+            match entry {
+                Ok(entry) if entry.incarnation != self.backup.position.incarnation => {}
                 Ok(_) if kept < keep => kept += 1,
-                Ok(_) => old.push(number),
-                Err(error) if kept == keep && error.is_corruption() => old.push(number),
+                Ok(_) => old.push(*number),
+                Err(error) if kept == keep && error.is_corruption() => old.push(*number),
                 // After another error it may be an intact backup of another journal.
                 Err(_) => {}
             }
         }
-        if kept < keep {
-            return Ok(());
-        }
-        for number in old.into_iter().rev() {
-            self.remove(&self.path(number))?;
-        }
-        self.files.sync_dir(&self.dir).await.at(&self.dir)
+        old
     }
 
-    pub(super) fn list(&self, dir: &std::path::Path) -> Result<Vec<String>, SegmentError> {
-        self.files.list(dir).at(dir)
-    }
-
-    fn remove(&self, path: &std::path::Path) -> Result<(), SegmentError> {
-        self.files.remove(path).at(path)
+    /// The backups that are older than a day and not the last of their day, newest first.
+    fn thinned_out(&self) -> Vec<u64> {
+        let (mut later_day, mut old) = (None, Vec::new());
+        let own = self.backup.position.incarnation;
+        for entry in self.catalog.newest_first().filter(|it| it.is_thinned && it.incarnation == own)
+        {
+            let day = Some(entry.at_ms / DAY_MS);
+            if day == later_day && self.backup.at.as_millis().saturating_sub(entry.at_ms) > DAY_MS {
+                old.push(entry.number);
+            }
+            later_day = day;
+        }
+        old
     }
 }

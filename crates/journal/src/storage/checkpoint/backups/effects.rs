@@ -31,10 +31,10 @@ impl Backups {
         which: Which,
         mut each: impl FnMut(DumpedEffect) -> bool,
     ) -> Result<(), BackupError> {
-        let store = BackupStore::open(files, &self.dir)?;
+        let store = BackupStore::open(files, self)?;
         let _lock = store.lock_if_any()?;
         let backup = store.read(store.find_number(which)?)?;
-        let (incarnation, marks) = (backup.manifest.incarnation, marks(&store, &backup));
+        let (incarnation, marks) = (backup.manifest.incarnation, marks(&store, &backup)?);
         Ok(records(&store, &backup, |path, offset, bytes| {
             let position = Position { incarnation, partition: 0, offset };
             let mut effect = dumped(Record::decode_in(path, bytes)?, position);
@@ -50,10 +50,12 @@ impl Backups {
 
 /// The first kept version of each stream that has a mark, by the hash of its name.
 #[inline]
-fn marks(store: &BackupStore, backup: &BackupManifest) -> BTreeMap<u128, u64> {
+fn marks(
+    store: &BackupStore,
+    backup: &BackupManifest,
+) -> Result<BTreeMap<u128, u64>, SegmentError> {
     let mut marks = BTreeMap::new();
-    // The pass over the effects reports the same error, after the effects before it.
-    let _ = records(store, backup, |path, _, bytes| {
+    let read = records(store, backup, |path, _, bytes| {
         if bytes.windows(FORGOTTEN.len()).any(|part| part == FORGOTTEN.as_bytes()) {
             for write in Record::decode_in(path, bytes)?.effect.records {
                 let mark = write.value.and_then(|value| KeptFrom::of_record(&write.key, &value));
@@ -62,7 +64,11 @@ fn marks(store: &BackupStore, backup: &BackupManifest) -> BTreeMap<u128, u64> {
         }
         Ok(true)
     });
-    marks
+    match read {
+        Err(error) if store.is_outage(&error) => Err(error),
+        // The pass over the effects reports the same error, after the effects before it.
+        _ => Ok(marks),
+    }
 }
 
 /// Hashes a stream name, to save memory.
@@ -83,8 +89,8 @@ fn records(
             Piece::Tail(tail) => ((tail.first, tail.last), tail.hash),
             Piece::Table(_) | Piece::Engine(_) => continue,
         };
-        let path = store.piece_path(&stored);
-        let reader = SegmentReader::open(&*store.files, &path, FileKind::History)?;
+        let path = store.file_path(stored);
+        let reader = SegmentReader::of(store.open_file(stored), &path, FileKind::History)?;
         if !read_segment(&reader, range, hash, &mut |offset, bytes| each(&path, offset, bytes))? {
             break;
         }

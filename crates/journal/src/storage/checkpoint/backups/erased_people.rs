@@ -1,5 +1,6 @@
 use std::path::Path;
 
+use bytes::Bytes;
 use catga_core::sorted::VecSet;
 use catga_core::{Offset, payload_hash, person_record};
 use catga_host::Files;
@@ -28,8 +29,8 @@ pub(super) const OF_NODE: &str = "erased-since-";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ErasedPeople {
     /// The incarnation of the journal, and the offset up to which the list has its erasures.
-    position: (u64, Offset),
-    ids: VecSet<String>,
+    pub(super) position: (u64, Offset),
+    pub(super) ids: VecSet<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -88,7 +89,7 @@ impl ErasedPeople {
         Ok(Some(incarnation))
     }
 
-    async fn with_later(self, journal: &dyn Journal) -> Result<Self, BackupError> {
+    pub(super) async fn with_later(self, journal: &dyn Journal) -> Result<Self, BackupError> {
         const PAGE: usize = 500;
         let (mut list, incarnation, mut later) = (self, journal.incarnation(), Vec::new());
         let (category, mut after) = (person_record(""), list.upto(incarnation));
@@ -119,25 +120,21 @@ impl ErasedPeople {
     /// When a list cannot be read, or is corrupt.
     #[doc(hidden)]
     pub fn read_with_later(files: &dyn Files, dir: &Path) -> Result<Self, SegmentError> {
-        Self::read(files, dir)?.with_lists_of_nodes(files, dir)
-    }
-
-    /// Adds the people that the nodes have listed in `dir` since the last backup.
-    pub(super) fn with_lists_of_nodes(
-        mut self,
-        files: &dyn Files,
-        dir: &Path,
-    ) -> Result<Self, SegmentError> {
+        let mut list = Self::read(files, dir)?;
         for name in files.list(dir).at(dir)?.iter().filter(|name| is_of_node(name)) {
-            self.add(Self::read_file(files, &dir.join(name))?.ids.to_vec());
+            list.add(Self::read_file(files, &dir.join(name))?.ids.to_vec());
         }
-        Ok(self)
+        Ok(list)
     }
 
-    pub(super) fn read_file(files: &dyn Files, path: &Path) -> Result<Self, SegmentError> {
+    fn read_file(files: &dyn Files, path: &Path) -> Result<Self, SegmentError> {
         let Some((_, payload)) = read_whole(files, path, FileKind::ErasedPeople)? else {
             return Ok(Self::default());
         };
+        Self::decode(payload, path)
+    }
+
+    pub(super) fn decode(payload: Bytes, path: &Path) -> Result<Self, SegmentError> {
         let path = path.to_owned();
         let list = ListMessage::decode(payload)
             .map_err(|_| SegmentError::Foreign { path, what: "cannot decode the list" })?;
@@ -177,9 +174,12 @@ impl ErasedPeople {
     }
 
     async fn write_file(&self, files: &dyn Files, path: &Path) -> Result<(), SegmentError> {
+        write_whole(files, path, FileKind::ErasedPeople, 0, &self.encode()).await
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
         let (incarnation, offset) = self.position;
-        let list = ListMessage { incarnation, offset: offset.0, ids: self.ids.to_vec() };
-        write_whole(files, path, FileKind::ErasedPeople, 0, &list.encode_to_vec()).await
+        ListMessage { incarnation, offset: offset.0, ids: self.ids.to_vec() }.encode_to_vec()
     }
 
     /// Removes the list from `dir`.
@@ -222,27 +222,8 @@ impl ErasedPeople {
     }
 
     /// Sorts all at once, since each single insertion would move the later ids.
-    fn add(&mut self, ids: Vec<String>) {
+    pub(super) fn add(&mut self, ids: Vec<String>) {
         self.ids = std::mem::take(&mut self.ids).into_iter().chain(ids).collect();
-    }
-
-    /// Merges this list into the list in `dir`, unless this list is empty. The directory must be locked. Returns the
-    /// number of people in the list there.
-    pub(super) async fn merge_into(
-        mut self,
-        files: &dyn Files,
-        dir: &Path,
-    ) -> Result<u64, SegmentError> {
-        if self.is_empty() {
-            // `verify` and a restore report a list that cannot be read.
-            return Ok(Self::read(files, dir).map_or(0, |list| list.count()));
-        }
-        let former = Self::read_or_rebuild(files, dir)?;
-        self.add(former.ids.to_vec());
-        if self != former {
-            self.write(files, dir).await?;
-        }
-        Ok(self.count())
     }
 }
 
@@ -253,8 +234,12 @@ pub(super) fn is_of_node(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use catga_host::Disk;
 
+    use super::super::erased_lists::merge;
+    use super::super::{BackupStore, Backups};
     use super::*;
 
     #[tokio::test]
@@ -265,9 +250,11 @@ mod tests {
             list.extend(ids.iter().map(|id| (*id).to_owned()), (incarnation, Offset(upto)));
             list
         };
-        list(&["ann", "bob"], 1, 9).merge_into(&Disk, dir.path()).await?;
-        list(&["cid"], 2, 5).merge_into(&Disk, dir.path()).await?;
-        ErasedPeople::default().merge_into(&Disk, dir.path()).await?;
+        let files: Arc<dyn Files> = Arc::new(Disk);
+        let store = BackupStore::new(&files, &Backups::new(dir.path()))?;
+        merge(&store, list(&["ann", "bob"], 1, 9)).await?;
+        merge(&store, list(&["cid"], 2, 5)).await?;
+        merge(&store, ErasedPeople::default()).await?;
         let merged = ErasedPeople::read(&Disk, dir.path())?;
         assert!(merged.ids().eq(["ann", "bob", "cid"]));
         assert_eq!((merged.upto(2), merged.upto(1)), (Offset(5), Offset::ZERO));

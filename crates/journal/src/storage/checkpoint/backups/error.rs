@@ -17,7 +17,7 @@ pub enum BackupError {
     /// The journal is empty.
     #[error("cannot back up this node: its journal is empty")]
     Nothing,
-    /// The directory is locked.
+    /// The directory is locked, or other backups to the bucket were faster.
     #[error(
         "the backups in {} are in use: another backup or a restore is running; retry when it has \
          ended",
@@ -103,10 +103,18 @@ pub enum BackupError {
     File(#[from] SegmentError),
 }
 
+/// The most backups that a message names.
+pub(super) const NAMED_MAX: usize = 32;
+
 /// Formats a list of backup numbers.
 fn listed(numbers: &[u64]) -> String {
     if numbers.is_empty() {
         return "there is none".to_owned();
+    }
+    if let [first, .., last] = numbers
+        && numbers.len() > NAMED_MAX
+    {
+        return format!("there are {}, from {first} to {last}", numbers.len());
     }
     format!("there are {}", numbers.iter().map(ToString::to_string).gather().join(", "))
 }

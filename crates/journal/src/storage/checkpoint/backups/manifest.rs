@@ -6,7 +6,7 @@ use catga_core::{NodeName, Position, Timestamp};
 use prost::Message;
 
 use super::Backup;
-use super::stored_piece::{PieceKind, StoredPiece};
+use super::stored_piece::{PieceKind, StoredPiece, length_of};
 use crate::gather::Gather;
 use crate::storage::checkpoint::manifest::{Manifest, Piece};
 
@@ -14,17 +14,33 @@ use crate::storage::checkpoint::manifest::{Manifest, Piece};
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct BackupManifest {
     pub(super) number: u64,
+    pub(super) format: Format,
     pub(super) cluster: String,
     pub(super) node: NodeName,
     pub(super) at: Timestamp,
     /// The number of pieces and bytes that were copied.
     pub(super) new: (u64, u64),
     pub(super) manifest: Manifest,
-    /// The files of the manifest's pieces, in the same order.
-    pub(super) stored: Vec<StoredPiece>,
+    /// The stored pieces of each file of the checkpoint, in the order of its manifest.
+    pub(super) files: Vec<Vec<StoredPiece>>,
+    /// Further files, by name.
+    pub(super) attached: Vec<(String, Vec<StoredPiece>)>,
+    pub(super) lacking: Vec<String>,
     /// The number of people in the list of erased people when the backup was made. It is 0 in the
     /// backups of builds that did not record it.
     pub(super) erased: u64,
+    /// True if later backups may thin it out.
+    pub(super) is_thinned: bool,
+    /// Where a log on a server continues after the checkpoint.
+    pub(super) bookmark: Option<Bytes>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    /// Each file is one piece.
+    WholeFiles,
+    /// Each file is a list of pieces. Builds before engine version 6 reject it, since they find no whole files.
+    Lists,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -42,9 +58,28 @@ struct BackupMessage {
     #[prost(bytes = "bytes", tag = "6")]
     manifest: Bytes,
     #[prost(message, repeated, tag = "7")]
-    pieces: Vec<PieceMessage>,
+    whole_files: Vec<PieceMessage>,
     #[prost(uint64, tag = "8")]
     erased: u64,
+    #[prost(message, repeated, tag = "9")]
+    files: Vec<FileMessage>,
+    #[prost(message, repeated, tag = "10")]
+    attached: Vec<FileMessage>,
+    #[prost(string, repeated, tag = "11")]
+    lacking: Vec<String>,
+    #[prost(bool, tag = "12")]
+    is_thinned: bool,
+    #[prost(bytes = "bytes", optional, tag = "13")]
+    bookmark: Option<Bytes>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct FileMessage {
+    /// Empty for a file of the checkpoint.
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(message, repeated, tag = "2")]
+    pieces: Vec<PieceMessage>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -55,6 +90,8 @@ struct PieceMessage {
     length: u64,
     #[prost(bytes = "bytes", tag = "3")]
     hash: Bytes,
+    #[prost(uint64, tag = "4")]
+    born: u64,
 }
 
 impl BackupManifest {
@@ -67,24 +104,34 @@ impl BackupManifest {
             at: self.at,
             cluster: self.cluster.clone(),
             node: self.node.clone(),
-            pieces: self.stored.len() as u64,
-            bytes: self.stored.iter().map(|stored| stored.length).sum(),
+            pieces: self.stored().count() as u64,
+            bytes: self.stored().map(|stored| stored.length).sum(),
             new_pieces: self.new.0,
             new_bytes: self.new.1,
+            attached: self.attached.iter().map(|(name, _)| name.clone()).gather(),
+            lacking: self.lacking.clone(),
         }
     }
 
-    /// The pieces with their files, each with the length of its file.
-    pub(super) fn pieces(&self) -> Vec<(Piece, StoredPiece)> {
-        let pieces = self.manifest.pieces().into_iter().zip(&self.stored);
-        pieces.map(|(piece, stored)| (piece.in_a_file_of(stored.length), *stored)).gather()
+    /// The stored pieces of all files.
+    pub(super) fn stored(&self) -> impl Iterator<Item = StoredPiece> {
+        self.files.iter().chain(self.attached.iter().map(|(_, pieces)| pieces)).flatten().copied()
+    }
+
+    /// The files of the checkpoint, each with its stored length and pieces.
+    pub(super) fn pieces(&self) -> Vec<(Piece, &[StoredPiece])> {
+        let pieces = self.manifest.pieces().into_iter().zip(&self.files);
+        pieces.map(|(piece, stored)| (piece.in_a_file_of(length_of(stored)), &stored[..])).gather()
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        let stored = |stored: &StoredPiece| PieceMessage {
-            kind: stored.kind as u32,
-            length: stored.length,
-            hash: Bytes::copy_from_slice(&stored.hash),
+        let file = |name: &str, pieces: &[StoredPiece]| FileMessage {
+            name: name.to_owned(),
+            pieces: encode_pieces(pieces),
+        };
+        let (whole_files, files) = match self.format {
+            Format::WholeFiles => (encode_pieces(&self.files.concat()), Vec::new()),
+            Format::Lists => (Vec::new(), self.files.iter().map(|it| file("", it)).gather()),
         };
         let message = BackupMessage {
             cluster: self.cluster.clone(),
@@ -93,8 +140,13 @@ impl BackupManifest {
             new_pieces: self.new.0,
             new_bytes: self.new.1,
             manifest: self.manifest.encode(),
-            pieces: self.stored.iter().map(stored).gather(),
+            whole_files,
             erased: self.erased,
+            files,
+            attached: self.attached.iter().map(|(name, pieces)| file(name, pieces)).gather(),
+            lacking: self.lacking.clone(),
+            is_thinned: self.is_thinned,
+            bookmark: self.bookmark.clone(),
         };
         message.encode_to_vec()
     }
@@ -102,25 +154,49 @@ impl BackupManifest {
     /// None if the bytes are not a manifest that this build can decode.
     pub(super) fn decode(number: u64, bytes: Bytes) -> Option<Self> {
         let message = BackupMessage::decode(bytes).ok()?;
-        let manifest = Manifest::decode(&message.manifest)?;
-        let mut stored = Vec::new();
-        for piece in &message.pieces {
-            let (kind, length) = (PieceKind::of_code(piece.kind)?, piece.length);
-            stored.push(StoredPiece { kind, length, hash: piece.hash.as_ref().try_into().ok()? });
-        }
-        let kinds = stored.iter().map(|stored| stored.kind);
-        if !manifest.pieces().iter().map(PieceKind::of).eq(kinds) {
-            return None;
-        }
-        Some(Self {
+        let mut backup = Self {
             number,
+            format: if message.files.is_empty() { Format::WholeFiles } else { Format::Lists },
             cluster: message.cluster,
             node: NodeName::new(message.node),
             at: Timestamp::from_millis(message.at_ms),
             new: (message.new_pieces, message.new_bytes),
-            manifest,
-            stored,
+            manifest: Manifest::decode(&message.manifest)?,
+            files: decode_pieces(&message.whole_files)?.into_iter().map(|it| vec![it]).gather(),
+            attached: Vec::new(),
+            lacking: message.lacking,
             erased: message.erased,
-        })
+            is_thinned: message.is_thinned,
+            bookmark: message.bookmark,
+        };
+        for file in message.files {
+            backup.files.push(decode_pieces(&file.pieces)?);
+        }
+        for file in message.attached {
+            backup.attached.push((file.name, decode_pieces(&file.pieces)?));
+        }
+        backup.stored().try_fold(0_u64, |sum, piece| sum.checked_add(piece.length))?;
+        let kinds = backup.files.iter().map(|file| file.first().map(|first| first.kind));
+        let fits = backup.manifest.pieces().iter().map(|it| Some(PieceKind::of(it))).eq(kinds);
+        fits.then_some(backup)
     }
+}
+
+fn encode_pieces(pieces: &[StoredPiece]) -> Vec<PieceMessage> {
+    let encode = |&StoredPiece { kind, length, hash, born }: &StoredPiece| PieceMessage {
+        kind: kind as u32,
+        length,
+        hash: Bytes::copy_from_slice(&hash),
+        born,
+    };
+    pieces.iter().map(encode).gather()
+}
+
+fn decode_pieces(messages: &[PieceMessage]) -> Option<Vec<StoredPiece>> {
+    let mut pieces = Vec::new();
+    for piece in messages {
+        let (kind, hash) = (PieceKind::of_code(piece.kind)?, piece.hash.as_ref().try_into().ok()?);
+        pieces.push(StoredPiece { kind, length: piece.length, hash, born: piece.born });
+    }
+    Some(pieces)
 }

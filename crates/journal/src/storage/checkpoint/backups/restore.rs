@@ -1,16 +1,16 @@
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use catga_host::{BoxFuture, Files, Lock, Open};
-use sha2::{Digest, Sha256};
 
-use super::erased_people::ERASED_PEOPLE;
+use super::catalog::Catalog;
 use super::manifest::BackupManifest;
 use super::store::BackupStore;
-use super::stored_piece::{READ, StoredPiece};
+use super::stored_piece::{StoredPiece, length_of};
 use super::verify::{engine, faults};
-use super::{Backup, BackupError, ErasedPeople, RestorePoint, Which};
+use super::{Backup, BackupError, ErasedPeople, RestorePoint, Which, erased_lists};
 use crate::storage::archive::{self, Archive, SegmentName};
 use crate::storage::checkpoint::manifest::Piece;
 use crate::storage::checkpoint::{CheckpointStore, DurableState};
@@ -18,7 +18,8 @@ use crate::storage::index::{Index, TableName, table_path};
 use crate::storage::segment::{AtPath, SegmentError, replace_first};
 use crate::{FileReport, LogSnapshot};
 
-/// A verified backup. Its lock keeps other backups from being added and pieces from being removed.
+/// A verified backup. In a directory, its lock keeps other backups from being added and pieces from being removed. A
+/// bucket keeps its pieces for at least a day.
 #[derive(Debug)]
 pub struct WholeBackup {
     store: BackupStore,
@@ -26,6 +27,8 @@ pub struct WholeBackup {
     engine: Bytes,
     erased: ErasedPeople,
     of_other_journals: Vec<u64>,
+    /// The bytes that were restored, and those of the whole backup.
+    progress: (AtomicU64, u64),
     _lock: Option<Lock>,
 }
 
@@ -35,19 +38,36 @@ impl WholeBackup {
         let lock = store.lock_if_any()?;
         let (number, dir) = (store.find_number(which)?, store.dir.clone());
         let corrupt = |faults| BackupError::Damaged { dir: dir.clone(), number, faults };
-        let one = |path: &Path, error: SegmentError| {
-            corrupt(vec![FileReport::new(path.to_owned(), Err(error))])
+        let one = |path: &Path, error: SegmentError| match store.is_outage(&error) {
+            true => BackupError::File(error),
+            false => corrupt(vec![FileReport::new(path.to_owned(), Err(error))]),
         };
         let path = store.path(number);
         let backup_manifest = store.read(number).map_err(|error| one(&path, error))?;
-        let faults = faults(&store, &backup_manifest);
+        let faults = faults(&store, &backup_manifest)?;
         if !faults.is_empty() {
             return Err(corrupt(faults));
         }
         let engine = engine(&store, &backup_manifest).map_err(|error| one(&path, error))?;
-        let erased = erased_people(&store, &backup_manifest)?;
-        let of_other_journals = store.of_other_journals(backup_manifest.manifest.incarnation)?;
-        Ok(Self { store, backup_manifest, engine, erased, of_other_journals, _lock: lock })
+        let catalog = Catalog::read(&store, &store.numbers()?)?;
+        let of_other_journals = catalog.of_other_journals(backup_manifest.manifest.incarnation);
+        let erased = erased_people(&store, catalog, &backup_manifest)?;
+        let progress = (AtomicU64::new(0), backup_manifest.backup().bytes);
+        Ok(Self {
+            store,
+            backup_manifest,
+            engine,
+            erased,
+            of_other_journals,
+            progress,
+            _lock: lock,
+        })
+    }
+
+    /// Where a log on a server continues after the backup.
+    #[doc(hidden)]
+    pub fn bookmark(&self) -> Option<Bytes> {
+        self.backup_manifest.bookmark.clone()
     }
 
     /// The description of the backup.
@@ -129,9 +149,12 @@ impl WholeBackup {
                         (table_path(&index, name), Some(name))
                     }
                     // Stored in the checkpoint.
-                    Piece::Engine(_) => continue,
+                    Piece::Engine(_) => {
+                        self.advance(length_of(stored));
+                        continue;
+                    }
                 };
-                self.copy(&stored, files, &path, table).await?;
+                self.copy(stored, &**files, &path, table).await?;
             }
             tables.reverse();
             for dir in [&history, &index] {
@@ -148,30 +171,49 @@ impl WholeBackup {
         })
     }
 
-    /// Copies a piece to `path`, and writes the local name into a table.
+    /// Copies the [attached](super::Backups::attach) file `name` to the new file `path`. Its contents are verified and
+    /// durable on return. The caller syncs its directory.
+    ///
+    /// # Errors
+    /// On an I/O error, when the backup has no such file, or when a piece is corrupt.
+    ///
+    /// # Cancel safety
+    /// Dropping the future leaves a partial copy.
+    pub async fn restore_attached(
+        &self,
+        name: &str,
+        files: &dyn Files,
+        path: &Path,
+    ) -> Result<(), BackupError> {
+        let found = self.backup_manifest.attached.iter().find(|(own, _)| own == name);
+        let missing = || SegmentError::foreign(Path::new(name), "the backup does not have it");
+        Ok(self.copy(&found.ok_or_else(missing)?.1, files, path, None).await?)
+    }
+
+    fn advance(&self, bytes: u64) {
+        let (done, all) = &self.progress;
+        let done = done.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        if let Some(report) = &self.store.options.progress {
+            report.get()(done.min(*all), *all);
+        }
+    }
+
+    /// Joins pieces to the file `path`, and writes the local name into a table.
     async fn copy(
         &self,
-        stored: &StoredPiece,
-        files: &Arc<dyn Files>,
+        pieces: &[StoredPiece],
+        files: &dyn Files,
         path: &Path,
         table: Option<TableName>,
     ) -> Result<(), SegmentError> {
-        let from = self.store.piece_path(stored);
-        let source = self.store.files.open(&from, Open::Read).at(&from)?;
-        let file = files.open(path, Open::Create).at(path)?;
-        let (mut hasher, mut buffer, mut at) = (Sha256::new(), vec![0; READ], 0);
-        while at < stored.length {
-            let rest = usize::try_from(stored.length - at).unwrap_or(usize::MAX);
-            let part = &mut buffer[..rest.min(READ)];
-            source.read_at(part, at).at(&from)?;
-            hasher.update(&*part);
-            file.write_at(part, at).at(path)?;
-            at += part.len() as u64;
-        }
-        if <[u8; 32]>::from(hasher.finalize()) != stored.hash {
-            // The piece was verified when the backup was opened.
-            let what = "its contents changed since it was verified";
-            return Err(SegmentError::Damaged { path: from, at: 0, what });
+        let (file, mut at) = (files.open(path, Open::Create).at(path)?, 0);
+        for stored in pieces {
+            self.store.read_piece(stored, &mut |bytes| {
+                file.write_at(bytes, at).at(path)?;
+                at += bytes.len() as u64;
+                self.advance(bytes.len() as u64);
+                Ok(())
+            })?;
         }
         if let Some(name) = table {
             replace_first(&*file, path, name.0)?;
@@ -184,23 +226,18 @@ impl WholeBackup {
 #[inline]
 fn erased_people(
     store: &BackupStore,
+    catalog: Catalog,
     backup: &BackupManifest,
 ) -> Result<ErasedPeople, BackupError> {
-    let list = ErasedPeople::read(&*store.files, &store.dir)?;
+    let list = erased_lists::read(store)?;
     // A backup contains all earlier erasures, so the newest backup can be restored without the list.
     let (number, known) = (backup.number, list.count().max(backup.erased));
-    for later in store.numbers()?.into_iter().rev().take_while(|later| *later > number) {
-        match store.read(later) {
-            Ok(manifest) if manifest.erased > known => {
-                let path = store.dir.join(ERASED_PEOPLE);
-                return Err(BackupError::ErasuresMissing { path, number, later });
-            }
-            // It may be intact, and know of more erasures.
-            Err(error @ SegmentError::Io { .. }) if !error.is_corruption() => {
-                return Err(error.into());
-            }
-            _ => {}
-        }
+    if let Some(later) = catalog.find(number, &|later| later.erased > known)? {
+        return Err(BackupError::ErasuresMissing {
+            path: erased_lists::path(store),
+            number,
+            later,
+        });
     }
-    Ok(list.with_lists_of_nodes(&*store.files, &store.dir)?)
+    Ok(erased_lists::with_lists_of_nodes(store, list)?)
 }

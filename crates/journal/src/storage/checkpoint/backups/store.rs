@@ -1,22 +1,31 @@
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_host::{File, Files, Lock, Open};
+use bytes::Bytes;
+use catga_host::{Files, Lock, Open};
+use prost::Message;
 
-use super::erased_people::{self, ERASED_PEOPLE, ErasedPeople};
+use super::catalog::Catalog;
+use super::erased_people::{self, ERASED_PEOPLE};
 use super::manifest::BackupManifest;
 use super::stored_piece::StoredPiece;
 use super::{BackupError, Backups, Which};
 use crate::gather::Gather;
-use crate::storage::checkpoint::local_pieces::LocalPieces;
-use crate::storage::checkpoint::manifest::Piece;
-use crate::storage::checkpoint::partial_piece::PieceCheck;
-use crate::storage::segment::{AtPath, FileKind, SegmentError, read_whole, write_whole};
+use crate::storage::objects::memory_file;
+use crate::storage::segment::{
+    AtPath, FileKind, SegmentError, SegmentReader, encode_whole, only_frame,
+};
+use crate::{DirectoryObjects, ObjectError, Objects};
 
 const EXTENSION: &str = ".backup";
 
-const PIECES: &str = "pieces";
+pub(super) const PIECES: &str = "pieces";
+pub(super) const CATALOG: &str = "catalog";
+pub(super) const ERASED: &str = "erased";
+pub(super) const UNUSED: &str = "unused";
+pub(super) const PROBE: &str = "probe";
 
 /// The file that is locked while the directory is in use.
 const LOCK: &str = "lock";
@@ -26,11 +35,12 @@ const LOST_AND_FOUND: &str = "lost+found";
 
 #[derive(Clone, Debug)]
 pub(crate) struct BackupStore {
+    pub(super) objects: Arc<dyn Objects>,
+    /// Only for a directory: its lock, its temporary files, and whole files.
     pub(super) files: Arc<dyn Files>,
+    /// The directory, or the address of the bucket.
     pub(super) dir: PathBuf,
-    pub(super) keep: Option<usize>,
-    /// The next backup merges this into the list in the directory.
-    pub(super) erased: ErasedPeople,
+    pub(super) options: Backups,
 }
 
 /// True if a directory with these names contains backups.
@@ -45,7 +55,7 @@ pub(super) fn number(name: &str) -> Option<u64> {
     (file_name(number) == name).then_some(number)
 }
 
-fn file_name(number: u64) -> String {
+pub(super) fn file_name(number: u64) -> String {
     format!("{number:08}{EXTENSION}")
 }
 
@@ -54,46 +64,88 @@ fn file_name(number: u64) -> String {
 /// `.gitkeep`).
 pub(super) fn is_neutral(name: &str) -> bool {
     [PIECES, LOCK, ERASED_PEOPLE, erased_people::UNFINISHED, LOST_AND_FOUND].contains(&name)
+        || [CATALOG, ERASED, UNUSED, PROBE].contains(&name)
         || name.starts_with(erased_people::OF_NODE)
         || name.starts_with('.')
 }
 
+/// The error for an address that no store serves. It omits the rest of the address, which may have a password.
+fn without_store(url: &Path) -> SegmentError {
+    let url = url.to_string_lossy();
+    let scheme = url.split(':').next().unwrap_or_default();
+    let message = match scheme.eq_ignore_ascii_case("s3") {
+        true => "a bucket needs the feature `s3` of `catga`, and the form s3://BUCKET/PREFIX",
+        false => "backups go only to a directory, or to s3://BUCKET/PREFIX",
+    };
+    let shown = if url.contains(['@', '?']) { format!("{scheme}://…") } else { url.to_string() };
+    SegmentError::io(Path::new(&shown), io::Error::new(io::ErrorKind::Unsupported, message))
+}
+
 impl BackupStore {
-    pub(super) fn open(files: &Arc<dyn Files>, dir: &Path) -> Result<Self, BackupError> {
-        let names = files.list(dir).at(dir)?;
+    /// The store of `backups`. Does no I/O.
+    pub(super) fn new(files: &Arc<dyn Files>, backups: &Backups) -> Result<Self, SegmentError> {
+        let dir = backups.dir.clone();
+        let objects: Arc<dyn Objects> = match backups.objects() {
+            Some(objects) => Arc::clone(objects),
+            None if Backups::is_url(&dir) => return Err(without_store(&dir)),
+            None => Arc::new(DirectoryObjects::new(Arc::clone(files), &dir)),
+        };
+        Ok(Self { objects, files: Arc::clone(files), dir, options: backups.clone() })
+    }
+
+    pub(super) fn open(files: &Arc<dyn Files>, backups: &Backups) -> Result<Self, BackupError> {
+        let store = Self::new(files, backups)?;
+        let names = store.names()?;
         if !are_backups(&names) {
             let found = names.iter().find(|name| !is_neutral(name));
             let found = found.map_or("nothing".to_owned(), |name| format!("`{name}`"));
-            return Err(BackupError::NotBackups { dir: dir.to_owned(), found });
+            return Err(BackupError::NotBackups { dir: store.dir, found });
         }
-        let erased = ErasedPeople::default();
-        Ok(Self { files: Arc::clone(files), dir: dir.to_owned(), keep: None, erased })
+        Ok(store)
     }
 
-    /// Opens the directory, and creates it if necessary.
+    /// Opens the store, and creates its directory if necessary.
     pub(crate) async fn make(
         files: &Arc<dyn Files>,
         backups: &Backups,
     ) -> Result<Self, BackupError> {
-        let (dir, keep, erased) = (backups.dir(), backups.keep, backups.erased.clone());
-        files.create_dir(dir).await.at(dir)?;
-        let names = files.list(dir).at(dir)?;
+        let store = Self::new(files, backups)?;
+        if store.is_directory() {
+            files.create_dir(&store.dir).await.at(&store.dir)?;
+        }
+        let names = store.names()?;
         let other = names.iter().find(|name| !is_neutral(name));
         if let Some(found) = other.filter(|_| !are_backups(&names)) {
-            let found = format!("`{found}`");
-            return Err(BackupError::NotBackups { dir: dir.to_owned(), found });
+            return Err(BackupError::NotBackups { dir: store.dir, found: format!("`{found}`") });
         }
-        Ok(Self { files: Arc::clone(files), dir: dir.to_owned(), keep, erased })
+        Ok(store)
     }
 
-    /// Locks the directory.
+    /// False for a bucket, which has no lock.
+    pub(super) fn is_directory(&self) -> bool {
+        self.options.objects.is_none()
+    }
+
+    /// True if `error` says nothing about its object, and further requests would wait for the same error.
+    pub(super) fn is_outage(&self, error: &SegmentError) -> bool {
+        !self.is_directory() && matches!(error, SegmentError::Io { .. }) && !error.is_loss()
+    }
+
+    pub(super) fn in_use(&self) -> BackupError {
+        BackupError::InUse { dir: self.dir.clone() }
+    }
+
+    /// Locks a directory.
     ///
     /// # Errors
     /// When it is locked already, or on an I/O error.
-    pub(crate) fn lock(&self) -> Result<Lock, BackupError> {
+    pub(crate) fn lock(&self) -> Result<Option<Lock>, BackupError> {
+        if !self.is_directory() {
+            return Ok(None);
+        }
         let path = self.dir.join(LOCK);
-        self.files.lock(&path).map_err(|error| match error.kind() {
-            io::ErrorKind::WouldBlock => BackupError::InUse { dir: self.dir.clone() },
+        self.files.lock(&path).map(Some).map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => self.in_use(),
             _ => SegmentError::io(&path, error).into(),
         })
     }
@@ -101,12 +153,12 @@ impl BackupStore {
     /// Locks the directory if it is writable. A copy on a read-only medium needs no lock, since no
     /// backup can be added there.
     pub(super) fn lock_if_any(&self) -> Result<Option<Lock>, BackupError> {
-        if self.files.open(&self.dir.join(LOCK), Open::Read).is_err() {
+        if !self.is_directory() || self.files.open(&self.dir.join(LOCK), Open::Read).is_err() {
             return Ok(None);
         }
         match self.lock() {
             Err(BackupError::File(_)) => Ok(None),
-            locked => locked.map(Some),
+            locked => locked,
         }
     }
 
@@ -123,9 +175,27 @@ impl BackupStore {
         self.pieces_dir().join(stored.name())
     }
 
+    /// The names at the top. A missing directory is an error.
+    pub(super) fn names(&self) -> Result<Vec<String>, SegmentError> {
+        match self.is_directory() {
+            true => self.files.list(&self.dir).at(&self.dir),
+            false => self.objects.list("").at(&self.dir),
+        }
+    }
+
+    pub(super) fn list(&self, folder: &str) -> Result<Vec<String>, SegmentError> {
+        self.objects.list(folder).at(&self.dir.join(folder))
+    }
+
+    pub(super) fn stored_pieces(&self) -> Result<BTreeSet<StoredPiece>, SegmentError> {
+        let mut pieces = BTreeSet::new();
+        pieces.extend(self.list(PIECES)?.iter().filter_map(|name| StoredPiece::of_name(name)));
+        Ok(pieces)
+    }
+
     /// The numbers of all backups, oldest first.
     pub(super) fn numbers(&self) -> Result<Vec<u64>, SegmentError> {
-        let names = self.list(&self.dir)?;
+        let names = self.names()?;
         let mut numbers = names.iter().filter_map(|name| number(name)).gather();
         // Numbers with more than eight digits are not in the order of their names.
         numbers.sort_unstable();
@@ -138,51 +208,79 @@ impl BackupStore {
         let number = match which {
             Which::Latest => numbers.last().copied(),
             Which::Number(number) => Some(number).filter(|number| numbers.contains(number)),
+            Which::Before(time) => {
+                Catalog::read(self, &numbers)?.find(0, &|it| it.at_ms < time.as_millis())?
+            }
         };
         number.ok_or_else(|| BackupError::NoSuchBackup { dir: self.dir.clone(), which, numbers })
     }
 
     /// Reads the manifest of a backup.
     pub(super) fn read(&self, number: u64) -> Result<BackupManifest, SegmentError> {
-        let path = self.path(number);
-        let found = read_whole(&*self.files, &path, FileKind::Backup)?;
-        let foreign = |what| SegmentError::foreign(&path, what);
-        let (own, payload) = found.ok_or_else(|| foreign("it was removed"))?;
+        let found = self.read_if_found(number)?;
+        found.ok_or_else(|| SegmentError::foreign(&self.path(number), "it was removed"))
+    }
+
+    pub(super) fn read_if_found(
+        &self,
+        number: u64,
+    ) -> Result<Option<BackupManifest>, SegmentError> {
+        let foreign = |what| SegmentError::foreign(&self.path(number), what);
+        let found = self.get_frame(&file_name(number), FileKind::Backup)?;
+        let Some((own, payload)) = found else { return Ok(None) };
         if own != number {
             return Err(foreign("it has the number of another backup"));
         }
-        BackupManifest::decode(number, payload).ok_or_else(|| foreign("unknown manifest format"))
+        let manifest = BackupManifest::decode(number, payload);
+        manifest.map(Some).ok_or_else(|| foreign("unknown manifest format"))
     }
 
-    /// Writes the manifest of a backup. Its pieces must be durable.
-    pub(super) async fn write(&self, backup_manifest: &BackupManifest) -> Result<(), SegmentError> {
-        let (number, payload) = (backup_manifest.number, backup_manifest.encode());
-        write_whole(&*self.files, &self.path(number), FileKind::Backup, number, &payload).await
+    /// The first of these manifests that is neither missing nor corrupt.
+    pub(super) fn first_intact(
+        &self,
+        numbers: &mut dyn Iterator<Item = u64>,
+    ) -> Result<Option<BackupManifest>, SegmentError> {
+        let mut manifests = numbers.map(|number| self.read(number));
+        manifests.find(|read| !read.as_ref().is_err_and(SegmentError::is_loss)).transpose()
     }
 
-    /// Verifies the length and the hash of a piece.
-    pub(super) fn check_bytes(&self, stored: &StoredPiece) -> Result<Arc<dyn File>, SegmentError> {
-        let path = self.piece_path(stored);
-        let file = self.files.open(&path, Open::Read).at(&path)?;
-        let corrupt = |what| SegmentError::damaged(&path, 0, what);
-        let length = file.len().at(&path)?;
-        if length != stored.length {
-            return Err(corrupt("its length differs from that in its name"));
+    /// Reads an object that can be made again; empty if it is missing or corrupt.
+    pub(super) fn read_cache<M: Message + Default>(&self, name: &str) -> Result<M, SegmentError> {
+        match self.get_frame(name, FileKind::Backup) {
+            Ok(Some((_, payload))) => Ok(M::decode(payload).unwrap_or_default()),
+            Err(error) if self.is_outage(&error) => Err(error),
+            _ => Ok(M::default()),
         }
-        if StoredPiece::of_file(stored.kind, &*file, &path, length)? != *stored {
-            return Err(corrupt("its hash differs from that in its name"));
-        }
-        Ok(file)
     }
 
-    /// As [`check_bytes`](Self::check_bytes), and also verifies the contents against `piece`.
-    pub(super) fn check(&self, piece: &Piece, stored: &StoredPiece) -> Result<(), SegmentError> {
-        let file = self.check_bytes(stored)?;
-        let (path, length) = (self.piece_path(stored), stored.length);
-        let corrupt = |what| SegmentError::damaged(&path, 0, what);
-        if piece.length() != length {
-            return Err(corrupt("its length differs from that in its manifest"));
+    pub(super) fn get(&self, name: &str) -> Result<Option<Bytes>, SegmentError> {
+        match self.objects.get(name, None) {
+            Err(ObjectError::NotFound) => Ok(None),
+            found => found.map(Some).at(&self.dir.join(name)),
         }
-        PieceCheck::new(piece, &LocalPieces::default()).advance(&file, &path, (length, length))
+    }
+
+    /// The position and the payload of an object with a single frame.
+    pub(super) fn get_frame(
+        &self,
+        name: &str,
+        kind: FileKind,
+    ) -> Result<Option<(u64, Bytes)>, SegmentError> {
+        let Some(bytes) = self.get(name)? else { return Ok(None) };
+        only_frame(&SegmentReader::of(memory_file(bytes), &self.dir.join(name), kind)?).map(Some)
+    }
+
+    pub(super) async fn put_frame(
+        &self,
+        name: &str,
+        kind: FileKind,
+        payload: &[u8],
+    ) -> Result<(), SegmentError> {
+        let bytes = encode_whole(kind, (0, 0), payload);
+        self.objects.put(name, bytes.into()).await.at(&self.dir.join(name))
+    }
+
+    pub(super) async fn delete(&self, name: &str) -> Result<(), SegmentError> {
+        self.objects.delete(name).await.at(&self.dir.join(name))
     }
 }

@@ -4,10 +4,14 @@ use std::path::Path;
 use catga_host::File;
 use sha2::{Digest, Sha256};
 
+use super::store::PIECES;
 use crate::storage::checkpoint::manifest::Piece;
 use crate::storage::segment::{AtPath, SegmentError};
 
 pub(super) const READ: usize = 256 << 10;
+
+/// The maximum size of a piece in a list. One request carries it, and a backup holds one in memory.
+pub(super) const PIECE_BYTES: u64 = 4 << 20;
 
 /// Identifies a piece in the backup directory by its contents.
 ///
@@ -18,6 +22,13 @@ pub(super) struct StoredPiece {
     pub(super) kind: PieceKind,
     pub(super) length: u64,
     pub(super) hash: [u8; 32],
+    /// The number of the backup that has stored it, so that a deleted name is never needed again. Zero for a whole file.
+    pub(super) born: u64,
+}
+
+/// The size of the file that consists of `pieces`.
+pub(super) fn length_of(pieces: &[StoredPiece]) -> u64 {
+    pieces.iter().map(|piece| piece.length).sum()
 }
 
 /// The kind of a piece, as in its file name.
@@ -28,10 +39,11 @@ pub(super) enum PieceKind {
     Tail = 2,
     Index = 3,
     Engine = 4,
+    Attached = 5,
 }
 
 impl PieceKind {
-    const ALL: [Self; 4] = [Self::History, Self::Tail, Self::Index, Self::Engine];
+    const ALL: [Self; 5] = [Self::History, Self::Tail, Self::Index, Self::Engine, Self::Attached];
 
     pub(super) fn of(piece: &Piece) -> Self {
         match piece {
@@ -52,6 +64,7 @@ impl PieceKind {
             Self::Tail => "tail",
             Self::Index => "index",
             Self::Engine => "engine",
+            Self::Attached => "attached",
         }
     }
 }
@@ -74,7 +87,16 @@ impl StoredPiece {
             hasher.update(&*part);
             at += part.len() as u64;
         }
-        Ok(Self { kind, length, hash: hasher.finalize().into() })
+        Ok(Self { kind, length, hash: hasher.finalize().into(), born: 0 })
+    }
+
+    pub(super) fn of_bytes(kind: PieceKind, bytes: &[u8], born: u64) -> Self {
+        Self { kind, length: bytes.len() as u64, hash: Sha256::digest(bytes).into(), born }
+    }
+
+    /// Its name in the store.
+    pub(super) fn object(&self) -> String {
+        format!("{PIECES}/{self}")
     }
 
     pub(super) fn name(&self) -> String {
@@ -85,7 +107,8 @@ impl StoredPiece {
     pub(super) fn of_name(name: &str) -> Option<Self> {
         let (stem, extension) = name.rsplit_once('.')?;
         let kind = PieceKind::ALL.into_iter().find(|kind| kind.extension() == extension)?;
-        let (hex, length) = stem.split_once('-')?;
+        let (hex, rest) = stem.split_once('-')?;
+        let (length, born) = rest.split_once('-').unwrap_or((rest, "0"));
         let length = u64::from_str_radix(length, 16).ok()?;
         let mut hash = [0; 32];
         if hex.len() != 64 || !hex.is_ascii() {
@@ -94,7 +117,7 @@ impl StoredPiece {
         for (byte, place) in hash.iter_mut().zip((0..).step_by(2)) {
             *byte = u8::from_str_radix(&hex[place..place + 2], 16).ok()?;
         }
-        let stored = Self { kind, length, hash };
+        let stored = Self { kind, length, hash, born: born.parse().ok()? };
         (stored.name() == name).then_some(stored)
     }
 }
@@ -104,7 +127,11 @@ impl fmt::Display for StoredPiece {
         for byte in self.hash {
             write!(f, "{byte:02x}")?;
         }
-        write!(f, "-{:016x}.{}", self.length, self.kind.extension())
+        write!(f, "-{:016x}", self.length)?;
+        if self.born > 0 {
+            write!(f, "-{}", self.born)?;
+        }
+        write!(f, ".{}", self.kind.extension())
     }
 }
 
@@ -114,8 +141,8 @@ mod tests {
 
     #[test]
     fn file_name_round_trips_and_others_are_rejected() {
-        for kind in PieceKind::ALL {
-            let stored = StoredPiece { kind, length: 4096, hash: [0xa7; 32] };
+        for (born, kind) in (0..).zip(PieceKind::ALL) {
+            let stored = StoredPiece { kind, length: 4096, hash: [0xa7; 32], born };
             assert_eq!(StoredPiece::of_name(&stored.name()), Some(stored));
             assert_eq!(PieceKind::of_code(kind as u32), Some(kind));
             assert_eq!(StoredPiece::of_name(&stored.name().to_uppercase()), None);

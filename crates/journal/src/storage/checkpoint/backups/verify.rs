@@ -2,75 +2,123 @@
 //!
 //! Only the tools call this code. With `#[inline]` their crate compiles it, which a debug build does not optimize.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use catga_core::sorted::VecMap;
+use bytes::Bytes;
 use catga_engine::{Engine, Limits};
-use catga_host::Open;
 
-use super::erased_people::{ERASED_PEOPLE, ErasedPeople, is_of_node};
+use super::erased_lists;
+use super::erased_people::{ERASED_PEOPLE, is_of_node};
+use super::error::NAMED_MAX;
 use super::manifest::BackupManifest;
-use super::store::{BackupStore, is_neutral, number};
+use super::store::{BackupStore, ERASED, PIECES, is_neutral, number};
 use super::stored_piece::StoredPiece;
 use crate::FileReport;
 use crate::gather::Gather;
-use crate::storage::checkpoint::manifest::Piece;
-use crate::storage::checkpoint::partial_piece::read_all;
 use crate::storage::plural::counted_noun;
-use crate::storage::segment::{AtPath, SegmentError};
+use crate::storage::segment::SegmentError;
 
-/// The backups that need a piece, each with its description of it.
-type PieceReferences = VecMap<StoredPiece, Vec<(u64, Piece)>>;
+/// The state of a piece, and the backups that need it.
+#[derive(Default)]
+struct CheckedPiece {
+    fault: Option<String>,
+    /// The first few of them.
+    numbers: Vec<u64>,
+    last: u64,
+}
 
-/// Verifies every byte of every backup. Reports each file once.
+/// Verifies each piece and each file once, however many backups share it.
+struct Verifier<'a> {
+    store: &'a BackupStore,
+    pieces: BTreeMap<StoredPiece, CheckedPiece>,
+    /// The first pieces of the files whose contents were verified. Later states of the growing segment are verified by
+    /// their hashes only, since each would read the whole segment again.
+    files: BTreeSet<StoredPiece>,
+}
+
+impl<'a> Verifier<'a> {
+    fn new(store: &'a BackupStore) -> Self {
+        Self { store, pieces: BTreeMap::new(), files: BTreeSet::new() }
+    }
+
+    /// Verifies the pieces of a backup. Fails only for an outage.
+    #[inline]
+    fn check(&mut self, backup: &BackupManifest) -> Result<(), SegmentError> {
+        for stored in backup.stored() {
+            if !self.pieces.contains_key(&stored) {
+                self.note(stored, self.store.check_bytes(&stored))?;
+            }
+            let piece = self.pieces.entry(stored).or_default();
+            if piece.last != backup.number && piece.numbers.len() < NAMED_MAX {
+                piece.numbers.push(backup.number);
+            }
+            piece.last = backup.number;
+        }
+        // That would download a bucket twice. Its hashes cover bytes that were verified when they were stored.
+        if self.store.is_directory() {
+            for (piece, stored) in backup.pieces() {
+                if self.files.insert(stored[0]) && self.are_intact(stored) {
+                    self.note(stored[0], self.store.check_contents(&piece, stored))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn note(
+        &mut self,
+        stored: StoredPiece,
+        checked: Result<(), SegmentError>,
+    ) -> Result<(), SegmentError> {
+        match checked {
+            Err(error) if self.store.is_outage(&error) => return Err(error),
+            checked => self.pieces.entry(stored).or_default().fault = checked.err().map(describe),
+        }
+        Ok(())
+    }
+
+    fn are_intact(&self, pieces: &[StoredPiece]) -> bool {
+        pieces.iter().all(|stored| self.pieces.get(stored).is_some_and(|it| it.fault.is_none()))
+    }
+}
+
+/// Verifies every byte of every backup. Reports each file once. Fails only for an outage.
 #[inline]
-pub(super) fn verify(store: &BackupStore) -> Vec<FileReport> {
-    let mut reports = Vec::new();
-    let mut references = PieceReferences::new();
-    let names = match store.list(&store.dir) {
+pub(super) fn verify(store: &BackupStore) -> Result<Vec<FileReport>, SegmentError> {
+    let names = match store.names() {
         Ok(names) => names,
-        Err(error) => return vec![FileReport::new(store.dir.clone(), Err(error))],
+        Err(error) => return Ok(vec![FileReport::new(store.dir.clone(), Err(error))]),
     };
-    let mut records = Vec::new();
+    let (mut verifier, mut reports, mut most_erased) = (Verifier::new(store), Vec::new(), (0, 0));
     for name in names.iter().filter(|name| !is_neutral(name)) {
         let path = store.dir.join(name);
-        let Some(number) = number(name) else {
-            reports.push(superfluous(path));
-            continue;
-        };
-        match store.read(number) {
-            Ok(backup_manifest) => records.push((path, backup_manifest)),
-            Err(error) => reports.push(FileReport::new(path, Err(error))),
+        match number(name).map(|number| store.read_if_found(number)) {
+            None => reports.push(superfluous(path)),
+            Some(Ok(None)) => {}
+            Some(Ok(Some(backup))) => {
+                most_erased = most_erased.max((backup.erased, backup.number));
+                verifier.check(&backup)?;
+                // An error in a piece is reported for that piece.
+                let found = match backup.files.last().is_some_and(|it| verifier.are_intact(it)) {
+                    true => engine(store, &backup).map(drop),
+                    false => Ok(()),
+                };
+                reports.push(FileReport::new(path, found.map(|()| described(&backup))));
+            }
+            Some(Err(error)) if store.is_outage(&error) => return Err(error),
+            Some(Err(error)) => reports.push(FileReport::new(path, Err(error))),
         }
     }
-    let is_listed = names.iter().any(|name| name == ERASED_PEOPLE);
-    let most_erased = records.iter().map(|(_, backup)| (backup.erased, backup.number)).max();
-    reports.extend(erased_people(store, is_listed, most_erased.unwrap_or_default()));
-    for path in names.iter().filter(|name| is_of_node(name)).map(|name| store.dir.join(name)) {
-        let found = ErasedPeople::read_file(&*store.files, &path);
-        reports
-            .push(FileReport::new(path, found.map(|it| counted_noun(it.count(), "erased person"))));
+    let is_listed = names.iter().any(|name| name == ERASED_PEOPLE || name == ERASED);
+    reports.extend(erased_people(store, is_listed, most_erased));
+    for name in names.iter().filter(|name| is_of_node(name)) {
+        let found = erased_lists::read_one(store, name);
+        let found = found.map(|it| counted_noun(it.unwrap_or_default().count(), "erased person"));
+        reports.push(FileReport::new(store.dir.join(name), found));
     }
-    for (_, backup_manifest) in &records {
-        for (piece, stored) in backup_manifest.pieces() {
-            references.entry(stored).or_default().push((backup_manifest.number, piece));
-        }
-    }
-    let pieces = pieces(store, &references);
-    for (path, backup_manifest) in records {
-        let is_intact = |stored: &StoredPiece| {
-            let path = store.piece_path(stored);
-            pieces.iter().any(|report| report.path == path && report.found.is_ok())
-        };
-        // An error in a piece is reported for that piece.
-        let found = match backup_manifest.stored.last().is_some_and(is_intact) {
-            true => engine(store, &backup_manifest).map(drop),
-            false => Ok(()),
-        };
-        reports.push(FileReport::new(path, found.map(|()| described(&backup_manifest))));
-    }
-    reports.extend(pieces);
-    reports
+    reports.extend(pieces(store, &verifier.pieces));
+    Ok(reports)
 }
 
 /// Verifies the list of erased people, which had `expected` people at the backup `number`. None if
@@ -84,7 +132,7 @@ fn erased_people(
     if !is_listed && expected == 0 {
         return None;
     }
-    let found = match ErasedPeople::read(&*store.files, &store.dir).map(|list| list.count()) {
+    let found = match erased_lists::read(store).map(|list| list.count()) {
         Ok(count) if count >= expected => Ok(counted_noun(count, "erased person")),
         Ok(_) => Err(format!(
             "is {}; it had {} at backup {number}, and earlier backups need it",
@@ -93,19 +141,27 @@ fn erased_people(
         )),
         Err(error) => Err(error.to_string()),
     };
-    Some(FileReport::new(store.dir.join(ERASED_PEOPLE), found))
+    Some(FileReport::new(erased_lists::path(store), found))
 }
 
-/// The missing and corrupt pieces of one backup.
+/// The missing and corrupt pieces of one backup. For a bucket only the missing ones: the restore finds the others, so
+/// that nothing is downloaded twice.
 #[inline]
-pub(super) fn faults(store: &BackupStore, backup_manifest: &BackupManifest) -> Vec<FileReport> {
-    let pieces = backup_manifest.pieces();
-    let checked = pieces.iter().map(|(piece, stored)| (stored, store.check(piece, stored)));
-    let wrong = checked.filter_map(|(stored, checked)| Some((stored, checked.err()?)));
-    let report = |(stored, error): (&StoredPiece, SegmentError)| {
-        FileReport::new(store.piece_path(stored), Err(describe(error)))
-    };
-    wrong.map(report).gather()
+pub(super) fn faults(
+    store: &BackupStore,
+    backup: &BackupManifest,
+) -> Result<Vec<FileReport>, SegmentError> {
+    let report =
+        |stored: &StoredPiece, fault: &str| FileReport::new(store.piece_path(stored), Err(fault));
+    if !store.is_directory() {
+        let found = store.stored_pieces()?;
+        let missing = backup.stored().filter(|stored| !found.contains(stored));
+        return Ok(missing.map(|stored| report(&stored, "is missing")).gather());
+    }
+    let mut verifier = Verifier::new(store);
+    verifier.check(backup)?;
+    let checked = verifier.pieces.iter();
+    Ok(checked.filter_map(|(stored, it)| Some(report(stored, it.fault.as_ref()?))).gather())
 }
 
 /// Reads the engine of a backup with intact pieces, and checks that it can be decoded.
@@ -113,11 +169,9 @@ pub(super) fn faults(store: &BackupStore, backup_manifest: &BackupManifest) -> V
 pub(super) fn engine(
     store: &BackupStore,
     backup_manifest: &BackupManifest,
-) -> Result<bytes::Bytes, SegmentError> {
-    let path =
-        backup_manifest.stored.last().map_or_else(PathBuf::new, |stored| store.piece_path(stored));
-    let file = store.files.open(&path, Open::Read).at(&path)?;
-    let engine = read_all(&*file, &path, backup_manifest.manifest.engine.length)?;
+) -> Result<Bytes, SegmentError> {
+    let stored = backup_manifest.files.last().map_or(&[][..], Vec::as_slice);
+    let (path, engine) = (store.file_path(stored), Bytes::from(store.read_file(stored)?));
     let restored = Engine::restore(&engine, Limits::default());
     match restored.map(|engine| engine.offset() == backup_manifest.manifest.offset()) {
         Ok(true) => Ok(engine),
@@ -130,28 +184,24 @@ pub(super) fn engine(
 }
 
 #[inline]
-fn pieces(store: &BackupStore, references: &PieceReferences) -> Vec<FileReport> {
+fn pieces(
+    store: &BackupStore,
+    references: &BTreeMap<StoredPiece, CheckedPiece>,
+) -> Vec<FileReport> {
     let mut reports = Vec::new();
-    for (stored, references) in references {
-        let mut checked = Ok(());
-        let mut checked_pieces: Vec<&Piece> = Vec::new();
-        for (_, piece) in references {
-            // Consecutive backups mostly describe a piece identically, so it is verified only once.
-            if checked.is_ok() && !checked_pieces.contains(&piece) {
-                checked = store.check(piece, stored);
-                checked_pieces.push(piece);
-            }
-        }
-        let numbers = references.iter().map(|(number, _)| number.to_string()).gather();
-        let of = numbers.join(", ");
-        let found = match checked {
-            Ok(()) => Ok(format!("{}, of backup {of}", counted_noun(stored.length, "byte"))),
-            Err(error) => Err(format!("{}; backup {of} needs it", describe(error))),
+    for (stored, CheckedPiece { fault, numbers, last }) in references {
+        let of = match numbers[..] {
+            [first, .., named] if named != *last => format!("{first} to {last}"),
+            _ => numbers.iter().map(ToString::to_string).gather().join(", "),
+        };
+        let found = match fault {
+            None => Ok(format!("{}, of backup {of}", counted_noun(stored.length, "byte"))),
+            Some(fault) => Err(format!("{fault}; backup {of} needs it")),
         };
         reports.push(FileReport::new(store.piece_path(stored), found));
     }
     let dir = store.pieces_dir();
-    match store.list(&dir) {
+    match store.list(PIECES) {
         Ok(names) => {
             let is_referenced = |name: &String| {
                 StoredPiece::of_name(name).is_some_and(|stored| references.contains_key(&stored))

@@ -36,7 +36,7 @@ fn archive(choices: &mut Choices<'_>) -> archive::ArchiveManifest {
     archive::ArchiveManifest { sealed, tail }
 }
 
-fn manifest(choices: &mut Choices<'_>) -> Manifest {
+pub(crate) fn manifest(choices: &mut Choices<'_>) -> Manifest {
     let mark = |choices: &mut Choices<'_>| TableFingerprint {
         name: TableName(choices.number()),
         length: choices.number(),

@@ -1,0 +1,49 @@
+use catga_core::{NodeName, Timestamp};
+use catga_fuzz::{Choices, allocated};
+
+use super::manifest::{BackupManifest, Format};
+use super::stored_piece::{PieceKind, StoredPiece};
+use crate::storage::checkpoint::fuzz::formats::manifest;
+
+fn backup(choices: &mut Choices<'_>) -> BackupManifest {
+    let (manifest, has_lists) = (manifest(choices), choices.flip());
+    let mut file = |kind| -> Vec<StoredPiece> {
+        let count = if has_lists { 1 + choices.below(3) } else { 1 };
+        (0..count)
+            .map(|_| StoredPiece::of_bytes(kind, &[choices.byte()], choices.number()))
+            .collect()
+    };
+    BackupManifest {
+        number: 1,
+        format: if has_lists { Format::Lists } else { Format::WholeFiles },
+        files: manifest.pieces().iter().map(|piece| file(PieceKind::of(piece))).collect(),
+        attached: vec![("view".to_owned(), file(PieceKind::Attached))],
+        manifest,
+        cluster: "shop".to_owned(),
+        node: NodeName::new("node1"),
+        at: Timestamp::from_millis(choices.number()),
+        new: (choices.number(), choices.number()),
+        lacking: vec!["sales".to_owned()],
+        erased: choices.number(),
+        is_thinned: choices.flip(),
+        bookmark: choices.flip().then(|| "bookmark".into()),
+    }
+}
+
+#[test]
+fn backup_manifest_round_trips_or_is_rejected() {
+    catga_fuzz::target!(1_000, 1024, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let backup = backup(&mut choices);
+        let mut bytes = backup.encode();
+        assert_eq!(BackupManifest::decode(1, bytes.clone().into()), Some(backup));
+        choices.change(&mut bytes);
+        let (read, memory) = allocated(|| BackupManifest::decode(1, bytes.clone().into()));
+        assert!(memory.largest <= 64 * bytes.len() + 1024, "{memory:?}");
+        if let Some(read) = read {
+            assert!(read.pieces().iter().all(|(_, stored)| !stored.is_empty()));
+            assert!(read.stored().all(|it| StoredPiece::of_name(&it.name()) == Some(it)));
+            assert_eq!(BackupManifest::decode(1, read.encode().into()), Some(read));
+        }
+    });
+}

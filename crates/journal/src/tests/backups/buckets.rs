@@ -1,0 +1,184 @@
+//! Backups in a store without a lock.
+
+use catga_core::Timestamp;
+use catga_host::BoxFuture;
+use parking_lot::Mutex;
+
+use super::bucket::Bucket;
+use super::erasures::list_of;
+use super::*;
+use crate::conformance::check_objects;
+use crate::{DirectoryObjects, Objects};
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+impl Fixture {
+    /// Adds an effect, lets `hours` pass, and makes a backup.
+    pub(super) async fn back_up_after(&mut self, hours: u32, into: &Backups) -> Backup {
+        self.append(10).await;
+        self.host.step_wall(HOUR * hours);
+        self.try_back_up(into.clone()).await.expect("a backup")
+    }
+
+    fn begin(&self, into: Backups) -> BoxFuture<'static, Result<Backup, BackupError>> {
+        self.replica.backup(into, self.replica.applied().get())
+    }
+
+    /// Checks that all backups are intact, and returns their numbers.
+    fn intact(&self, backups: &Backups) -> Vec<u64> {
+        let reports = backups.verify(&self.files()).expect("backups");
+        assert_eq!(reports.iter().find(|report| report.found.is_err()), None);
+        backups.list(&self.files()).expect("backups").into_keys().collect()
+    }
+}
+
+#[test]
+fn stores_conform_unless_they_ignore_conditions() {
+    catga_testkit::run(1, async |host| {
+        assert_eq!(check_objects(&DirectoryObjects::new(host.files(), "/objects")).await, Ok(()));
+        assert_eq!(check_objects(&Bucket::default()).await, Ok(()));
+        let (bucket, backups) = Bucket::with_backups();
+        bucket.state.lock().ignores_conditions = true;
+        assert!(check_objects(&*bucket).await.is_err_and(|why| why.contains("item 3")));
+        bucket.state.lock().objects.clear();
+        let fixture = Fixture::new(1).await;
+        for (into, why) in [(backups, "conditional writes"), ("s3://a:secret@b".into(), "`s3`")] {
+            let error = fixture.try_back_up(into).await.expect_err(why).to_string();
+            assert!(error.contains(why) && !error.contains("secret"), "{error}");
+        }
+    });
+}
+
+#[test]
+fn restore_downloads_once_reports_progress_and_finds_corruption() {
+    catga_testkit::run(1, async |host| {
+        let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        fixture.append(100_000).await;
+        let backup = fixture.back_up_after(0, &backups).await;
+        let (files, reports) = (host.files(), Arc::new(Mutex::new(Vec::new())));
+        let noted = Arc::clone(&reports);
+        let backups = backups.on_progress(move |done, all| noted.lock().push((done, all)));
+        check_restored_from(&backups, &files, Which::Latest, &fixture.entries).await;
+        assert!(bucket.state.lock().read_bytes < backup.bytes * 3 / 2);
+        assert_eq!(reports.lock().len() as u64, backup.pieces);
+        assert_eq!(reports.lock().last(), Some(&(backup.bytes, backup.bytes)));
+
+        let names = bucket.list("pieces").expect("listed");
+        let name = names.iter().find(|name| name.ends_with(".history")).expect("a segment");
+        bucket.put(&format!("pieces/{name}"), "other".into()).await.expect("stored");
+        let whole = backups.whole(&files, Which::Latest).expect("all pieces exist");
+        let error = whole.restore(&files, "/data".as_ref(), NEXT_LIFE).await.expect_err("corrupt");
+        assert!(error.to_string().contains(name), "{error}");
+    });
+}
+
+#[test]
+fn backups_are_thinned_and_selected_with_few_requests() {
+    catga_testkit::run(1, async |_| {
+        let (mut fixture, (bucket, manual)) = (Fixture::new(1).await, Bucket::with_backups());
+        let (files, thinned) = (fixture.files(), manual.clone().thinned());
+        // Backup N is made N and a half hours after a midnight.
+        fixture.host.set_wall(Timestamp::from_millis(30_000 * 86_400_000 + 1_800_000));
+        let mut made = vec![fixture.back_up_after(1, &manual).await];
+        while made.len() < 80 {
+            bucket.state.lock().requests = 0;
+            fixture.host.step_wall(Duration::from_secs(1));
+            made.push(fixture.back_up_after(1, &thinned).await);
+        }
+        let requests = || std::mem::take(&mut bucket.state.lock().requests);
+        assert!(requests() <= 20);
+        assert_eq!(manual.newest(&files).expect("read").as_ref(), made.last());
+        assert_eq!(requests(), 2);
+        for (before, expected) in [(70, 69), (40, 23)] {
+            let whole = manual.whole(&files, Which::Before(made[before - 1].at)).expect("one");
+            assert_eq!(whole.backup().number, expected);
+            assert!(requests() <= 15);
+        }
+        let early = manual.whole(&files, Which::Before(made[0].at));
+        assert!(matches!(early, Err(BackupError::NoSuchBackup { .. })));
+        bucket.put("catalog", "corrupt".into()).await.expect("stored");
+        check_restored_from(&manual, &files, Which::Before(made[50].at), &fixture.entries).await;
+        let expected: Vec<u64> = [1, 23, 47].into_iter().chain(57..=80).collect();
+        assert_eq!(fixture.intact(&manual), expected);
+    });
+}
+
+#[test]
+fn pieces_outlive_their_manifest_by_a_day() {
+    catga_testkit::run(1, async |host| {
+        let (mut fixture, (_, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        let (files, backups) = (host.files(), backups.keep(1));
+        fixture.back_up_after(0, &backups).await;
+        let running = backups.whole(&files, Which::Latest).expect("it is whole");
+        fixture.back_up_after(100, &backups).await;
+        fixture.back_up_after(23, &backups).await;
+        running.restore(&files, "/early".as_ref(), NEXT_LIFE).await.expect("its pieces are kept");
+        fixture.back_up_after(12, &backups).await;
+        running.restore(&files, "/late".as_ref(), NEXT_LIFE).await.expect_err("they are deleted");
+        assert_eq!(fixture.intact(&backups), [4]);
+    });
+}
+
+/// With `keep(1)`, the number of the stalled backup is free again, and its pieces are deleted.
+#[test]
+fn stalled_backup_starts_over_after_others_have_overtaken_it() {
+    for (part, keep) in [(".backup", 9), (".backup", 1), ("pieces/", 1), ("probe", 1)] {
+        catga_testkit::run(1, async |_| {
+            let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+            fixture.back_up_after(0, &backups).await;
+            fixture.append(10).await;
+            let slow = fixture.begin(backups.clone());
+            let others = Box::pin(async {
+                for _ in 0..4 {
+                    fixture.back_up_after(25, &backups.clone().keep(keep)).await;
+                }
+            });
+            let late = bucket.stalling(part, slow, others).await.expect("a backup");
+            assert_eq!((late.number, late.position.offset), (6, fixture.replica.applied().get()));
+            assert_eq!(fixture.intact(&backups).len(), keep.min(5) + 1);
+            check_restored_from(&backups, &fixture.files(), Which::Latest, &fixture.entries).await;
+        });
+    }
+}
+
+#[test]
+fn lost_answers_and_outages_harm_no_backup() {
+    catga_testkit::run(1, async |_| {
+        let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        bucket.state.lock().loses_answers = true;
+        assert_eq!(fixture.back_up_after(0, &backups).await.number, 1);
+        fixture.append(10).await;
+        for failing in ["", "pieces/", "00000001", "00000002", "catalog"] {
+            bucket.state.lock().failing = Some(failing);
+            fixture.try_back_up(backups.clone().keep(1)).await.expect_err(failing);
+        }
+        bucket.state.lock().failing = None;
+        fixture.back_up_after(0, &backups).await;
+        assert_eq!(fixture.intact(&backups), [1, 2]);
+    });
+}
+
+#[test]
+fn racing_writers_lose_no_erased_person() {
+    catga_testkit::run(1, async |_| {
+        let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        let with = |id| backups.clone().with_erased(list_of(&[id]));
+        fixture.back_up_after(0, &backups).await;
+        fixture.back_up_after(0, &with("ann")).await;
+        let slow = fixture.begin(with("bob"));
+        let other = Box::pin(async { drop(fixture.back_up_after(0, &with("cid")).await) });
+        bucket.stalling("erased/", slow, other).await.expect("a backup");
+        let first = || backups.whole(&fixture.files(), Which::Number(1));
+        let erased = first().and_then(|whole| whole.erased_people()).expect("the list");
+        assert!(erased.ids().eq(["ann", "bob", "cid"]), "{erased:?}");
+
+        let name = format!("erased/{}", bucket.list("erased").expect("one list").concat());
+        bucket.state.lock().failing = Some("erased/");
+        assert!(first().is_err());
+        bucket.state.lock().failing = None;
+        bucket.put(&name, "corrupt".into()).await.expect("stored");
+        assert!(first().is_err());
+        bucket.delete(&name).await.expect("deleted");
+        assert!(matches!(first(), Err(BackupError::ErasuresMissing { .. })));
+    });
+}

@@ -1,0 +1,46 @@
+//! A bucket that every later build must restore. `GOLDEN_BUCKET=DIR` writes one.
+
+use catga_host::Disk;
+
+use super::erasures::list_of;
+use super::*;
+use crate::DirectoryObjects;
+use crate::storage::objects::memory_file;
+
+fn bucket_in(dir: &Path) -> Backups {
+    Backups::new("s3://golden").in_objects(Arc::new(DirectoryObjects::new(Arc::new(Disk), dir)))
+}
+
+async fn write(dir: &Path) {
+    let mut fixture = Fixture::new(1).await;
+    fixture.raise_engine().await;
+    let backups = bucket_in(dir).attach("view", memory_file("a view".into()));
+    let backups = backups.lacking(vec!["sales".to_owned()]).thinned().keep(3);
+    for id in ["ann", "bob", "cid", "dan"] {
+        fixture.back_up_after(12, &backups.clone().with_erased(list_of(&[id]))).await;
+    }
+}
+
+#[test]
+fn golden_bucket_restores_also_as_a_directory() {
+    catga_testkit::run(1, async |host| {
+        let mut dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/bucket");
+        if let Some(new) = std::env::var_os("GOLDEN_BUCKET") {
+            dir = new.into();
+            Box::pin(write(&dir)).await;
+        }
+        let (disk, files): (Arc<dyn Files>, _) = (Arc::new(Disk), host.files());
+        for (backups, into) in [(bucket_in(&dir), "/one"), (Backups::new(&dir), "/other")] {
+            assert!(backups.verify(&disk).expect("backups").iter().all(|it| it.found.is_ok()));
+            let newest = backups.newest(&disk).expect("read").expect("a backup");
+            let whole = backups.whole(&disk, Which::Before(newest.at)).expect("it is whole");
+            assert!(whole.backup().number == 3 && whole.backup().lacking == ["sales"]);
+            assert!(whole.erased_people().expect("read").ids().eq(["ann", "bob", "cid", "dan"]));
+            let (into, view) = (Path::new(into), Path::new(into).join("view"));
+            whole.restore(&files, into, NEXT_LIFE).await.expect("restored");
+            assert!(verify_history(&files, into).iter().all(|it| it.found.is_ok()));
+            whole.restore_attached("view", &*files, &view).await.expect("restored");
+            assert_eq!(host.disk().contents(&view).expect("there"), b"a view");
+        }
+    });
+}
