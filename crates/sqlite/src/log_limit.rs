@@ -117,3 +117,29 @@ fn empty(writer: &Connection, wait: Duration) -> Result<bool> {
     writer.busy_timeout(BUSY_WAIT)?;
     is_busy.map(|is_busy: bool| !is_busy)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_restarts_once_a_long_read_has_ended() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let location = Location::File(dir.path().join("a.db"));
+        let mut limit = LogLimit::new(&location);
+        let (writer, reader) = (location.writer().expect("open"), location.reader().expect("open"));
+        writer.execute_batch("create table a (b)").expect("created");
+        reader.execute_batch("begin; select * from a").expect("it reads");
+        writer.execute_batch("insert into a values (zeroblob(9 << 20))").expect("written");
+        let writer_has_work = [(); 2].map(|()| {
+            limit.apply(&writer);
+            limit.copy.wait()
+        });
+        assert_eq!(writer_has_work, [true, false]);
+        drop(reader);
+        limit.apply(&writer);
+        assert!(limit.copy.wait() && location.bytes() > Some(9 << 20));
+        writer.execute_batch("insert into a values (1)").expect("written");
+        assert_eq!(location.log_bytes(), COPY_BYTES);
+    }
+}

@@ -17,6 +17,8 @@ pub struct Allocated {
 }
 
 thread_local! {
+    /// The bytes that the thread has allocated and not freed, and their peak.
+    static HELD: Cell<(isize, isize)> = const { Cell::new((0, 0)) };
     static ALLOCATED: Cell<Allocated> = const { Cell::new(Allocated { largest: 0, total: 0 }) };
 }
 
@@ -37,7 +39,17 @@ pub fn allocated<T>(run: impl FnOnce() -> T) -> (T, Allocated) {
     (result, ALLOCATED.get())
 }
 
+/// The most bytes by which the heap of this thread has grown since the last call.
+pub fn take_heap_peak() -> usize {
+    HELD.take().1.unsigned_abs()
+}
+
+fn hold(change: isize) {
+    let _ = HELD.try_with(|held| held.update(|(now, peak)| (now + change, peak.max(now + change))));
+}
+
 fn count(bytes: usize) {
+    hold(bytes as isize);
     // The value may be destroyed already while the thread ends.
     let _ = ALLOCATED.try_with(|allocated| {
         let Allocated { largest, total } = allocated.get();
@@ -59,11 +71,13 @@ unsafe impl GlobalAlloc for CountingAllocator {
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
+        hold(-(layout.size() as isize));
         count(bytes);
         unsafe { System.realloc(pointer, layout, bytes) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        hold(-(layout.size() as isize));
         unsafe { System.dealloc(pointer, layout) }
     }
 }

@@ -17,7 +17,7 @@ mod target;
 mod tier;
 mod trials;
 
-pub use allocations::{Allocated, CountingAllocator, allocated};
+pub use allocations::{Allocated, CountingAllocator, allocated, take_heap_peak};
 #[doc(hidden)]
 pub use bolero;
 pub use choices::Choices;

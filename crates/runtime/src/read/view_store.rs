@@ -329,6 +329,20 @@ mod tests {
         assert_eq!(store.others(&["x"]), [""; 0]);
     }
 
+    /// `GOLDEN_VIEW_FRAMES=DIR` writes such a directory.
+    #[tokio::test]
+    async fn a_checkpoint_of_several_frames_keeps_its_format() {
+        let (key, state) = (CheckpointKey { projection: "orders", ..ORDERS }, b"a state".repeat(9));
+        let dir = tempfile::tempdir().expect("a directory");
+        let new = std::env::var_os("GOLDEN_VIEW_FRAMES").map_or(dir.path().to_owned(), Into::into);
+        let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/view-frames");
+        let [new, golden] = [new, golden].map(|dir| ViewStore::new(Arc::new(Disk), dir));
+        new.write(&key, (Offset(3), Some(5)), &state).await.expect("written");
+        assert_eq!(golden.read(&key).expect("readable"), Some((Offset(3), state.into())));
+        let bytes = |store: &ViewStore| std::fs::read(store.path("orders")).expect("there");
+        assert_eq!(bytes(&new), bytes(&golden));
+    }
+
     #[tokio::test]
     async fn each_flipped_bit_makes_a_checkpoint_unreadable() {
         let dir = tempfile::tempdir().expect("a directory");

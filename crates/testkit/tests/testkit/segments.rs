@@ -1,10 +1,13 @@
 //! Segment files in every state after a power loss.
 
+use std::io::{Read, Write};
 use std::path::Path;
+use std::sync::Arc;
 
 use catga::host::Files;
 use catga_journal::segment::{
-    FileKind, FrameKind, Head, SegmentReader, SegmentWriter, Tail, read_whole, write_whole,
+    FileKind, FrameKind, Head, PayloadReader, PayloadWriter, SegmentReader, SegmentWriter, Tail,
+    read_whole, write_whole,
 };
 use catga_testkit::disk::{CrashStates, Lost, SimDisk};
 
@@ -144,6 +147,38 @@ fn a_small_file_is_replaced_atomically() {
             let promised = promises[kept].1;
             let next = Some(promised.unwrap_or(0) + 1);
             assert!([promised, next].contains(&found), "after {}: {found:?}", state.after);
+        }
+    });
+}
+
+#[test]
+fn a_payload_of_several_frames_is_replaced_atomically() {
+    catga_testkit::block_on(async {
+        let disk = Arc::new(SimDisk::new(1));
+        disk.record();
+        let mut promises = vec![0];
+        let text = |number: u64| "x".repeat(number as usize * 333);
+        for number in 1..8 {
+            let mut file = PayloadWriter::create(disk.clone(), at("/f.new")).expect("created");
+            file.limit_frames(666);
+            file.write_all(text(number).as_bytes()).expect("written");
+            file.finish(FileKind::View, (number, 0)).await.expect("durable");
+            file.rename(at("/f")).await.expect("renamed");
+            promises.push(disk.recorded());
+            let as_before = read_whole(&*disk, at("/f"), FileKind::View).ok().flatten();
+            assert_eq!(as_before, (number <= 2).then(|| (number, text(number).into())));
+        }
+        for state in CrashStates::new(disk.recording().expect("it records"), 1).random(6) {
+            let (mut found, mut read) = (0, String::new());
+            if let Some(mut file) =
+                PayloadReader::open(&state.disk, at("/f"), FileKind::View).expect("whole")
+            {
+                found = file.head().first;
+                file.read_to_string(&mut read).expect("never corrupt");
+            }
+            assert_eq!(read, text(found));
+            let next = promises.partition_point(|recorded| *recorded <= state.after) as u64;
+            assert!([next - 1, next].contains(&found), "after {}: {found}", state.after);
         }
     });
 }

@@ -1,5 +1,6 @@
 //! Checkpoints of projections: resuming from them, and rebuilding without them.
 
+mod large_states;
 pub(crate) mod persistent_journal;
 
 use std::path::Path;
@@ -29,6 +30,11 @@ use self::persistent_journal::PersistentJournal;
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "visits.record")]
 struct Record(u64);
+
+/// As [`Record`], with events so long that a node expects a large state, and saves it from a copy.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "visits.record-long")]
+struct RecordLong(u64);
 
 /// Counts all folded events, and those since the process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -97,6 +103,13 @@ struct VisitService<P: Projection> {
 
 #[service]
 impl<P: Projection> VisitService<P> {
+    async fn record_long(&self, cmd: RecordLong, tx: &mut Tx) -> Answer<()> {
+        for _ in 0..cmd.0 {
+            tx.create(StockAdded { shelf: tx.new_id::<Uuid>().to_string().repeat(3), amount: 1 })?;
+        }
+        Ok(())
+    }
+
     async fn record(&self, cmd: Record, tx: &mut Tx) -> Answer<()> {
         for _ in 0..cmd.0 {
             tx.create(StockAdded::on_new_shelf(tx))?;
