@@ -141,10 +141,3 @@ pub(crate) fn continues_tail(
     verifier.read_to(reader, &mut scan, to.last)?;
     Ok(TailState { first: from.first, ..verifier.read.state() } == *to)
 }
-
-impl TailState {
-    /// See [`continues_tail`].
-    pub(crate) fn is_continued(&self, by: &SegmentReader, to: &Self) -> Result<bool, SegmentError> {
-        continues_tail(by, self, to)
-    }
-}

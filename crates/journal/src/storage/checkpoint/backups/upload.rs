@@ -12,7 +12,7 @@ use super::add::CancelCheck;
 use super::manifest::BackupManifest;
 use super::store::BackupStore;
 use super::stored_piece::{PIECE_BYTES, PieceKind, StoredPiece, length_of};
-use crate::storage::archive::TailState;
+use crate::storage::archive::{TailState, continues_tail};
 use crate::storage::checkpoint::manifest::Piece;
 use crate::storage::checkpoint::outgoing::OutgoingPieces;
 use crate::storage::checkpoint::storage_fault;
@@ -181,7 +181,7 @@ impl<'a> Upload<'a> {
             _ => None,
         })?;
         // Equal records imply equal headers. So any file with the next records at that place continues the stored one.
-        if !before.is_continued(&source.segment(number).ok()?, tail).ok()? {
+        if !continues_tail(&source.segment(number).ok()?, before, tail).ok()? {
             return None;
         }
         let small = stored.iter().rev().take_while(|it| it.length < JOINED_BYTES).count();
