@@ -78,6 +78,7 @@ fn golden() -> Vec<PathBuf> {
         "bridges-halted",
         "bridges-origins",
         "bridges-unread",
+        "bucket",
         "calls",
         "chains",
         "charts",
