@@ -24,7 +24,7 @@ mod tests;
 pub use memory_log::{LogLimits, MemoryLog};
 pub use port::annotation::Annotation;
 pub use port::answer_version::AnswerVersion;
-pub use port::compaction::Compaction;
+pub use port::compaction::{Compaction, HistoryReaders};
 pub use port::effect_search::{EffectOutline, EffectSearch, RecordChange};
 pub use port::entry_times::EntryTimes;
 pub use port::event_scan::EventScan;

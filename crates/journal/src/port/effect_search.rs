@@ -75,7 +75,7 @@ pub struct EffectOutline {
     pub node: Option<Arc<str>>,
     /// The metadata of its call. If all that it has recorded is forgotten, at most its cause is left.
     pub metadata: Metadata,
-    /// Its idempotency key, if the history keeps it.
+    /// Its idempotency key, if the history keeps it. A compaction leaves only the scope of an expired one.
     pub key: Option<IdempotencyKey>,
     /// True if its answer is a rejection.
     pub is_rejection: bool,

@@ -311,7 +311,7 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     }
 
     /// Examines the sealed segment of the history that follows the offset `after`. None if there is no such segment,
-    /// or if nothing is forgotten after that offset.
+    /// or, before engine version 6, if nothing is forgotten after that offset.
     ///
     /// The caller commits the records of the result. Each node then rewrites the segment without its forgotten events,
     /// and without the answers that no retry can ask for.
@@ -321,6 +321,19 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     fn plan_compaction(&self, after: Offset) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {
         let _ = after;
         Box::pin(std::future::ready(Ok(None)))
+    }
+
+    /// As [`plan_compaction`](Self::plan_compaction). From engine version 6 on, the segment also loses the overwritten
+    /// writes and the old answers that `readers` do not need.
+    ///
+    /// # Errors
+    /// When the segment cannot be read.
+    fn plan_compaction_for(
+        &self,
+        after: Offset,
+        _readers: crate::HistoryReaders,
+    ) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {
+        self.plan_compaction(after)
     }
 
     /// The reason why commits are rejected, once that has lasted longer than an election. Reads

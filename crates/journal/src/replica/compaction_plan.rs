@@ -1,52 +1,61 @@
-//! Plans the compaction of a segment. The leader plans for all nodes.
+//! Plans the compaction of a segment, or its merge with the next ones. The leader plans for all nodes.
 
-use std::cell::RefCell;
+mod merging;
+mod rules;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Condition, Fault, FaultCode, Offset, StreamName, Timestamp};
-use catga_engine::{FORGETS_EVENTS, FixedMap, RecordWrite, RecordedAnswer};
+use catga_core::{Condition, Fault, FaultCode, Offset};
+use catga_engine::{COMPACT_STORAGE, FORGETS_EVENTS, RecordWrite};
 use catga_host::BoxFuture;
 
+use self::rules::RemovalRules;
 use super::background::behind;
+use super::compactor::request_of;
 use super::disk::ReplicaDisk;
-use super::leftover_callers::{CallerTimes, has_leftover_caller};
-use super::reads;
+use super::leftover_callers::CallerTimes;
 use super::shared::ReplicaShared;
-use crate::Compaction;
 use crate::storage::archive::SealedSegment;
-use crate::storage::checkpoint::{DurableState, decode, storage_fault};
-use crate::storage::compaction::{CompactionPlan, CompactionRequest, Removal};
-use crate::storage::record::Record;
+use crate::storage::checkpoint::{DurableState, decode};
+use crate::storage::compaction::{CompactionRequest, Fate, PlanWriter};
 use crate::storage::rolling_hash::extend_hash;
+use crate::{Compaction, HistoryReaders};
 
-/// The minimum retention of answers. No idempotency key is remembered for longer.
-const ANSWERS_KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1000;
-
-/// The number of records sampled to estimate how much of a segment is forgotten, within about 3 %.
+/// The number of records sampled to estimate how much of a segment can go, within about 3 %.
 const SAMPLES: u64 = 256;
 
 /// A segment is compacted once that frees at least `1 / FREED_PART` of its bytes.
 const FREED_PART: usize = 5;
 
-/// The most marks that a plan remembers. Each lookup in the index reads and checks a whole block.
-const MARKS_MAX: usize = 16 << 10;
+/// Most segments have nothing to free. So a pass first takes a small sample of a segment with many records, and
+/// goes on only if that frees `1 / GLANCE_PART`. The next pass takes another one.
+const GLANCE_SAMPLES: u64 = 32;
+const GLANCE_PART: usize = 20;
+const GLANCE_FROM_RECORDS: u64 = 16 * SAMPLES;
 
-/// See [`Journal::plan_compaction`](crate::Journal::plan_compaction).
+/// See [`Journal::plan_compaction_for`](crate::Journal::plan_compaction_for).
 pub(super) fn plan(
     shared: &Arc<ReplicaShared>,
     after: Offset,
+    readers: HistoryReaders,
 ) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {
     Box::pin(async move {
         let sealed = shared.read(|state| {
             let engine = &state.engine;
             let has_marks =
                 engine.version() >= FORGETS_EVENTS && after < engine.state().forgotten_upto();
-            state.durable.as_ref().filter(|_| has_marks)?.archive.sealed_with(after.0 + 1)
+            let may_shrink = has_marks || engine.version() >= COMPACT_STORAGE;
+            state.durable.as_ref().filter(|_| may_shrink)?.archive.sealed_with(after.0 + 1)
         })?;
         let Some(sealed) = sealed else { return Ok(None) };
         behind(shared, "compaction-plan", move |shared, disk| {
-            Box::pin(async move { Planner::new(shared, disk)?.examine(sealed.first) })
+            Box::pin(async move {
+                // In this order, no segment has had a plan of a later engine version than the rules.
+                let durable = shared.durable()?;
+                let rules = RemovalRules::new(shared, readers)?;
+                Planner { shared, disk, durable, rules }.examine(sealed.first)
+            })
         })
         .await
     })
@@ -56,143 +65,145 @@ struct Planner<'a> {
     shared: &'a ReplicaShared,
     disk: &'a ReplicaDisk,
     durable: DurableState,
-    time_ms: u64,
-    /// The answers of effects before this time are removed, unless their keys are remembered.
-    answers_from: Timestamp,
-    /// The first kept version of recent streams. A mark only rises, so an old one removes nothing that must stay.
-    marks: RefCell<FixedMap<StreamName, u64>>,
+    rules: RemovalRules<'a>,
 }
 
-impl<'a> Planner<'a> {
-    fn new(shared: &'a ReplicaShared, disk: &'a ReplicaDisk) -> Result<Self, Fault> {
-        let (time_ms, wall, former_keys) = shared.read(|state| {
-            (state.engine.time_ms(), state.engine.wall(), state.engine.keys(0).current())
-        })?;
-        // The journal's wall time never goes back, so one wrong clock could have put it years ahead.
-        let now_ms = wall.as_millis().min(disk.host.wall_ms());
-        // Records lack the idempotency keys of older engine versions. While such a key is live, all answers are kept.
-        let from_ms = if former_keys > 0 { 0 } else { now_ms.saturating_sub(ANSWERS_KEPT_MS) };
-        let (durable, answers_from) = (shared.durable()?, Timestamp::from_millis(from_ms));
-        Ok(Self { shared, disk, durable, time_ms, answers_from, marks: RefCell::default() })
-    }
-
-    fn examine(&self, first: u64) -> Result<Option<Compaction>, Fault> {
+impl Planner<'_> {
+    fn examine(&mut self, first: u64) -> Result<Option<Compaction>, Fault> {
         let Some(sealed) = self.durable.archive.sealed_with(first) else { return Ok(None) };
         let (first, last) = (Offset(sealed.first), Offset(sealed.last));
-        let mut compaction = Compaction { first, last, ..Compaction::default() };
-        let key = CompactionRequest::key(sealed.first);
-        let requested = reads::record(self.shared, &key)?.map(|head| head.offset);
-        // A new plan must include the removals of the previous one, so this node must have applied that plan first.
-        if requested.unwrap_or_default().0 != sealed.generation {
-            return Ok(Some(compaction));
-        }
-        let planned = self.plan_if_due(&sealed);
         // A corrupt segment does not block the compaction of later segments.
-        let planned = planned.or_else(|fault| match fault.code() {
+        let planned = self.plan_if_due(sealed).or_else(|fault| match fault.code() {
             FaultCode::Unreadable | FaultCode::HistoryDamaged => {
                 tracing::warn!(node = %self.shared.node, %first, %fault, "cannot compact a history segment");
                 Ok(None)
             }
             _ => Err(fault),
         })?;
-        if let Some((plan, hash)) = planned {
-            let request = CompactionRequest { first: sealed.first, last: sealed.last, hash };
-            compaction.conditions =
-                vec![Condition::RecordAt { key: key.clone(), offset: requested }];
-            compaction.records = vec![
-                RecordWrite { key, value: Some(request.encode()) },
-                RecordWrite { key: CompactionPlan::key(sealed.first), value: Some(plan) },
-            ];
-        }
-        Ok(Some(compaction))
+        Ok(Some(planned.unwrap_or(Compaction { first, last, ..Compaction::default() })))
     }
 
-    fn plan_if_due(&self, sealed: &SealedSegment) -> Result<Option<(Bytes, u64)>, Fault> {
-        if !self.is_worthwhile(sealed)? && !self.has_old_callers(sealed)? {
+    fn plan_if_due(&mut self, sealed: SealedSegment) -> Result<Option<Compaction>, Fault> {
+        if !self.is_current(&sealed)? {
             return Ok(None);
         }
-        // Old answers stay while their keys are remembered, so the plan may remove nothing.
-        Ok(Some(self.plan(sealed)?).filter(|(_, hash)| *hash != sealed.hash))
+        if self.is_worthwhile(&sealed)? || self.has_old_callers(&sealed)? {
+            let (request, plan) = self.plan(&[sealed])?;
+            // Old answers stay while their keys are remembered, so the plan may remove nothing.
+            if request.hash != sealed.hash {
+                return Ok(Some(compaction(&[sealed], request, plan)));
+            }
+        }
+        let adjacent = self.mergeable_from(sealed.first)?;
+        let sources = merging::sources(&adjacent, self.disk.options.segment_bytes);
+        let Some(sources) = sources else { return Ok(None) };
+        let (request, plan) = self.plan(sources)?;
+        Ok(Some(compaction(sources, request, plan)))
+    }
+
+    /// A new plan must include the removals of the previous one, so this node must have applied that plan first.
+    fn is_current(&self, sealed: &SealedSegment) -> Result<bool, Fault> {
+        let requested = request_of(self.shared, sealed.first)?;
+        Ok(requested.map_or(0, |(_, generation)| generation) == sealed.generation)
+    }
+
+    /// The adjacent segments from the offset `next` on that compactions have made smaller.
+    fn mergeable_from(&self, mut next: u64) -> Result<Vec<SealedSegment>, Fault> {
+        let mut adjacent = Vec::new();
+        while self.rules.has_writes
+            && adjacent.len() < merging::SOURCES_MAX
+            && let Some(sealed) = self.durable.archive.sealed_with(next)
+            && sealed.generation > 0
+            && self.is_current(&sealed)?
+        {
+            adjacent.push(sealed);
+            next = sealed.last + 1;
+        }
+        Ok(adjacent)
     }
 
     /// True if earlier compactions have left callers of forgotten events, whose answers have become old.
     fn has_old_callers(&self, sealed: &SealedSegment) -> Result<bool, Fault> {
-        if sealed.generation == 0 {
-            return Ok(false);
+        let Some((request, _)) = request_of(self.shared, sealed.first)? else { return Ok(false) };
+        let from_ms = self.rules.answers_from.as_millis();
+        if let Some(due_ms) = request.callers_due_ms.or(self.disk.leftover_callers.get(sealed)) {
+            return Ok(due_ms < from_ms);
         }
-        if let Some(times) = self.disk.leftover_callers.get(sealed) {
-            return Ok(times.is_due(self.answers_from));
-        }
-        let mut times = CallerTimes::default();
+        let mut callers = CallerTimes::default();
         for next in self.durable.archive.records_of(sealed) {
             self.disk.check_open()?;
             let (offset, bytes) = next.map_err(|error| self.durable.fault(error))?;
-            let record = decode(offset, bytes)?;
-            if has_leftover_caller(&record) {
-                times.add(record.effect.at);
-            }
+            callers.add(&decode(offset, bytes)?);
         }
-        self.disk.leftover_callers.put(sealed, times);
-        Ok(times.is_due(self.answers_from))
+        self.disk.leftover_callers.put(sealed, callers.due_ms());
+        Ok(callers.due_ms() < from_ms)
     }
 
-    /// Estimates whether the records with forgotten events would shrink enough. Old answers alone do not count.
-    fn is_worthwhile(&self, sealed: &SealedSegment) -> Result<bool, Fault> {
-        let (mut all, mut freed, samples) = (0, 0, SAMPLES.min(sealed.count()));
+    fn is_worthwhile(&mut self, sealed: &SealedSegment) -> Result<bool, Fault> {
+        if sealed.count() >= GLANCE_FROM_RECORDS
+            && !self.frees(sealed, GLANCE_SAMPLES, GLANCE_PART)?
+        {
+            return Ok(false);
+        }
+        self.frees(sealed, SAMPLES.min(sealed.count()), FREED_PART)
+    }
+
+    /// True if a sample of the records shrinks by `1 / part` or more.
+    fn frees(&mut self, sealed: &SealedSegment, samples: u64, part: usize) -> Result<bool, Fault> {
+        let (mut all, mut freed) = (0, 0);
         for sample in 0..samples {
             // Samples one random record per interval, since a fixed stride could coincide with a pattern in the
             // records.
             let [from, to] = [sample, sample + 1].map(|end| end * sealed.count() / samples);
             let offset = Offset(sealed.first + from + self.disk.host.random() % (to - from));
             let bytes = self.durable.archive.read(offset).map_err(|e| self.durable.fault(e))?;
-            let (record, length) = (decode(offset, bytes.clone())?, bytes.len());
-            let removal = self.removal(&record)?;
+            let (length, mut record) = (bytes.len(), decode(offset, bytes)?);
+            let removal = self.rules.removal(offset, &record)?;
             all += length;
-            if removal.events.contains(&true) {
-                freed += length.saturating_sub(removal.apply(offset, record, bytes).len());
+            // Before engine version 6, old answers alone do not count.
+            let counts = self.rules.has_writes || removal.events.contains(&Fate::Removed);
+            if counts && record.remove(offset, &removal) {
+                freed += length.saturating_sub(record.encode().len());
             }
         }
-        Ok(freed * FREED_PART >= all)
+        Ok(freed * part >= all)
     }
 
-    /// The plan for the segment, and the hash of its records afterwards.
-    fn plan(&self, sealed: &SealedSegment) -> Result<(Bytes, u64), Fault> {
-        let (mut plan, mut hash) = (CompactionPlan::default(), 0);
-        for next in self.durable.archive.records_of(sealed) {
+    /// The request and the plan that make one segment of `sources`, which are adjacent.
+    fn plan(&mut self, sources: &[SealedSegment]) -> Result<(CompactionRequest, Bytes), Fault> {
+        let failed =
+            |error: std::io::Error| Fault::internal(format!("cannot compress a plan: {error}"));
+        let (first, last) = (sources[0].first, sources[sources.len() - 1].last);
+        let mut plan = PlanWriter::new(self.rules.has_writes).map_err(failed)?;
+        let (mut hash, mut callers) = (0, CallerTimes::default());
+        for next in self.durable.archive.records_of(&SealedSegment { last, ..sources[0] }) {
             self.disk.check_open()?;
             let (offset, bytes) = next.map_err(|error| self.durable.fault(error))?;
-            let record = decode(offset, bytes.clone())?;
-            let removal = self.removal(&record)?;
-            plan.push(&removal);
-            hash = extend_hash(hash, &removal.apply(offset, record, bytes));
+            let mut record = decode(offset, bytes.clone())?;
+            let removal = self.rules.removal(offset, &record)?;
+            plan.push(&removal).map_err(failed)?;
+            let is_changed = record.remove(offset, &removal);
+            callers.add(&record);
+            let compacted = if is_changed { record.encode() } else { bytes };
+            hash = extend_hash(hash, &compacted);
         }
-        Ok((plan.encode(), hash))
+        let callers_due_ms = self.rules.has_writes.then(|| callers.due_ms());
+        let request = CompactionRequest { first, last, hash, callers_due_ms };
+        Ok((request, plan.finish().map_err(failed)?))
     }
+}
 
-    fn first_kept(&self, stream: &StreamName) -> Result<u64, Fault> {
-        let mut marks = self.marks.borrow_mut();
-        if let Some(version) = marks.get(stream) {
-            return Ok(*version);
-        }
-        let mark = self.shared.state()?.engine.state().mark(stream, Offset::ZERO);
-        let version = mark.read().map_err(storage_fault)?.version;
-        if marks.len() == MARKS_MAX {
-            marks.clear();
-        }
-        marks.insert(stream.clone(), version);
-        Ok(version)
+/// Replaces the requests and the plans of all `sources`, on condition that no other leader has done so.
+fn compaction(sources: &[SealedSegment], request: CompactionRequest, plan: Bytes) -> Compaction {
+    let (mut records, mut conditions, mut plan) = (Vec::new(), Vec::new(), Some(plan));
+    for source in sources {
+        let key = CompactionRequest::key(source.first);
+        let offset = (source.generation > 0).then_some(Offset(source.generation));
+        conditions.push(Condition::RecordAt { key: key.clone(), offset });
+        records.push(RecordWrite { key, value: Some(request.encode()) });
+        // The first segment gets the plan, and those of the others are deleted.
+        let key = CompactionRequest::plan_key(source.first);
+        records.push(RecordWrite { key, value: plan.take() });
     }
-
-    fn removal(&self, record: &Record) -> Result<Removal, Fault> {
-        let effect = &record.effect;
-        // Events that an earlier compaction removed stay removed.
-        let mut events = vec![true; record.original_events()];
-        for (index, (event, link)) in effect.events.iter().zip(&record.links).enumerate() {
-            let kept = self.first_kept(&event.stream)?;
-            events[record.removed.original_index(index) as usize] = link.version < kept;
-        }
-        let has_answer = effect.answer != RecordedAnswer::None || effect.key.is_some();
-        let is_old = effect.at < self.answers_from && record.key_expires_ms <= self.time_ms;
-        Ok(Removal { answer: record.removed.answer || (has_answer && is_old), events })
-    }
+    Compaction { first: Offset(request.first), last: Offset(request.last), records, conditions }
 }

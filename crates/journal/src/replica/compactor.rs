@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset};
+use catga_engine::COMPACT_STORAGE;
 use catga_host::{Backoff, timeout};
 
 use super::background::behind;
@@ -17,7 +18,7 @@ use super::reads;
 use super::shared::ReplicaShared;
 use crate::storage::archive::{Form, RewrittenSegment, SealedSegment, SegmentName};
 use crate::storage::checkpoint::{DurableState, storage_fault};
-use crate::storage::compaction::{CompactionPlan, CompactionRequest, REQUESTS};
+use crate::storage::compaction::{CompactionRequest, PlanReader, REQUESTS};
 use crate::storage::record::Record;
 use crate::storage::segment::AtPath;
 
@@ -95,7 +96,9 @@ async fn round(
     shared: &Arc<ReplicaShared>,
     disk: &ReplicaDisk,
 ) -> Result<Round, Fault> {
-    if shared.read(|state| state.engine.state().forgotten_upto())? == Offset::ZERO {
+    let (version, forgotten_upto) =
+        shared.read(|state| (state.engine.version(), state.engine.state().forgotten_upto()))?;
+    if version < COMPACT_STORAGE && forgotten_upto == Offset::ZERO {
         return Ok(Round::Done);
     }
     let due = due_requests(shared)?;
@@ -155,9 +158,10 @@ fn due_requests(shared: &ReplicaShared) -> Result<Vec<(CompactionRequest, u64)>,
     let (mut due, mut from) = (Vec::new(), Some(String::new()));
     while let Some(key) = from {
         let page = reads::records(shared, REQUESTS, &key, PAGE)?;
-        for (_, head) in &page.records {
+        for (key, head) in &page.records {
             if let Some(request) = CompactionRequest::decode(&head.value)
                 && archive.name_of(request.first).generation < head.offset.0
+                && *key == CompactionRequest::key(request.first)
             {
                 due.push((request, head.offset.0));
             }
@@ -167,7 +171,7 @@ fn due_requests(shared: &ReplicaShared) -> Result<Vec<(CompactionRequest, u64)>,
     Ok(due)
 }
 
-/// Rewrites a segment. False if that is not possible yet, or not needed any more.
+/// Rewrites the segments of a request as one. False if that is not possible yet, or not needed any more.
 async fn compact(
     shared: &ReplicaShared,
     disk: &ReplicaDisk,
@@ -175,29 +179,35 @@ async fn compact(
     generation: u64,
 ) -> Result<bool, Fault> {
     let archive = shared.archive()?;
-    let source = archive.sealed_with(request.first).filter(|own| own.generation < generation);
-    let plan = reads::record(shared, &CompactionPlan::key(request.first))?;
-    let (Some(source), Some(plan)) = (source, plan.filter(|plan| plan.offset.0 == generation))
-    else {
+    let sources = archive.sealed_between(request.first, request.last);
+    let plan = reads::record(shared, &CompactionRequest::plan_key(request.first))?;
+    let Some(plan) = plan.filter(|plan| plan.offset.0 == generation) else { return Ok(false) };
+    if sources.first().is_none_or(|own| own.generation >= generation) {
         return Ok(false);
-    };
-    if (source.first, source.last) != (request.first, request.last) {
+    }
+    if (sources[0].first, sources[sources.len() - 1].last) != (request.first, request.last) {
         return Err(differs(request, "this node's segments have other offsets than the leader's"));
     }
-    let name = SegmentName { first: source.first, generation };
-    let path = source.name().path(&disk.checkpoints.history_dir());
+    let dir = disk.checkpoints.history_dir();
     if let Some(archived) = &disk.archived {
-        let copied = archived.add(shared.incarnation, &source, &path, shared.node.as_str()).await;
-        // If the source is corrupt, the scrub starts its repair.
-        copied.inspect_err(|_| _ = archive.scrub(source.first - 1)).map_err(storage_fault)?;
+        for source in sources {
+            let path = source.name().path(&dir);
+            let copied =
+                archived.add(shared.incarnation, source, &path, shared.node.as_str()).await;
+            // If the source is corrupt, the scrub starts its repair.
+            copied.inspect_err(|_| _ = archive.scrub(source.first - 1)).map_err(storage_fault)?;
+        }
     }
-    let mut plan = CompactionPlan::decode(&plan.value);
-    let records =
-        archive.records_of(&source).take_while(|_| disk.check_open().is_ok()).map(|next| {
-            let (offset, bytes) = next?;
-            let record = Record::decode_in(&path, bytes.clone())?;
-            Ok(plan.next(&record).apply(offset, record, bytes))
-        });
+    let mut plan =
+        PlanReader::new(plan.value, request.has_writes()).at(&dir).map_err(storage_fault)?;
+    let records = archive.records_of(&SealedSegment { last: request.last, ..sources[0] });
+    let records = records.take_while(|_| disk.check_open().is_ok()).map(|next| {
+        let (offset, bytes) = next?;
+        let mut record = Record::decode_in(&dir, bytes.clone())?;
+        let removal = plan.next(&record);
+        Ok(if record.remove(offset, &removal) { record.encode() } else { bytes })
+    });
+    let name = SegmentName { first: request.first, generation };
     let form = Form::of_engine(shared.engine_version());
     let rewritten = archive.rewrite(name, records, form).await.map_err(storage_fault)?;
     let replaced = async {
@@ -205,7 +215,7 @@ async fn compact(
         if rewritten.sealed.hash != request.hash {
             return Err(differs(request, "the result differs from the leader's"));
         }
-        replace(shared, disk, &source, &rewritten).await
+        replace(shared, disk, &rewritten).await
     };
     let replaced = replaced.await;
     if replaced != Ok(true) {
@@ -214,23 +224,20 @@ async fn compact(
     }
     disk.compacted.fetch_add(1, Ordering::Relaxed);
     let (CompactionRequest { first, last, .. }, bytes) = (request, rewritten.sealed.length);
-    let former_bytes = source.length;
+    let former_bytes: u64 = sources.iter().map(|source| source.length).sum();
     tracing::info!(node = %shared.node, first, last, former_bytes, bytes, "compacted a history segment");
     Ok(true)
 }
 
-/// Replaces `source` by `rewritten`, if the archive still has it.
+/// Replaces its sources by `rewritten`, unless a snapshot or a repair has done so.
 async fn replace(
     shared: &ReplicaShared,
     disk: &ReplicaDisk,
-    source: &SealedSegment,
     rewritten: &RewrittenSegment,
 ) -> Result<bool, Fault> {
     let _guard = disk.lock_while_open(&disk.write_lock).await?;
     let current = shared.archive()?;
-    if !may_replace(shared, rewritten.sealed.generation)?
-        || current.name_of(source.first) != source.name()
-    {
+    if !may_replace(shared, &rewritten.sealed)? {
         return Ok(false);
     }
     let archive = current.install(rewritten).await.map_err(storage_fault)?;
@@ -240,18 +247,42 @@ async fn replace(
     Ok(true)
 }
 
-/// False while a checkpoint from before the request of `generation` is pending: it may lack the marks of the removed
-/// events.
-pub(super) fn may_replace(shared: &ReplicaShared, generation: u64) -> Result<bool, Fault> {
-    shared.read(|state| state.frozen.iter().all(|history| history.offset().0 >= generation))
+/// True if this node has the records of `compacted` in earlier generations. False while a checkpoint from before its
+/// request is pending, which may lack the marks of the removed events, and the writes after the removed ones.
+pub(super) fn may_replace(
+    shared: &ReplicaShared,
+    compacted: &SealedSegment,
+) -> Result<bool, Fault> {
+    let SealedSegment { first, last, generation, .. } = *compacted;
+    let archive = shared.archive()?;
+    let own = archive.sealed_between(first, last);
+    let is_earlier =
+        own.first().is_some_and(|own| own.first == first && own.generation < generation)
+            && own.last().is_some_and(|own| own.last == last);
+    shared.read(|state| is_earlier && state.frozen.iter().all(|it| it.offset().0 >= generation))
 }
 
-/// The requested newer generation of a sealed segment, if any. Its `length` is that of the current file.
+/// The newest request for the segment that begins or began at the offset `first`, and its generation.
+pub(super) fn request_of(
+    shared: &ReplicaShared,
+    mut first: u64,
+) -> Result<Option<(CompactionRequest, u64)>, Fault> {
+    loop {
+        let head = reads::record(shared, &CompactionRequest::key(first))?;
+        match head.and_then(|it| Some((CompactionRequest::decode(&it.value)?, it.offset.0))) {
+            // The merged segment may have a later request.
+            Some((merge, _)) if merge.first < first => first = merge.first,
+            request => return Ok(request),
+        }
+    }
+}
+
+/// The requested newer generation of a sealed segment, if any, which may have the records of its neighbours too. Its
+/// `length` is that of the current file.
 pub(super) fn requested(shared: &ReplicaShared, own: &SealedSegment) -> Option<SealedSegment> {
-    let head = reads::record(shared, &CompactionRequest::key(own.first)).ok()??;
-    let (request, generation) = (CompactionRequest::decode(&head.value)?, head.offset.0);
-    let is_later = generation > own.generation && request.last == own.last;
-    is_later.then_some(SealedSegment { hash: request.hash, generation, ..*own })
+    let (CompactionRequest { first, last, hash, .. }, generation) =
+        request_of(shared, own.first).ok()??;
+    (generation > own.generation).then_some(SealedSegment { first, last, hash, generation, ..*own })
 }
 
 #[cold]

@@ -227,7 +227,15 @@ impl<L: Log> Journal for Replica<L> {
     }
 
     fn plan_compaction(&self, after: Offset) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {
-        compaction_plan::plan(&self.shared, after)
+        self.plan_compaction_for(after, crate::HistoryReaders::default())
+    }
+
+    fn plan_compaction_for(
+        &self,
+        after: Offset,
+        readers: crate::HistoryReaders,
+    ) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {
+        compaction_plan::plan(&self.shared, after, readers)
     }
 
     fn unavailable(&self) -> Option<String> {

@@ -15,7 +15,7 @@ use crate::storage::record::Record;
 const GATHERED_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// True if the record has a caller, a tenant or a trace, and a compaction has removed all its events.
-pub(super) fn has_leftover_caller(record: &Record) -> bool {
+fn has_leftover_caller(record: &Record) -> bool {
     let effect = &record.effect;
     effect.events.is_empty()
         && !record.removed.events.is_empty()
@@ -27,31 +27,33 @@ pub(super) fn has_leftover_caller(record: &Record) -> bool {
 pub(super) struct CallerTimes(Option<(Timestamp, Timestamp)>);
 
 impl CallerTimes {
-    pub(super) fn add(&mut self, at: Timestamp) {
-        let (oldest, newest) = self.0.unwrap_or((at, at));
-        self.0 = Some((oldest.min(at), newest.max(at)));
+    pub(super) fn add(&mut self, record: &Record) {
+        if has_leftover_caller(record) {
+            let at = record.effect.at;
+            let (oldest, newest) = self.0.unwrap_or((at, at));
+            self.0 = Some((oldest.min(at), newest.max(at)));
+        }
     }
 
-    /// True if it is time for a rewrite that removes the answers before `answers_from`.
-    pub(super) fn is_due(self, answers_from: Timestamp) -> bool {
-        self.0.is_some_and(|(oldest, newest)| {
-            let gathered = oldest.as_millis().saturating_add(GATHERED_MS);
-            gathered.min(newest.as_millis()) < answers_from.as_millis()
+    /// A rewrite is due once the answers of this time are old.
+    pub(super) fn due_ms(self) -> u64 {
+        self.0.map_or(u64::MAX, |(oldest, newest)| {
+            oldest.as_millis().saturating_add(GATHERED_MS).min(newest.as_millis())
         })
     }
 }
 
-/// The [`CallerTimes`] of the compacted segments, so that each generation is read once and not in each pass.
+/// [`CallerTimes::due_ms`] of the segments whose requests lack it, so that each is read once and not in each pass.
 #[derive(Debug, Default)]
-pub(super) struct LeftoverCallers(Mutex<VecMap<u64, (u64, CallerTimes)>>);
+pub(super) struct LeftoverCallers(Mutex<VecMap<u64, (u64, u64)>>);
 
 impl LeftoverCallers {
-    pub(super) fn get(&self, sealed: &SealedSegment) -> Option<CallerTimes> {
-        let (generation, times) = *self.0.lock().get(&sealed.first)?;
-        (generation == sealed.generation).then_some(times)
+    pub(super) fn get(&self, sealed: &SealedSegment) -> Option<u64> {
+        let (generation, due_ms) = *self.0.lock().get(&sealed.first)?;
+        (generation == sealed.generation).then_some(due_ms)
     }
 
-    pub(super) fn put(&self, sealed: &SealedSegment, times: CallerTimes) {
-        self.0.lock().insert(sealed.first, (sealed.generation, times));
+    pub(super) fn put(&self, sealed: &SealedSegment, due_ms: u64) {
+        self.0.lock().insert(sealed.first, (sealed.generation, due_ms));
     }
 }

@@ -42,9 +42,16 @@ impl Repairable for ReplicaChunks {
         let mut segments = Vec::new();
         // Other nodes have the same generation, or they have compacted it.
         for first in archive.corrupt_segments().segments() {
+            if archive.sealed_with(first).is_some_and(|merged| merged.first != first) {
+                // The reported file is merged into another.
+                archive.corrupt_segments().mark_repaired(first);
+                continue;
+            }
             let compacted = requested(&shared, &archive, first);
             segments.extend(archive.segment(first));
-            segments.extend(compacted.and_then(|it| archive.with_generation(it).segment(first)));
+            segments.extend(compacted.map(|SealedSegment { first, last, hash, .. }| {
+                HistorySegment { first, last, hash, is_sealed: true }
+            }));
         }
         segments
     }
@@ -95,8 +102,7 @@ impl SegmentRepair {
         let current = self.shared.durable()?;
         let mut archive = current.archive;
         if let Some(compacted) = self.compacted
-            && archive.name_of(compacted.first).generation < compacted.generation
-            && compactor::may_replace(&self.shared, compacted.generation)?
+            && compactor::may_replace(&self.shared, &compacted)?
         {
             archive = archive.with_generation(compacted);
         }

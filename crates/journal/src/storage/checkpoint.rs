@@ -332,7 +332,7 @@ impl Memtable {
             event.tags.iter().for_each(|tag| self.state.put_tag(tag, offset));
         }
         record.removed.tags.iter().for_each(|tag| self.state.put_tag(tag, offset));
-        if let Some(key) = &effect.key {
+        if let Some(key) = effect.key.as_ref().filter(|_| !record.removed.answer) {
             let (id, payload_hash) = (effect.id, effect.payload_hash);
             let head = KeyHead { id, offset, payload_hash, expires_ms: record.key_expires_ms };
             self.state.put_key(Arc::new(key.clone()), head);

@@ -75,12 +75,16 @@ impl Record {
         }
         let Entry { mut effects, elapsed_ms: key_expires_ms, .. } = Entry::decode(&bytes).ok()?;
         let effect = effects.pop().filter(|_| effects.is_empty())?;
-        (effect.events.len() == count).then_some(Self { effect, links, key_expires_ms, removed })
+        let is_valid = effect.events.len() == count && removed.leaves_writes(effect.records.len());
+        is_valid.then_some(Self { effect, links, key_expires_ms, removed })
     }
 
-    /// The link of an encoded record that was recorded with a single event and is not compacted; none for any other.
+    /// The link of an encoded record that was recorded with a single event and still has it; none for any other.
     pub(crate) fn single_link(mut bytes: &[u8]) -> Option<StreamLink> {
-        bytes.try_get_u32_le().ok().filter(|head| *head == 1)?;
+        let head = bytes.try_get_u32_le().ok().filter(|head| head & !IS_COMPACTED == 1)?;
+        if head & IS_COMPACTED != 0 {
+            RemovedParts::decode(&mut bytes, 1).filter(|removed| removed.events.is_empty())?;
+        }
         let version = bytes.try_get_u64_le().ok()?;
         Some(StreamLink { version, previous: Offset(bytes.try_get_u64_le().ok()?) })
     }

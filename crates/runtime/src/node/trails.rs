@@ -2,10 +2,11 @@
 
 use catga_core::{Fault, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::RecordWrite;
-use catga_journal::{EffectOutline, EffectSearch, Journal};
+use catga_journal::{EffectOutline, EffectSearch, HistoryReaders, Journal};
 
 use crate::command::admission::job_keys::OWNER;
 use crate::command::lineage::Lineage;
+use crate::command::sends::PassedCause;
 use crate::command::stored::decode;
 use crate::jobs::agenda::pointer;
 use crate::jobs::calls::ImportRecord;
@@ -72,6 +73,10 @@ fn pointed_send(key: &StreamName) -> Option<&str> {
 /// The command of a new send, and an empty text for the other writes that tell who has recorded an effect.
 fn label(RecordWrite { key, value }: &RecordWrite) -> Option<String> {
     if key.as_str().starts_with(sends::PREFIX) {
+        // A compaction empties the later writes of a send.
+        if value.as_ref()?.is_empty() {
+            return Some(String::new());
+        }
         let record: SendRecord = decode(key, value.as_ref()?).ok()?;
         return Some(if record.sent_at.is_none() { record.command.name } else { String::new() });
     }
@@ -79,6 +84,14 @@ fn label(RecordWrite { key, value }: &RecordWrite) -> Option<String> {
         || key.as_str().starts_with(saga::PREFIX)
         || Subscriptions::of_cursor(key).is_some();
     is_telling.then(String::new)
+}
+
+/// What a compaction must keep for trees of causes, and for the causes that subscribers and importers get.
+pub(crate) fn history_readers() -> HistoryReaders {
+    let mut readers = HistoryReaders::default();
+    readers.label = label;
+    readers.needs_answer = PassedCause::is_in;
+    readers
 }
 
 impl<'n> Trails<'n> {

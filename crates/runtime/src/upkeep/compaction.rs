@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use catga_core::Offset;
 use catga_engine::Verdict;
-use catga_journal::Compaction;
+use catga_journal::{Compaction, HistoryReaders};
 
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
@@ -30,7 +30,7 @@ pub(crate) struct Compactions(pub(crate) Arc<Commands>);
 
 impl Compactions {
     /// Scans the history while this node leads. Runs until dropped.
-    pub(crate) async fn run(self) {
+    pub(crate) async fn run(self, readers: HistoryReaders) {
         // The cursor survives leader changes, so that a leader with short terms reaches all segments.
         let (mut after, mut has_requested) = (Offset::ZERO, false);
         let (host, began) = (&self.0.node.host, self.0.node.host.now());
@@ -40,7 +40,7 @@ impl Compactions {
             host.sleep(self.pause(if is_early { EARLY_PASS } else { FIRST_PASS })).await;
             let work = self.0.node.supervisor.work(WorkKind::Task, "compaction");
             while self.0.node.leads() {
-                let planned = self.0.node.journal.plan_compaction(after).await;
+                let planned = self.0.node.journal.plan_compaction_for(after, readers).await;
                 let pause = match planned.inspect(|_| work.recovered()) {
                     Ok(Some(compaction)) => {
                         after = compaction.last;

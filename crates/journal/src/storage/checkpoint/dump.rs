@@ -29,7 +29,7 @@ pub struct DumpedEffect {
     pub message_id: MessageId,
     /// The time of the decision, by the clock of the deciding node.
     pub at: Timestamp,
-    /// The answer of the command.
+    /// The answer of the command; none once a compaction has removed it.
     pub answer: RecordedAnswer,
     /// The metadata of its call.
     pub metadata: Metadata,
@@ -150,7 +150,11 @@ pub(crate) fn dumped(record: Record, position: Position) -> DumpedEffect {
         offset: position.offset,
         message_id: record.effect.id,
         at: record.effect.at,
-        answer: record.effect.answer.clone(),
+        answer: if record.removed.answer {
+            RecordedAnswer::None
+        } else {
+            record.effect.answer.clone()
+        },
         metadata: record.effect.metadata.clone(),
         events: record.events(position).gather(),
     }

@@ -104,16 +104,22 @@ impl Staging {
         // A segment that was found corrupt during the transfer was not requested. It stays, and awaits its repair.
         let all = LocalPieces::all_segments(current);
         let usable = |piece: Piece| if self.has(&piece) { local } else { &all };
-        let mut sealed = Vec::new();
+        let mut sealed = Vec::<SealedSegment>::new();
         for theirs in &manifest.archive.sealed {
-            sealed.push(match usable(Piece::Sealed(*theirs)).sealed(theirs) {
+            // A segment that this node has merged stands for several of theirs.
+            if sealed.last().is_some_and(|merged| merged.last >= theirs.last) {
+                continue;
+            }
+            let next = match usable(Piece::Sealed(*theirs)).sealed(theirs) {
                 Some(own) => own,
                 None => {
                     let length =
                         self.install_segment(&Piece::Sealed(*theirs), theirs.name(), installed)?;
                     SealedSegment { length, ..*theirs }
                 }
-            });
+            };
+            sealed.truncate(sealed.partition_point(|before| before.first < next.first));
+            sealed.push(next);
         }
         let theirs = manifest.archive.tail;
         let tail = match usable(Piece::Tail(theirs)).tail(&theirs) {

@@ -50,13 +50,11 @@ impl LocalPieces {
         }
     }
 
-    /// The local segment with the same records, or a later generation of them. This node is behind the sender, so the
-    /// snapshot has the marks of the events that such a generation lacks.
+    /// The local segment with the same records, or a later generation of them, which may be merged with others. This
+    /// node is behind the sender, so the snapshot has the marks and the writes on which such a generation relies.
     pub(super) fn sealed(&self, wanted: &SealedSegment) -> Option<SealedSegment> {
-        let index = self.sealed.binary_search_by_key(&wanted.first, |own| own.first).ok()?;
-        let own = self.sealed[index];
-        let is_as_good = own.hash == wanted.hash || own.generation > wanted.generation;
-        (own.last == wanted.last && is_as_good).then_some(own)
+        let own = containing(&self.sealed, wanted.first)?;
+        (is_same(own, wanted) || replaces(own, wanted)).then_some(*own)
     }
 
     pub(super) fn tail(&self, wanted: &TailState) -> Option<TailState> {
@@ -81,14 +79,25 @@ impl LocalPieces {
         let theirs = &manifest.archive;
         let own_last = self.tail.map(|tail| tail.last).or(self.sealed.last().map(|own| own.last));
         let differs = |own: &SealedSegment| {
-            let index = theirs.sealed.binary_search_by_key(&own.first, |sealed| sealed.first);
-            let sealed = index.ok().map(|index| theirs.sealed[index]);
             // Nodes compact a segment at different times.
-            sealed.is_none_or(|sealed| {
-                sealed.last != own.last
-                    || (sealed.generation == own.generation && sealed.hash != own.hash)
+            !containing(&theirs.sealed, own.first).is_some_and(|other| {
+                is_same(own, other) || replaces(own, other) || replaces(other, own)
             })
         };
         own_last > Some(manifest.offset().0) || self.sealed.iter().any(differs)
     }
+}
+
+fn containing(sealed: &[SealedSegment], offset: u64) -> Option<&SealedSegment> {
+    sealed.get(sealed.partition_point(|it| it.last < offset)).filter(|it| it.first <= offset)
+}
+
+fn is_same(one: &SealedSegment, other: &SealedSegment) -> bool {
+    (one.first, one.last, one.hash) == (other.first, other.last, other.hash)
+}
+
+fn replaces(later: &SealedSegment, earlier: &SealedSegment) -> bool {
+    later.generation > earlier.generation
+        && later.first <= earlier.first
+        && earlier.last <= later.last
 }

@@ -4,7 +4,7 @@
 
 use base64::prelude::{BASE64_STANDARD_NO_PAD as BASE64, Engine};
 use catga_core::{EventMeta, Fault, FaultCode, Offset};
-use catga_engine::{RecordWrite, RecordedAnswer};
+use catga_engine::{Effect, RecordWrite, RecordedAnswer};
 use catga_journal::{Annotation, Journal};
 use prost::Message;
 
@@ -37,6 +37,11 @@ impl PassedCause {
             text = BASE64.encode(remote.in_doubt().encode_to_vec());
         }
         Some(Annotation(text).to_write())
+    }
+
+    /// True if `effect` passes a chain on.
+    pub(crate) fn is_in(effect: &Effect) -> bool {
+        effect.answer.bytes().starts_with(MARK) || Annotation::of(&effect.records).is_some()
     }
 
     pub(crate) async fn read(journal: &dyn Journal, offset: Offset) -> Result<Self, Fault> {

@@ -77,7 +77,7 @@ impl Handovers {
     ) -> Result<Option<Handover>, Fault> {
         let Some(mut handover) = self.remove(id, None) else { return Ok(None) };
         let Some(record) = journal.record(id.stream()).await? else { return Ok(None) };
-        if journal.outcome(record.offset).await?.message_id != handover.call {
+        if journal.message_id(record.offset).await? != handover.call {
             return Ok(None);
         }
         handover.machine.run.saga.begun(record.offset);

@@ -43,6 +43,7 @@ use crate::node::peer_requests::PeerRequestHandler;
 use crate::node::questions::ResponderSlot;
 use crate::node::remote_dispatch::RemoteDispatch;
 use crate::node::route_keys::RouteRecords;
+use crate::node::trails::history_readers;
 use crate::read::projector::Projections;
 use crate::read::subscription::{Subscription, Subscriptions, TimeLimited};
 use crate::read::tables::{TableProjector, Tables};
@@ -246,7 +247,8 @@ impl Assembly {
             register(&mut registry, &agenda, &metrics);
         }
         let session = host.spawn("session", Box::pin(commands.ids.clone().keep_session_open()));
-        let compaction = host.spawn("compaction", Box::pin(Compactions(commands.clone()).run()));
+        let compactions = Compactions(commands.clone()).run(history_readers());
+        let compaction = host.spawn("compaction", Box::pin(compactions));
         let mut tasks = vec![deadlines, session, compaction];
         if commands.node.peers.is_some() {
             let upgrade = EngineUpgrade(commands.clone()).run();
