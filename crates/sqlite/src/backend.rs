@@ -1,7 +1,7 @@
 use std::future::ready;
 use std::sync::Arc;
 
-use catga_core::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
+use catga_core::{TableBackend, TableCopies, TableError, TableFuture, TablePlace, TableStore};
 
 use crate::files::TableFiles;
 use crate::location::Location;
@@ -18,6 +18,10 @@ pub struct Sqlite;
 impl TableBackend for Sqlite {
     fn open(&self, place: TablePlace) -> TableFuture<'_, Result<Arc<dyn TableStore>, TableError>> {
         Box::pin(ready(open(&place).map(|store| Arc::new(store) as Arc<dyn TableStore>)))
+    }
+
+    fn copies(&self) -> Option<&dyn TableCopies> {
+        Some(self)
     }
 }
 

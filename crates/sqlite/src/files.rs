@@ -107,6 +107,6 @@ fn written_ms(database: &Path) -> u64 {
     times.max().map_or(u64::MAX, |time| time.as_millis() as u64)
 }
 
-fn unavailable(path: &Path, error: &io::Error) -> TableError {
+pub(crate) fn unavailable(path: &Path, error: &io::Error) -> TableError {
     TableError::Unavailable(format!("{}: {error}", path.display()))
 }

@@ -6,6 +6,7 @@
 mod backend;
 mod checksum;
 mod connection_state;
+mod copies;
 mod definitions;
 mod error;
 mod files;

@@ -2,6 +2,7 @@ use std::fmt;
 use std::fs::OpenOptions;
 use std::future::ready;
 use std::io::ErrorKind;
+use std::path::Path;
 use std::time::Duration;
 
 use catga_core::{
@@ -13,6 +14,7 @@ use rusqlite::{Connection, OptionalExtension, Result};
 
 use crate::checksum::{self, RunningSum};
 use crate::connection_state;
+use crate::copies;
 use crate::definitions::Definitions;
 use crate::error::{reason, statement_error, store_error};
 use crate::location::Location;
@@ -281,6 +283,11 @@ impl TableStore for SqliteStore {
 
     fn sync(&self) -> TableFuture<'_, Result<(), TableError>> {
         Box::pin(ready(self.sync_log()))
+    }
+
+    fn write_copy(&self, copy: &Path) -> Result<(), TableError> {
+        self.scrub.check()?;
+        copies::write(&self.location, copy).inspect_err(|error| self.scrub.suspect(error))
     }
 
     fn query<'a>(

@@ -1,6 +1,6 @@
 use std::fmt;
 use std::future::poll_fn;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -137,6 +137,15 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
     /// When they cannot be synced.
     fn sync(&self) -> TableFuture<'_, Result<(), TableError>> {
         Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// Writes the table to the new file `copy`, and verifies that. Called only if its backend has
+    /// [`copies`](TableBackend::copies).
+    ///
+    /// # Errors
+    /// When the table is damaged, or the file cannot be written.
+    fn write_copy(&self, copy: &Path) -> Result<(), TableError> {
+        Err(TableError::Settings(format!("its database cannot write {}", copy.display())))
     }
 
     /// Returns the rows of `query`. Once `cancelled`, it ends early with an unspecified result.
