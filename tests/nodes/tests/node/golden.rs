@@ -93,6 +93,7 @@ fn golden() -> Vec<PathBuf> {
         "keyed-sagas",
         "later-erasures",
         "leases",
+        "merged-segments",
         "passes",
         "postponed-saga",
         "receipts",

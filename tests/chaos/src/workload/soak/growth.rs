@@ -30,10 +30,10 @@ impl Bound {
             Resource::Threads => (0.0, 8),
             // Up to 64 segments stay open, and customers move between the nodes.
             Resource::Descriptors => (0.0, 96),
-            // Segments are never merged, so the size of an order before its compaction counts.
+            // Only small segments are merged, so the size of an order before its compaction counts.
             Resource::HistoryFiles => (16_384.0 / segment_bytes as f64, 16),
             Resource::OtherFiles => (0.0, 16),
-            // About 4,200 bytes stay, and no segment is rewritten to free less than a fifth.
+            // At most 4,200 bytes stay, and no segment is rewritten to free less than a fifth.
             Resource::HistoryBytes => (5250.0, 16 * segment_bytes),
             // Once the keys that have not expired yet.
             Resource::IndexBytes => (640.0, 2 * MIB),
