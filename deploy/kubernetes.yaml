@@ -81,7 +81,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-          # Views are in memory, so raise the memory with the data. A limit of the processor would delay heartbeats.
+          # Projections are in memory, and tables are on disk. A limit of the processor would delay heartbeats.
           resources:
             requests:
               cpu: 500m

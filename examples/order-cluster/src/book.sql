@@ -1,9 +1,6 @@
 -- An index of all orders by customer would change another page of the file for each order. So orders are only
 -- appended, and each points to the previous one of its customer. Only the small table of customers changes in place.
 
--- 8 MiB, so that the customers stay in memory.
-pragma cache_size = -8192;
-
 create table customers (
     customer text primary key,
     placed integer not null, -- the number of orders
