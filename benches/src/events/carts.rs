@@ -61,7 +61,10 @@ struct Carts;
 #[service]
 impl Carts {
     async fn fill(&self, cmd: Fill, tx: &mut Tx) -> Answer<()> {
-        let item = || ItemAdded { cart: cmd.cart, text: "x".repeat(ITEM_BYTES) };
+        // Random, or the items would need no space in the compressed history.
+        let mut random = fastrand::Rng::with_seed(cmd.cart);
+        let mut text = || (0..ITEM_BYTES).map(|_| random.lowercase()).collect();
+        let mut item = || ItemAdded { cart: cmd.cart, text: text() };
         let mut cart = tx.open::<Cart>(&cmd.cart).await?.emit(item())?;
         (1..cmd.items).for_each(|_| cart.emit(item()));
         if cmd.ends {

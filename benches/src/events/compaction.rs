@@ -54,7 +54,7 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
             .wait_until("all sealed segments are compacted", async || shop.has_compacted(&sealed));
         let meanwhile = writes_during(&shop.node, compacted).await?;
         shop.node.shutdown().await;
-        Ok((sealed.values().sum::<u64>() as f64 / 1e6, before, meanwhile))
+        Ok(((sealed.len() * SEGMENT_BYTES) as f64 / 1e6, before, meanwhile))
     })?;
     let rate = |figures: &Figures| figures.ops_per_s.unwrap_or_default();
     let lost = 100.0 * (1.0 - rate(&meanwhile) / rate(&before));
@@ -66,7 +66,7 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
     ];
     let history = Figures { mb: Some(mb), seconds, ..Figures::default() };
     let rows = [(HISTORY, history), (BEFORE, before), (MEANWHILE, meanwhile)];
-    let note = "compaction: half of the events are forgotten. MB is the size of the sealed segments before; s lasts from \
+    let note = "compaction: half of the events are forgotten. MB is the uncompressed size of the segments; s lasts from \
                 the start of the pass until all are rewritten, with the leader's pause of a second after each request.";
     Ok(Results {
         rows: rows.map(|(subject, figures)| single_row(CASE, subject, CLIENTS, figures)).into(),

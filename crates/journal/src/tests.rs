@@ -5,6 +5,7 @@ mod memory_log;
 mod backups;
 mod checkpointing;
 mod compaction;
+mod compression;
 mod effect_waits;
 mod failure;
 mod forgetting;

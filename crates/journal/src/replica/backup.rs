@@ -11,7 +11,7 @@ use super::checkpoint::RETRY_INTERVAL;
 use super::checkpointer::LOG_DELAY;
 use super::dyn_log::DynLog;
 use super::shared::ReplicaShared;
-use super::{faults, index_repair};
+use super::{compressor, faults, index_repair};
 use crate::storage::checkpoint::backups::{AddedBackup, BackupOrigin, BackupStore};
 use crate::storage::checkpoint::{Manifest, OutgoingPieces};
 use crate::{Backup, BackupError, Backups};
@@ -178,6 +178,7 @@ impl BackupSource {
                         None => continue,
                     }
                 };
+                compressor::trim_tail(&shared, disk).await?;
                 if let Some(newest) = disk.newest().filter(|newest| newest.offset() >= from) {
                     let index = shared.durable()?.index;
                     let opened =

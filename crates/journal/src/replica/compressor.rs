@@ -130,3 +130,17 @@ async fn replace(
     disk.options.files.sync_dir(&dir).await.at(&dir).map_err(storage_fault)?;
     Ok(true)
 }
+
+/// Makes the tail end with its last record, since the next backup appends to the copy that one backup has stored. The
+/// caller holds the write lock.
+pub(super) async fn trim_tail(shared: &ReplicaShared, disk: &ReplicaDisk) -> Result<(), Fault> {
+    let current = shared.durable()?;
+    if current.archive.ends_within_block() {
+        disk.checkpoints.remove_rejected().await.map_err(storage_fault)?;
+        let trimmed = Box::pin(current.archive.append(std::iter::empty(), Form::Blocks));
+        let archive = trimmed.await.map_err(storage_fault)?;
+        disk.lengths_changed(&archive);
+        shared.write()?.durable = Some(DurableState::new(archive, current.index));
+    }
+    Ok(())
+}

@@ -8,6 +8,8 @@
 //! [`Scan`] uses that to tell an incomplete last write, which was never acknowledged and is truncated at startup, from
 //! corruption of synced data, which is reported.
 
+#[cfg(any(test, feature = "conformance", feature = "failpoints"))]
+mod decompressed;
 mod error;
 mod frame;
 mod head;
@@ -24,6 +26,8 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
+#[cfg(any(test, feature = "conformance", feature = "failpoints"))]
+pub use decompressed::decompressed;
 pub(crate) use error::AtPath;
 pub use error::SegmentError;
 pub(crate) use frame::frame_bytes;

@@ -13,12 +13,13 @@ use catga_testkit::disk::{Call, CrashStates, Fault};
 use super::model::{DAY_MS, Model, Scripted, machine, on_disk, open, remove_all};
 use crate::conformance::effects::{event, open_session};
 use crate::conformance::read_all;
+use crate::storage::segment::decompressed;
 use crate::{
     ArchivedSegments, Backups, DiskOptions, Journal, LogSnapshot, PieceOffset, ReplicaOptions,
     Which, verify_history,
 };
 
-const MINUTE: Duration = Duration::from_secs(60);
+pub(super) const MINUTE: Duration = Duration::from_secs(60);
 
 /// A leader whose first 100 effects are forgotten but for the last event of each stream, and those events.
 async fn forgetful(
@@ -42,24 +43,24 @@ async fn compact(host: &VirtualHost, model: &mut Model) -> u64 {
     requested
 }
 
-fn history(host: &VirtualHost) -> Vec<String> {
+pub(super) fn history(host: &VirtualHost) -> Vec<String> {
     host.files().list("/data/history".as_ref()).expect("the history")
 }
 
 fn history_has(host: &VirtualHost, text: &[u8]) -> bool {
     history(host).iter().any(|name| {
         let bytes = host.disk().contents(format!("/data/history/{name}")).expect("a file");
-        bytes.windows(text.len()).any(|part| part == text)
+        decompressed(&bytes).windows(text.len()).any(|part| part == text)
     })
 }
 
-fn assert_verifies(host: &VirtualHost) {
+pub(super) fn assert_verifies(host: &VirtualHost) {
     let reports = verify_history(&host.files(), "/data".as_ref());
     assert!(reports.iter().all(|report| report.found.is_ok()), "{reports:?}");
 }
 
 /// Sends the leader's newest checkpoint.
-async fn transfer(leader: &Scripted, follower: &Scripted) -> LogSnapshot {
+pub(super) async fn transfer(leader: &Scripted, follower: &Scripted) -> LogSnapshot {
     let snapshot = leader.log().checkpoint().await.expect("a checkpoint");
     let mut outgoing = leader.log().pieces().open(&snapshot).expect("its pieces");
     let snapshot = outgoing.snapshot().clone();
@@ -72,7 +73,7 @@ async fn transfer(leader: &Scripted, follower: &Scripted) -> LogSnapshot {
 }
 
 /// Applies the entries of the leader that the follower lacks.
-fn catch_up(leader: &Scripted, follower: &Scripted) {
+pub(super) fn catch_up(leader: &Scripted, follower: &Scripted) {
     let mut entries = leader.log().delivered();
     entries.retain(|entry| Some(entry.index) > follower.log().applied());
     follower.log().apply(&entries).expect("applied");
@@ -264,7 +265,7 @@ fn a_corrupt_segment_stays_until_a_peer_has_sent_its_next_generation() {
         catch_up(&model.journal, &follower);
         follower.log().checkpoint().await.expect("a checkpoint");
         let corrupt = history(&other).remove(0);
-        other.disk().flip_bit(format!("/data/history/{corrupt}"), 3000).expect("there");
+        other.disk().flip_bit(format!("/data/history/{corrupt}"), 300).expect("there");
         for _ in 0..3 {
             compact(&host, &mut model).await;
             catch_up(&model.journal, &follower);
@@ -355,7 +356,7 @@ fn nothing_is_compacted_before_it_is_archived() {
         });
         assert!(read.is_ok() && events.len() > 100 && all.starts_with(&events), "{read:?}");
         let path = archived.verify().remove(0).path;
-        host.disk().flip_bit(&path, 2000).expect("there");
+        host.disk().flip_bit(&path, 300).expect("there");
         let corrupt: Vec<_> =
             archived.verify().into_iter().filter(|it| it.found.is_err()).collect();
         assert!(corrupt.len() == 1 && corrupt[0].path == path, "{corrupt:?}");

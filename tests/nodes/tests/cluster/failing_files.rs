@@ -218,12 +218,7 @@ fn node_that_often_restarts_compacts() {
 fn node_that_often_restarts_verifies_its_later_segments() {
     on_machine(async |machine| {
         machine.filled(12).await.shutdown().await;
-        machine
-            .cluster
-            .host(0)
-            .disk()
-            .flip_bit(&machine.files(".history")[4], 2000)
-            .expect("there");
+        machine.cluster.host(0).disk().flip_bit(&machine.files(".history")[4], 200).expect("there");
         for _ in 0..40 {
             let node = machine.start().await;
             machine.pass(25).await;

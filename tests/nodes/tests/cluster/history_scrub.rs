@@ -82,9 +82,8 @@ fn flip(cluster: &TestCluster, extension: &str, number: usize) -> PathBuf {
     let disk = cluster.host(0).disk();
     let mut paths = disk.paths();
     paths.retain(|path| path.extension().is_some_and(|own| own == extension));
-    let length = disk.contents(&paths[number]).expect("it is there").len() as u64;
-    // The middle of a segment is the padding between two records.
-    disk.flip_bit(&paths[number], length * 9 / 16).expect("it is there");
+    // In the header of a frame, or in the only one of a view.
+    disk.flip_bit(&paths[number], 96).expect("it is there");
     paths.swap_remove(number)
 }
 

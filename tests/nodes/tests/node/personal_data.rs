@@ -108,6 +108,7 @@ fn files_with_name(dir: &Path) -> Vec<String> {
         if path.is_dir() {
             found.extend(files_with_name(&path));
         } else if fs::read(&path)
+            .map(|bytes| catga_journal::segment::decompressed(&bytes))
             .is_ok_and(|bytes| bytes.windows(NAME.len()).any(|part| part == NAME.as_bytes()))
         {
             found.push(path.display().to_string());

@@ -112,7 +112,10 @@ pub(crate) async fn check_people(
 }
 
 pub(crate) fn check_no_secret(machine: &str, disk: &SimDisk) -> Result<(), Violation> {
-    let has_secret = |bytes: Vec<u8>| memchr::memmem::find(&bytes, SECRET.as_bytes()).is_some();
+    let has_secret = |bytes: Vec<u8>| {
+        memchr::memmem::find(&catga_journal::segment::decompressed(&bytes), SECRET.as_bytes())
+            .is_some()
+    };
     match disk.paths().into_iter().find(|path| disk.contents(path).is_ok_and(has_secret)) {
         Some(path) => Err(Invariant::Retention
             .broken(format!("{} of {machine} has personal data in the clear", path.display()))),

@@ -22,7 +22,7 @@ impl Archive {
     ) -> Result<Self, SegmentError> {
         self.tail.check(&self.dir)?;
         let mut before = self.clone();
-        if self.tail.ends_within_block {
+        if self.ends_within_block() {
             before.tail = Box::pin(self.rewrite_tail(form)).await?;
         }
         let mut appender = Appender { archive: before.clone(), form, created: Vec::new() };
@@ -31,6 +31,11 @@ impl Archive {
             return Err(error);
         }
         Ok(appender.archive)
+    }
+
+    /// True if the last frame also has later records. The next [`append`](Self::append) removes them.
+    pub(crate) fn ends_within_block(&self) -> bool {
+        self.tail.ends_within_block
     }
 
     /// Replaces the file of the tail by one that ends with its last record, since a block cannot be truncated.

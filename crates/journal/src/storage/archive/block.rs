@@ -4,6 +4,9 @@
 //! their own (32 bits); the hash of the segment up to the last of them (64 bits); a zstd frame. That holds each record
 //! after its length (32 bits). The three numbers let a start pass over the tail segment without decompressing it.
 
+#[cfg(test)]
+mod fuzz;
+
 use std::cell::RefCell;
 use std::io;
 
@@ -71,7 +74,7 @@ impl Block {
         Self::decode(frame).ok_or_else(|| reader.corrupt(frame.at, "a block cannot be decoded"))
     }
 
-    pub(super) fn decode(frame: &Frame) -> Option<Self> {
+    fn decode(frame: &Frame) -> Option<Self> {
         let head = BlockHead::of(frame)?;
         // That suffices, since a length is shorter than the header of a frame.
         let mut plain = Vec::with_capacity(head.record_bytes as usize);

@@ -1,3 +1,5 @@
+mod blocks;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,7 +12,7 @@ use super::manifest::ArchiveManifest;
 use super::verify::ReferencedSegments;
 use super::{Archive, ArchiveOptions, BackwardReader, Form, SegmentName};
 use crate::conformance::Random;
-use crate::storage::segment::SegmentError;
+use crate::storage::segment::{SegmentError, decompressed};
 use crate::tests::full_disk::FullDisk;
 
 /// A few records per segment, in more than one frame of locations.
@@ -58,9 +60,13 @@ fn record(offset: u64) -> Bytes {
 }
 
 async fn append(archive: &Archive, count: u64) -> Archive {
+    append_as(archive, count, Form::Plain).await
+}
+
+async fn append_as(archive: &Archive, count: u64, form: Form) -> Archive {
     let last = archive.last().0;
     let records = (last + 1..=last + count).map(record);
-    archive.append(records.map(Ok), Form::Plain).await.expect("appended")
+    archive.append(records.map(Ok), form).await.expect("appended")
 }
 
 fn check(archive: &Archive, last: u64) {
@@ -73,11 +79,17 @@ fn check(archive: &Archive, last: u64) {
     for offset in 1..=last {
         assert_eq!(archive.read(Offset(offset)).expect("a record"), record(offset), "{offset}");
     }
+    let files = std::fs::read_dir(&archive.dir.path).expect("the directory").flatten();
+    let mut files = files.map(|file| std::fs::read(file.path()).expect("a file"));
+    let has_blocks = files.any(|bytes| decompressed(&bytes) != bytes);
     for step in [1, 7, 100] {
         let mut reader = BackwardReader::new(archive);
         for offset in (1..=last).rev().step_by(step) {
             assert_eq!(reader.read(Offset(offset)).expect("a record"), record(offset), "{offset}");
-            assert!(step < 100 || reader.window_bytes() < 256, "far records are read alone");
+            assert!(
+                step < 100 || has_blocks || reader.window_bytes() < 256,
+                "far records are read alone"
+            );
         }
         assert_eq!(
             reader.read(Offset(last)).ok(),
@@ -259,11 +271,12 @@ async fn archive_is_unchanged_after_a_full_disk() {
     let fixture = Fixture { dir: tempfile::tempdir().expect("a directory"), files: disk.clone() };
     let mut archive = append(&fixture.empty(), 50).await;
     let mut rejected = 0;
-    for bytes in (100..120_000).step_by(13_001) {
+    let plain = (100..120_000).step_by(13_001).map(|bytes| (bytes, Form::Plain));
+    for (bytes, form) in plain.chain([(100, Form::Blocks), (7_000, Form::Blocks)]) {
         disk.set_room(bytes);
         let last = archive.last().0;
         let records = (last + 1..=last + 1200).map(record);
-        match archive.append(records.map(Ok), Form::Plain).await {
+        match archive.append(records.map(Ok), form).await {
             Ok(_) => {}
             Err(error) => {
                 assert!(error.is_full(), "{error}");

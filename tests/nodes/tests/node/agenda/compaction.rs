@@ -1,6 +1,7 @@
 use catga::tools::{EventReaders, Rebuild, check_without_ended};
 use catga::{DataDir, NodeState};
 use catga_host::Host;
+use catga_journal::segment::decompressed;
 use catga_tests::TestCluster;
 use catga_tests::shop::shop;
 
@@ -13,7 +14,8 @@ fn history(cluster: &TestCluster, number: usize) -> (Vec<std::path::PathBuf>, us
     let (disk, name) = (cluster.host(number).disk(), b"purse.filled");
     let mut paths = disk.paths();
     paths.retain(|path| path.starts_with("/data/journal/history"));
-    let contents = paths.iter().map(|path| disk.contents(path).expect("it is there"));
+    let contents =
+        paths.iter().map(|path| decompressed(&disk.contents(path).expect("it is there")));
     let deposits = contents.map(|bytes| bytes.windows(name.len()).filter(|it| it == name).count());
     let deposits = deposits.sum();
     (paths, deposits)
@@ -40,7 +42,7 @@ fn an_idle_cluster_compacts_alike_and_a_corrupt_segment_holds_no_node_up() {
         // Shortly before the first compaction.
         host.sleep(58 * SECOND).await;
         let segment = history(&cluster, follower).0.remove(1);
-        cluster.host(follower).disk().flip_bit(segment, 2000).expect("there");
+        cluster.host(follower).disk().flip_bit(segment, 200).expect("there");
         host.sleep(90 * SECOND).await;
         for intact in (0..3).filter(|number| *number != follower) {
             assert_eq!(history(&cluster, intact).1, 100, "node {intact}");

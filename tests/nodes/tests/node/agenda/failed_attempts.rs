@@ -14,7 +14,11 @@ fn recorded(app: &TestApp, text: &str) -> usize {
     let disk = app.host.disk();
     let files = disk.paths().into_iter().filter(|path| path.starts_with("/data/journal/history"));
     let count = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).matches(text).count();
-    files.filter_map(|path| disk.contents(path).ok()).map(count).sum()
+    files
+        .filter_map(|path| disk.contents(path).ok())
+        .map(|it| catga_journal::segment::decompressed(&it))
+        .map(count)
+        .sum()
 }
 
 #[test]

@@ -1,0 +1,191 @@
+//! The compression of segments that were written before engine version 6.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_host::Host;
+use catga_testkit::VirtualHost;
+use catga_testkit::disk::{Call, CrashStates, Fault};
+
+use super::compaction::{MINUTE, assert_verifies, catch_up, history, transfer};
+use super::model::{Model, machine, on_disk, open};
+use crate::conformance::read_all;
+use crate::storage::segment::decompressed;
+use crate::{Backups, DiskOptions, Journal, LogSnapshot, PieceOffset, Which};
+
+const FIRST: &str = "/data/history/0000000000000001.history";
+
+/// A journal without blocks, and its older checkpoint, which ends within the first segment.
+async fn former(host: &Arc<VirtualHost>) -> (Model, LogSnapshot) {
+    let mut model = Model::of_first_version(open(host, on_disk(host)).await, 1).await;
+    model.append(8).await;
+    let older = model.journal.log().checkpoint().await.expect("a checkpoint");
+    model.append(50).await;
+    model.checkpoint().await;
+    (model, older)
+}
+
+async fn upgrade(host: &VirtualHost, model: &mut Model) {
+    model.raise_engine().await;
+    host.advance(MINUTE).await;
+}
+
+/// For each sealed segment, whether it has a block.
+fn compressed(host: &VirtualHost) -> Vec<bool> {
+    let mut names = history(host);
+    names.pop();
+    assert!(names.len() >= 2 && names.iter().all(|it| it.ends_with(".history")), "{names:?}");
+    let contents = |name| host.disk().contents(format!("/data/history/{name}")).expect("a file");
+    names.into_iter().map(contents).map(|bytes| decompressed(&bytes) != bytes).collect()
+}
+
+fn corrupt_newest_checkpoint(host: &VirtualHost) {
+    let names = host.files().list("/data".as_ref()).expect("the directory");
+    let newest = names.iter().rfind(|name| name.ends_with(".checkpoint")).expect("a checkpoint");
+    host.disk().flip_bit(format!("/data/{newest}"), 100).expect("there");
+}
+
+#[test]
+fn an_idle_node_compresses_once_the_version_is_active_and_no_transfer_is_open() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let (mut model, older) = former(&host).await;
+        host.advance(MINUTE).await;
+        assert!(!compressed(&host).contains(&true));
+        let outgoing = model.journal.log().pieces().open(&older).expect("its pieces");
+        upgrade(&host, &mut model).await;
+        assert!(!compressed(&host).contains(&true));
+        drop(outgoing);
+        host.advance(MINUTE).await;
+        assert!(!compressed(&host).contains(&false));
+        model.check(&*model.journal).await;
+        assert_verifies(&host);
+
+        // The checkpoint of this backup is from before the compression.
+        let (backups, other) = (Backups::new("/backups"), machine(2));
+        let from = model.journal.checkpoint().checkpoint;
+        model.journal.backup(backups.clone(), from).await.expect("a backup");
+        let whole = backups.whole(&host.files(), Which::default()).expect("it is whole");
+        whole.restore(&other.files(), "/data".as_ref(), 7).await.expect("restored");
+        model.check(&*open(&other, on_disk(&other)).await).await;
+    });
+}
+
+#[test]
+fn a_full_disk_delays_the_compression_and_a_corrupt_segment_only_its_own() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let (mut model, _) = former(&host).await;
+        host.disk().fail(Fault::of(Call::Write).every().error(std::io::ErrorKind::StorageFull));
+        upgrade(&host, &mut model).await;
+        assert!(!compressed(&host).contains(&true));
+        model.check(&*model.journal).await;
+        host.disk().heal();
+        host.disk().flip_bit(FIRST, 100).expect("there");
+        host.advance(10 * MINUTE).await;
+        assert_eq!(compressed(&host)[..2], [false, true]);
+    });
+}
+
+#[test]
+fn snapshots_pass_between_nodes_with_different_forms() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let ((mut model, older), hosts) = (former(&host).await, [machine(2), machine(3)]);
+        let with_plain = open(&hosts[0], on_disk(&hosts[0])).await;
+        catch_up(&model.journal, &with_plain);
+        with_plain.log().checkpoint().await.expect("a checkpoint");
+        upgrade(&host, &mut model).await;
+
+        // The tail of the older checkpoint is a part of a block by now.
+        let new = open(&hosts[1], on_disk(&hosts[1])).await;
+        let mut outgoing = model.journal.log().pieces().open(&older).expect("its pieces");
+        let older = outgoing.snapshot().clone();
+        let mut incoming = new.log().pieces().receive(older.clone(), 1).await.expect("accepted");
+        while let Some(at) = incoming.wanted() {
+            incoming.take(at, &outgoing.read(at, 100).expect("a part")).await.expect("taken");
+        }
+        new.log().install_snapshot(older).await.expect("installed");
+        drop(outgoing);
+
+        model.append(50).await;
+        model.checkpoint().await;
+        host.advance(MINUTE).await;
+        for (follower, other) in [with_plain, new].iter().zip(&hosts) {
+            let snapshot = transfer(&model.journal, follower).await;
+            follower.log().install_snapshot(snapshot).await.expect("installed");
+            host.advance(MINUTE).await;
+            model.check(&**follower).await;
+            assert!(!compressed(other).contains(&false));
+            assert_verifies(other);
+        }
+    });
+}
+
+#[test]
+fn a_peer_repairs_a_tail_or_a_segment_that_it_has_compressed() {
+    for entries in [8, 40] {
+        catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+            let ((mut model, _), other) = (former(&host).await, machine(2));
+            upgrade(&host, &mut model).await;
+            let mut options = on_disk(&other);
+            options.disk = options.disk.map(DiskOptions::with_repair);
+            let follower = open(&other, options).await;
+            follower.log().apply(&model.journal.log().delivered()[..entries]).expect("applied");
+            follower.log().checkpoint().await.expect("a checkpoint");
+            other.disk().flip_bit(FIRST, 100).expect("there");
+            let (own, peer) = (follower.log().repairable(), model.journal.log().repairable());
+            own.scrub(0);
+            let segment = own.damaged()[0];
+            let part = peer.part(&segment, 0, 1 << 20).expect("an answer").expect("a copy");
+            let mut incoming = own.repair(&segment, part.length).expect("accepted");
+            incoming.take(PieceOffset::default(), &part.bytes).await.expect("taken");
+            assert_eq!(own.damaged(), []);
+
+            let (backups, from) = (Backups::new("/backups"), follower.applied().get());
+            follower.backup(backups, from).await.expect("a backup");
+            let file = other.disk().contents(FIRST).expect("a file");
+            assert_eq!(part.bytes == file, segment.is_sealed, "a backup has no later records");
+            catch_up(&model.journal, &follower);
+            follower.log().checkpoint().await.expect("a checkpoint");
+            model.check(&*follower).await;
+            assert_verifies(&other);
+        });
+    }
+}
+
+#[test]
+fn a_power_failure_loses_nothing_in_a_compression_or_after_a_fallback_into_a_block() {
+    for falls_back in [false, true] {
+        let (recording, entries, events) = catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+            let (mut model, _) = former(&host).await;
+            host.disk().record();
+            upgrade(&host, &mut model).await;
+            if falls_back {
+                host.crash().await;
+                corrupt_newest_checkpoint(&host);
+                host.disk().record();
+                let journal = open(&host, on_disk(&host)).await;
+                assert_eq!(journal.checkpoint().started_at.0, 9);
+                catch_up(&model.journal, &journal);
+                journal.log().checkpoint().await.expect("a checkpoint");
+            }
+            let recording = host.disk().recording().expect("it records");
+            (recording, model.journal.log().delivered(), model.events)
+        });
+        for state in CrashStates::new(recording, 1).random(1) {
+            catga_testkit::run(1, async |clock: Arc<VirtualHost>| {
+                let (host, after) =
+                    (VirtualHost::with_disk(1, state.disk), (state.after, state.lost));
+                host.disk().set_sync_time(Duration::ZERO..=Duration::ZERO);
+                let journal = open(&host, on_disk(&host)).await;
+                let applied =
+                    entries.partition_point(|it| Some(it.index) <= journal.log().applied());
+                journal.log().apply(&entries[applied..]).expect("applied");
+                journal.log().checkpoint().await.expect("a checkpoint");
+                clock.advance(Duration::from_secs(1)).await;
+                assert_eq!(read_all(&*journal, 100).await.as_ref(), Ok(&events), "{after:?}");
+                assert!(!compressed(&host).contains(&false), "{after:?}");
+                assert_verifies(&host);
+                host.crash().await;
+            });
+        }
+    }
+}
