@@ -1,3 +1,8 @@
+//! Owns the checkpoints of one projection. In go the counts of folded events, and the demands of retention and of a
+//! stop. Out come new checkpoints with their proofs, and a finding if they keep failing.
+
+mod from_copy;
+
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -18,7 +23,7 @@ use super::erased::{Saved, unreadable};
 use super::forced_pace::ForcedPace;
 use super::restoring::{Stored, restore};
 use super::stored_state::StoredState;
-use super::{ErasedProjection, LARGE, PAGE};
+use super::{ErasedProjection, LARGE};
 use crate::read::panics::{caught, unless_panicked};
 use crate::read::provenance::{Doubt, Proof, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
@@ -245,53 +250,6 @@ impl Checkpointer {
             // This one is not streamed.
             let _ = self.write(self.draft(None).await, is_inherited).await;
         }
-    }
-
-    /// Folds the events since the last checkpoint into a copy of it and writes that. Writes the live state if the
-    /// checkpoint or the events cannot be read. Blocks.
-    async fn save_copy(self: Arc<Self>, lock: OwnedMutexGuard<()>) {
-        while let Some(draft) = self.draft_from_copy().await {
-            if self.write(draft, self.is_inherited.load(Ordering::Relaxed)).await.is_ok() {
-                return;
-            }
-        }
-        self.save_live(lock, None).await;
-    }
-
-    /// None if the checkpoint or the events cannot be read. The live state may have folded them before they were lost.
-    async fn draft_from_copy(&self) -> Option<Drafted> {
-        let upto = self.cell.offset();
-        let copy = match self.checkpointed() {
-            Some(_) => self.stored().ok()?.into_copy(&*self.cell),
-            None => Ok(Some(self.cell.empty())),
-        };
-        Some(match copy {
-            Err(error) => {
-                self.schedule.lock().checkpoint_lost();
-                *self.save_error.lock() = Some(error.clone());
-                Err(error)
-            }
-            Ok(None) => Ok(None),
-            Ok(Some(copy)) => match self.fold(&*copy, upto).await {
-                Ok(true) => self.draft(Some(&*copy)).await,
-                Ok(false) => return None,
-                Err(error) => Err(error),
-            },
-        })
-    }
-
-    /// Folds the events of the journal up to `upto` into `copy`. Returns false if one of them is forgotten or unreadable.
-    async fn fold(&self, copy: &dyn ErasedProjection, upto: Offset) -> Result<bool, String> {
-        let (journal, filter) = (&*self.journal, self.provenance.filter());
-        while copy.offset() < upto {
-            let after = copy.offset();
-            let Ok(page) = journal.page(after, &filter, PAGE).await else { return Ok(false) };
-            if self.provenance.has_forgotten(journal, (after, page.upto)).await.unwrap_or(true) {
-                return Ok(false);
-            }
-            copy.fold_copy(&page.events, page.upto)?;
-        }
-        Ok(true)
     }
 
     /// Notes that this executable folds to the state of the view. The caller holds the lock.
