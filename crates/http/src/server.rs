@@ -47,7 +47,7 @@ async fn serve_by_environment(node: Node, routes: Routes) -> Result<(), ServeErr
         Some(token) => server.admin(token),
         None => server,
     };
-    let server = match from_env::backups(None, &settings.backup)? {
+    let server = match from_env::backups(node.scheduled_backups(), &settings.backup)? {
         Some(backups) => server.backups(backups),
         None => server,
     };
@@ -95,6 +95,7 @@ pub struct Server {
 impl Server {
     /// Creates a server with the default options. Unlike [`serve`], it loads no admin token file.
     pub fn new(node: Node, routes: Routes) -> Self {
+        let backups = node.scheduled_backups();
         Self {
             node,
             routes,
@@ -109,7 +110,7 @@ impl Server {
             admin: None,
             operator_grant: None,
             dashboard: None,
-            backups: None,
+            backups,
             drain_on: None,
         }
     }
@@ -243,6 +244,7 @@ impl Server {
 
     /// Lets operators back up the node into this directory by `POST /cluster/backup`. The response is `201`
     /// when the backup is complete, `404` if no directory is set, and `409` during another backup into it.
+    /// The default is the directory of the node's scheduled backups.
     ///
     /// ```no_run
     /// # fn example(server: catga_http::Server) {

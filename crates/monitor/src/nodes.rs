@@ -179,6 +179,8 @@ impl ClusterNodes {
                 findings.extend(found.into_iter().map(shifted));
                 report.started_ms = shift(report.started_ms);
                 report.last_backup_ms = report.last_backup_ms.map(shift);
+                report.backup_current_ms =
+                    report.backup_current_ms.map(|at_ms| if at_ms == 0 { 0 } else { shift(at_ms) });
                 report
             });
             let (unreachable_since_ms, name) =

@@ -92,8 +92,11 @@ impl Recorder {
             seen.compare_members(status, now_ms, remembered);
             seen.compare_links(status, now_ms, remembered);
             seen.compare_findings((status, findings), now_ms, remembered);
-            remembered.note_backup(report.last_backup_ms, status.node.as_str());
-            report.last_backup_ms = remembered.last_backup_ms;
+            // Scheduled backups would crowd out all other changes, and their directory remembers them.
+            if report.backup_current_ms.is_none() {
+                remembered.note_backup(report.last_backup_ms, status.node.as_str());
+                report.last_backup_ms = remembered.last_backup_ms;
+            }
             report.build.hash = remembered.build.as_ref().and_then(|build| build.hash.clone());
         }
     }

@@ -1,7 +1,7 @@
 //! Cuts the head of the tape, and handles records that were removed from it.
 //!
 //! The chain does not depend on cuts: a node whose next place is missing fetches a snapshot. The rules here keep the
-//! state on at least two disks, and ensure that members need no snapshot.
+//! state on at least two disks, of which one may be a backup, and ensure that members need no snapshot.
 
 use std::sync::atomic::Ordering;
 
@@ -19,7 +19,8 @@ fn is_allowed(shared: &TapeShared) -> bool {
 
 /// As the leader, removes the records up to the place that all members allow. The next check repeats a failed cut.
 pub(crate) async fn cut(shared: &TapeShared, ends: Ends) {
-    let of_peers = shared.members.lock().cut_place(shared.host.now());
+    let backed_up = shared.backed_up.load(Ordering::Acquire);
+    let of_peers = shared.members.lock().cut_place(shared.host.now(), backed_up);
     let (node, place) = (shared.name(), allowed_place(shared).min(of_peers));
     // A tape that is too short is being repaired.
     if place < ends.first || place >= ends.last || !shared.leads_at(&shared.view().cursor) {

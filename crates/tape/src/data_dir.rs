@@ -119,6 +119,21 @@ impl DataDir {
         Ok(())
     }
 
+    pub(crate) fn has_checkpoint(&self) -> Result<bool, Fault> {
+        Ok(self.names("journal")?.iter().any(|name| name.ends_with(".checkpoint")))
+    }
+
+    /// Removes the history and the index of a journal without a checkpoint.
+    pub(crate) fn remove_partial_journal(&self) -> Result<(), Fault> {
+        for part in ["journal/history", "journal/index"] {
+            for name in self.names(part)? {
+                let removed = self.files.remove(&self.dir.join(part).join(name));
+                removed.map_err(|error| unusable(&self.dir, &error))?;
+            }
+        }
+        Ok(())
+    }
+
     /// The files of the directory. It stays locked until they are dropped or the log shuts down.
     pub fn files(&self) -> Arc<dyn Files> {
         let files = Arc::clone(&self.files) as Arc<dyn Files>;

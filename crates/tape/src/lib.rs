@@ -55,6 +55,7 @@ mod data_dir;
 mod incarnation;
 mod open;
 mod options;
+mod refill;
 mod restore;
 
 #[cfg(feature = "conformance")]

@@ -1,5 +1,6 @@
 use std::fmt;
 use std::future::pending;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -202,6 +203,20 @@ impl Log for TapeLog {
                 dir.sync_applied().await
             }
             _ => Ok(()),
+        }
+    }
+
+    fn bookmark(&self, upto: LogIndex) -> Result<Option<Bytes>, Fault> {
+        let Some(dir) = &self.dir else { return Ok(None) };
+        Ok(dir.bookmark(Some(upto))?.map(|bookmark| bookmark.encode()))
+    }
+
+    fn note_backup(&self, dir: &Path, bookmark: Bytes) {
+        // A start would not look for a backup in another directory.
+        if self.shared.options.backups.as_ref().is_some_and(|it| it.dir() == dir)
+            && let Some(bookmark) = Bookmark::decode(bookmark)
+        {
+            self.shared.backed_up.fetch_max(bookmark.compare_from.place, Ordering::AcqRel);
         }
     }
 

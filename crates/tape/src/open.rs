@@ -15,6 +15,7 @@ use crate::incarnation::Setup;
 use crate::peers::heartbeats::{self, DISCOVER_WITHIN};
 use crate::peers::server::PeerServer;
 use crate::peers::wire::PeerStatus;
+use crate::refill::refill;
 use crate::shared::{Receivers, TapeShared};
 use crate::tasks::on_thread;
 use crate::{Address, CallError, Courier, DataDir, Options, Peers, Store, TapeLog, faults};
@@ -85,6 +86,9 @@ async fn open_here(shared: Arc<TapeShared>, receivers: Receivers) -> Result<Tape
     let opened = async {
         dir.iter().try_for_each(DataDir::check_no_lost_entries)?;
         Box::pin(join(&shared, dir.as_ref())).await?;
+        if let Some(dir) = &dir {
+            Box::pin(refill(&shared, dir)).await?;
+        }
         let genesis = shared.genesis();
         let mut replica = options.replica.clone().with_incarnation(genesis.incarnation);
         replica.limits = genesis.limits;

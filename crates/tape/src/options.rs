@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
-use catga_journal::{CheckpointPace, LogLimits, ReplicaOptions};
+use catga_journal::{Backups, CheckpointPace, LogLimits, ReplicaOptions};
 
 /// The options of a node whose log is on a tape.
 #[derive(Clone, Debug)]
@@ -33,6 +33,9 @@ pub struct Options {
     /// True if the leader may remove the records that the checkpoints of all members cover. It does so only if all
     /// members allow it. False by default.
     pub cuts_tape: bool,
+    /// Backups that count as a second disk, so that a single node cuts the tape. A node with an empty data directory
+    /// starts from them, if neither the tape nor a peer has the whole history.
+    pub backups: Option<Backups>,
     /// The size of a history segment, for simulations. It applies only to a new or a restored journal.
     #[doc(hidden)]
     pub history_segment_bytes: Option<u64>,
@@ -89,6 +92,7 @@ impl Options {
             entry_bytes_max: LogLimits::default().entry_bytes_max,
             retained_bytes: 64 << 20,
             cuts_tape: false,
+            backups: None,
             history_segment_bytes: None,
         }
     }

@@ -47,6 +47,8 @@ pub(crate) struct TapeShared {
     pub(crate) checkpointed: AtomicU64,
     /// A checkpoint is due while `checkpointed` is below this place, even without new entries.
     pub(crate) checkpoint_due: AtomicU64,
+    /// As `checkpointed`, for the newest backup that this process has added to [`Options::backups`].
+    pub(crate) backed_up: AtomicU64,
     pub(crate) append_permits: Arc<Semaphore>,
     pub(crate) read_permits: Arc<Semaphore>,
     pub(crate) state: Watched<LogState>,
@@ -156,6 +158,7 @@ impl TapeShared {
             applied: Watermark::default(),
             checkpointed: AtomicU64::new(0),
             checkpoint_due: AtomicU64::new(0),
+            backed_up: AtomicU64::new(0),
             append_permits: Arc::new(Semaphore::new(APPENDS_MAX)),
             read_permits: Arc::new(Semaphore::new(READS_MAX)),
             state: Watched::new(state),

@@ -23,7 +23,7 @@ use std::time::Duration;
 use catga_config::{SETTINGS, Settings};
 use catga_core::Layer;
 use catga_host::{Environment, VariableError};
-use catga_runtime::{Backend, Builder, Limits};
+use catga_runtime::{Backend, Backups, Builder, Limits};
 use catga_tape::{Courier, Store};
 
 #[cfg(feature = "nats")]
@@ -62,6 +62,8 @@ pub struct Servers {
     data: Option<DataDir>,
     start_wait: Duration,
     cuts_log: bool,
+    /// Where the scheduled backups go.
+    backups: Option<Backups>,
     retained_bytes: Option<usize>,
     #[cfg(feature = "postgres")]
     links: LinkOptions,
@@ -85,6 +87,7 @@ impl Servers {
             data: None,
             start_wait: Limits::default().start_wait,
             cuts_log: false,
+            backups: None,
             retained_bytes: None,
             #[cfg(feature = "postgres")]
             links: LinkOptions::default(),
@@ -129,7 +132,8 @@ impl Servers {
     /// Lets the leader trim records from the store once the checkpoints of all members cover them. The older history
     /// is then only in the data directories and in backups.
     ///
-    /// Trimming needs at least two running nodes, and this option and a data directory on all members.
+    /// Trimming needs this option and a data directory on all members, and a second running node or
+    /// [scheduled backups](Builder::backup_every). The setting `journal.cut_log` overrides it.
     #[must_use]
     pub fn cut_log(mut self) -> Self {
         self.cuts_log = true;

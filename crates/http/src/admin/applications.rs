@@ -97,7 +97,8 @@ async fn hand_over(request: &mut AdminRequest) -> Answer {
     let directory = BackupDirectory::of(request)?;
     let backups = directory.backups.clone();
     // The restore may run in another working directory.
-    let dir = std::path::absolute(backups.dir()).unwrap_or_else(|_| backups.dir().into());
+    let dir = std::path::absolute(backups.dir()).ok().filter(|_| backups.objects().is_none());
+    let dir = dir.unwrap_or_else(|| backups.dir().into());
     let mut prefixes: Vec<_> = prefixes.iter().map(String::as_str).collect();
     if prefixes == ["none"] {
         prefixes.clear();

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use catga_core::{Fault, FaultCode};
+use catga_host::BoxFuture;
 use catga_runtime::{Backup, BackupError, Backups, FindingCode, Node};
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -51,6 +52,8 @@ pub(super) struct BackupMade {
     new_pieces: u64,
     /// How many bytes were copied.
     new_bytes: u64,
+    /// The views that it lacks, and that a restore cannot rebuild whole.
+    lacking: Vec<String>,
 }
 
 /// The backup directory of the node. It is not recreated if its volume is unmounted while the node runs.
@@ -64,7 +67,7 @@ pub(crate) struct BackupDirectory {
 }
 
 impl BackupDirectory {
-    /// Creates the directory if it is missing.
+    /// Creates the directory if it is missing. Does not wait for a bucket.
     pub(crate) async fn open(node: &Node, backups: Backups) -> Self {
         let unusable = Arc::new(Mutex::new(None::<String>));
         let watched = Arc::downgrade(&unusable);
@@ -72,14 +75,36 @@ impl BackupDirectory {
             let why = watched.upgrade()?.lock().clone();
             Some(Vec::from_iter(why.map(|why| FindingCode::BackupsUnusable.finding(why))))
         });
-        let had_backups = backups.prepare(&node.host().files()).await.unwrap_or_else(|error| {
-            tracing::warn!(dir = %backups.dir().display(), %error, "no backups can be made");
-            *unusable.lock() = Some(format!("no backups can be made: {error}"));
-            false
-        });
-        backups.warn_of_other_journals(&node.host().files(), node.position().incarnation);
-        node.list_erasures_in(backups.dir());
-        Self { backups, had_backups: Arc::new(had_backups.into()), unusable }
+        let backups = node.locate_backups(backups);
+        let directory = Self { backups: backups.clone(), had_backups: Arc::default(), unusable };
+        let prepared = directory.prepare(node);
+        match backups.objects() {
+            Some(_) => drop(node.host().spawn_behind("backup", prepared)),
+            None => prepared.await,
+        }
+        node.list_erasures_beside(backups);
+        directory
+    }
+
+    fn prepare(&self, node: &Node) -> BoxFuture<'static, ()> {
+        let Self { backups, had_backups, unusable } = self.clone();
+        let (files, incarnation) = (node.host().files(), node.position().incarnation);
+        let is_scheduled = node.scheduled_backups().is_some_and(|it| it.dir() == backups.dir());
+        Box::pin(async move {
+            match backups.prepare(&files).await {
+                Ok(has_backups) => _ = had_backups.fetch_or(has_backups, Ordering::Relaxed),
+                // The schedule has its own finding, which ends without an operator.
+                Err(_) if is_scheduled => {}
+                Err(error) => {
+                    tracing::warn!(dir = %backups.dir().display(), %error, "no backups can be made");
+                    *unusable.lock() = Some(format!("no backups can be made: {error}"));
+                }
+            }
+            // This reads every manifest, and a schedule leaves thousands.
+            if !is_scheduled {
+                backups.warn_of_other_journals(&files, incarnation);
+            }
+        })
     }
 
     /// The directory of the node, if a backup can be made in it.
@@ -112,6 +137,10 @@ impl BackupDirectory {
 
     /// Returns an error text if the directory is unreadable or has lost its backups.
     fn missing(&self, node: &Node) -> Option<String> {
+        if self.backups.objects().is_some() {
+            // A bucket cannot be unmounted, and the backup reports its errors.
+            return None;
+        }
         let dir = self.backups.dir();
         match Backups::are_in(&*node.host().files(), dir) {
             Ok(false) if self.had_backups.load(Ordering::Relaxed) => Some(format!(
@@ -147,6 +176,7 @@ impl From<Backup> for BackupMade {
             bytes: backup.bytes,
             new_pieces: backup.new_pieces,
             new_bytes: backup.new_bytes,
+            lacking: backup.lacking,
         }
     }
 }

@@ -89,6 +89,7 @@ impl Server {
             some => apps.map(|app| origins::allow(some, app)),
         };
         if settings.backups.is_some()
+            && node.scheduled_backups().is_none()
             && settings.admin.is_none()
             && settings.operator_grant.is_none()
         {

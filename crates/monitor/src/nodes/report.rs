@@ -47,9 +47,11 @@ pub struct NodeReport {
     pub certificate_expires_in_s: Option<u64>,
     /// True if its server can make backups.
     pub has_backup_directory: bool,
-    /// When it made its last backup, if it remembers one.
+    /// When it or its schedule made the last backup, if it remembers one.
     #[cfg_attr(feature = "schemas", schema(required))]
     pub last_backup_ms: Option<u64>,
+    /// With scheduled backups, the time up to which it knows that they have everything; 0 if it knows of none.
+    pub backup_current_ms: Option<u64>,
     /// The readers of events that run on it, with those that need an operator first.
     pub readers: Vec<Reader>,
     /// The other systems and applications that it calls.
@@ -161,6 +163,7 @@ impl NodeReport {
             certificate_expires_in_s: status.certificate.as_ref().map(|it| it.valid_for.as_secs()),
             has_backup_directory: server.has_backup_directory,
             last_backup_ms: None,
+            backup_current_ms: None,
             readers: Vec::new(),
             systems: Vec::new(),
             jobs: None,
@@ -182,6 +185,9 @@ impl NodeReport {
                 "disk_free_bytes" => self.disk_free_bytes = Some(value),
                 "last_backup_timestamp_seconds" => {
                     self.last_backup_ms = Some(value.saturating_mul(1000));
+                }
+                "backup_current_timestamp_seconds" => {
+                    self.backup_current_ms = Some(value.saturating_mul(1000));
                 }
                 "outside_breaker_open" => self.systems.push(system(label("name"), "dependency")),
                 "import_down" => self.systems.push(system(label("application"), "import")),

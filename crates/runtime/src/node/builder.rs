@@ -27,6 +27,7 @@ pub use self::module::Module;
 pub use self::overrides::{AnyBackend, Overridable};
 use self::unused_layers::UnusedLayers;
 pub use self::wiring::Wiring;
+use crate::upkeep::backup::BackupSchedule;
 use crate::{Backend, Export, Inbox, Limits, Memory, Schedule};
 
 /// Builds and starts a node.
@@ -60,6 +61,7 @@ struct Options {
     inboxes: Vec<Inbox>,
     exports: Vec<Export>,
     unused_layers: UnusedLayers,
+    backups: Option<BackupSchedule>,
 }
 
 /// A builder without its types, so that this crate compiles the start of a node, and no program does.

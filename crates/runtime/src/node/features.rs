@@ -265,7 +265,17 @@ impl Node {
     /// An erasure that cannot be listed is the finding `work-failing`, or a warning in the log while `dir` has had no
     /// backups since the start.
     pub fn list_erasures_in(&self, dir: impl AsRef<Path>) {
-        self.0.backups.erasures.list_in(&self.0.commands, dir.as_ref(), true);
+        self.list_erasures_beside(Backups::new(dir.as_ref()));
+    }
+
+    /// As [`list_erasures_in`](Self::list_erasures_in), also for a bucket whose options are set in code.
+    pub fn list_erasures_beside(&self, backups: impl Into<Backups>) {
+        self.0.backups.erasures.list_in(&self.0.commands, backups.into(), true);
+    }
+
+    /// Where the [scheduled backups](crate::Builder::backup_every) go, if the node has a schedule.
+    pub fn scheduled_backups(&self) -> Option<Backups> {
+        self.0.backups.scheduled.get().cloned()
     }
 
     /// Gives `backups` the store that their URL names. Clones of the result share its connections.

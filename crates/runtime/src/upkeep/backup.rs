@@ -1,14 +1,18 @@
-//! Makes backups of the journal, and counts them.
+//! Owns the backups of a node: it makes them on request or by a schedule, and counts them.
+
+mod schedule;
 
 use std::sync::{Arc, OnceLock};
 
 use catga_core::Fault;
-use catga_host::BoxFuture;
+use catga_host::{AbortOnDrop, BoxFuture, Host, Task};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, RwLock, oneshot};
 
+pub(crate) use self::schedule::BackupSchedule;
+use self::schedule::BackupTimer;
 use crate::base::metrics::{Metrics, gauge_value};
 use crate::command::Commands;
 use crate::jobs::calls::ImportRecord;
@@ -23,6 +27,11 @@ pub(crate) struct BackupMaker {
     /// Registered with the first backup.
     last: OnceLock<Gauge>,
     pub(crate) erasures: LaterErasures,
+    /// The directory of the schedule, if there is one.
+    pub(crate) scheduled: OnceLock<Backups>,
+    /// A scheduled backup excludes the requested ones into its directory, so that neither fails for the other.
+    turn: RwLock<()>,
+    made_on_request: Notify,
 }
 
 impl BackupMaker {
@@ -34,21 +43,46 @@ impl BackupMaker {
             failed,
             last: OnceLock::new(),
             erasures: LaterErasures::default(),
+            scheduled: OnceLock::new(),
+            turn: RwLock::new(()),
+            made_on_request: Notify::new(),
         })
     }
 
+    /// Starts the task that follows `schedule`.
+    pub(crate) fn start(self: &Arc<Self>, mut schedule: BackupSchedule) -> Task {
+        let node = &self.commands.node;
+        schedule.into = (node.locate)(schedule.into);
+        self.scheduled.get_or_init(|| schedule.into.clone());
+        self.erasures.list_in(&self.commands, schedule.into.clone(), true);
+        node.host.spawn("backup-timer", Box::pin(BackupTimer::new(self.clone(), schedule).run()))
+    }
+
+    /// Makes a backup on request.
     pub(crate) fn make(
         self: &Arc<Self>,
         into: Backups,
     ) -> BoxFuture<'_, Result<Backup, BackupError>> {
         Box::pin(async move {
+            let into = (self.commands.node.locate)(into);
+            if self.scheduled.get().is_none_or(|it| it.dir() != into.dir()) {
+                return self.make_now(into).await;
+            }
+            let _turn = self.turn.read().await;
+            self.make_now(into).await.inspect(|_| self.made_on_request.notify_one())
+        })
+    }
+
+    fn make_now(self: &Arc<Self>, into: Backups) -> BoxFuture<'_, Result<Backup, BackupError>> {
+        Box::pin(async move {
             let commands = &self.commands;
             commands.node.lifecycle.check()?;
-            let dir = into.dir().to_owned();
+            let backups = into.clone();
             let prepared = async {
                 let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
                 let into = keeping_hand_over(commands, into).await;
-                Ok((with_erased(commands, into).await?, head.offset))
+                let listing = with_erased(commands.clone(), into);
+                Ok((behind(&*commands.node.host, listing).await?, head.offset))
             };
             let backup = match prepared.await {
                 Ok((into, head)) => commands.node.journal.backup(into, head),
@@ -59,12 +93,13 @@ impl BackupMaker {
             let task = async move {
                 let made = backup.await;
                 if let Err(error) = &made {
-                    tracing::error!(%error, dir = dir.display().to_string(), "no backup was made");
+                    let dir = backups.dir().display().to_string();
+                    tracing::error!(%error, dir, "no backup was made");
                 }
                 if let Some(maker) = maker.upgrade() {
                     maker.count(made.is_ok());
                     if made.is_ok() {
-                        maker.erasures.list_in(&maker.commands, &dir, false);
+                        maker.erasures.list_in(&maker.commands, backups, false);
                     }
                 }
                 let _ = result.send(made);
@@ -81,10 +116,26 @@ impl BackupMaker {
             self.failed.inc();
             return;
         }
-        let help = "Time of the last successful backup of this process";
-        let add = || self.metrics.add("last_backup_timestamp", help, Some(Unit::Seconds));
-        self.last.get_or_init(add).set(gauge_value(self.commands.node.host.wall_ms() / 1000));
+        self.note_last(self.commands.node.host.wall_ms());
     }
+
+    fn note_last(&self, at_ms: u64) {
+        let help = "Time of the last successful backup of this process, or of its schedule";
+        let add = || self.metrics.add("last_backup_timestamp", help, Some(Unit::Seconds));
+        self.last.get_or_init(add).set(gauge_value(at_ms / 1000));
+    }
+}
+
+/// Runs `work` on a thread of its own, since a bucket or a volume may block it for minutes. Dropping the future does not
+/// wait for that thread.
+async fn behind<T: Send + 'static>(
+    host: &dyn Host,
+    work: impl Future<Output = Result<T, BackupError>> + Send + 'static,
+) -> Result<T, BackupError> {
+    let (done, result) = oneshot::channel();
+    let task = Box::pin(async move { _ = done.send(work.await) });
+    let _task = AbortOnDrop(host.spawn_behind("backup", task));
+    result.await.unwrap_or_else(|_| Err(Fault::internal("the backup task was aborted").into()))
 }
 
 /// Removes no backup while a module waits in that of its hand-over. No other one has its jobs.

@@ -210,13 +210,14 @@ impl Members {
         running.into_iter().map(|(address, _)| address.clone()).collect()
     }
 
-    /// The place up to which all members allow a cut, unreachable ones included. 0 unless a peer is running, which
-    /// proves that two disks have the state.
-    pub(crate) fn cut_place(&self, now: Duration) -> u64 {
+    /// The place up to which all members allow a cut, unreachable ones included. At most `backed_up` unless a peer is
+    /// running, which proves that two disks have the state.
+    pub(crate) fn cut_place(&self, now: Duration, backed_up: u64) -> u64 {
         let members = || self.processes.values().filter(|it| it.is_member());
         let lowest = members().filter_map(|it| Some(it.status.as_ref()?.cut_place)).min();
         let runs = |it: &Process| it.is_reachable(now) && it.phase() == Some(PeerPhase::Running);
-        lowest.filter(|_| members().any(runs)).unwrap_or(0)
+        let on_two_disks = if members().any(runs) { u64::MAX } else { backed_up };
+        lowest.unwrap_or(backed_up).min(on_two_disks)
     }
 
     /// The process of the member `name`.

@@ -1,7 +1,8 @@
-//! The options of the builder for tenants, balanced nodes, bridges, schedules, singletons and tests.
+//! The options of the builder for tenants, balanced nodes, bridges, schedules, backups, singletons and tests.
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_core::{Command, IndexName, Layer, Service, Stream, StreamName};
 
@@ -9,8 +10,10 @@ use super::Builder;
 use super::assembly::Assembly;
 use crate::node::leases::singleton::Singleton;
 use crate::read::subscription::Subscription;
+use crate::upkeep::backup::BackupSchedule;
 use crate::{
-    Backend, Inbox, Lease, Node, Outbox, SagaHook, Schedule, SingletonResult, StartFault, Wiring,
+    Backend, Backups, Inbox, Lease, Node, Outbox, SagaHook, Schedule, SingletonResult, StartFault,
+    Wiring,
 };
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
@@ -45,6 +48,17 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn mixed_index(self, index: impl Into<IndexName>) -> Self {
         self.index(index.into().mixed())
+    }
+
+    /// Lets the leader add a backup to `into` at this interval, unless nothing has changed. It keeps each backup for a
+    /// day, and then one a day. The settings `backup.every`, `backup.dir` and `backup.keep` override this.
+    ///
+    /// Give all nodes the same directory or bucket. A failure is the finding `backups-failing`. So is a directory whose
+    /// newest backup is of another journal, until [`Node::backup`] has added one of this journal.
+    #[must_use]
+    pub fn backup_every(mut self, every: Duration, into: impl Into<Backups>) -> Self {
+        self.options.backups = Some(BackupSchedule { into: into.into(), every });
+        self
     }
 
     /// Runs handlers on the node that is called, so that the leader only orders their effects. That spreads slow

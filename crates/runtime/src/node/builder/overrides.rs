@@ -4,12 +4,13 @@ use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
-use catga_config::Settings;
+use catga_config::{SETTINGS, Settings};
 use catga_core::{Fault, Layer, NodeName};
-use catga_host::{BoxFuture, Host};
+use catga_host::{BoxFuture, Environment, Host};
 
 use super::{Builder, Plan};
 use crate::base::limits::add_origins;
+use crate::upkeep::backup::BackupSchedule;
 use crate::{Backend, Backups, Limits, Parts, StartFault};
 
 /// The settings that a configuration can override before a node starts.
@@ -53,13 +54,23 @@ impl Plan {
         if let Some(change) = options.change.take() {
             change(&mut node);
         }
-        let Overridable { name, backend, settings, mut faults } = node;
+        let Overridable { name, mut backend, settings, mut faults } = node;
         options.name = name;
         let applied = settings.as_ref().and_then(|it| it.limits.assign(&mut options.limits).err());
         faults.extend(applied.map(StartFault::from));
         if let Some(settings) = &settings {
             let applied = settings.journal.saga_id_salt.assign(&mut options.saga_id_salt);
             faults.extend(applied.err().map(StartFault::from));
+        }
+        let backup = match (&settings, &options.backups) {
+            (Some(settings), _) => settings.backup.clone(),
+            // As a server reads BACKUP_DIR without a configuration.
+            (None, None) => SETTINGS.backup.read(&Environment::of_process()),
+            (None, Some(_)) => SETTINGS.backup.clone(),
+        };
+        match BackupSchedule::configured(options.backups.take(), &backup) {
+            Ok(schedule) => options.backups = schedule.inspect(|it| backend.set_backups(&it.into)),
+            Err(fault) => faults.push(fault),
         }
         steps.push(Box::new(|assembly| {
             assembly.wiring.faults.extend(faults);

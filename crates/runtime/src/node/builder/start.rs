@@ -29,6 +29,7 @@ use crate::node::health::keep_checking;
 use crate::node::leases::singleton::Singleton;
 use crate::read::projector::resume;
 use crate::read::tables::open as open_tables;
+use crate::upkeep::backup::BackupSchedule;
 use crate::upkeep::engine_upgrade::EngineUpgrade;
 use crate::upkeep::hand_over::{check_not_handed_over, note_former_program};
 use crate::upkeep::new_journal::activate_version;
@@ -186,8 +187,8 @@ impl Plan {
         let host = options.host.unwrap_or_else(|| Arc::new(TokioHost::current()));
         let mut parts = backend.open(host.clone(), name.clone()).await.map_err(journal_fault)?;
         parts.is_balanced |= options.is_balanced;
-        let Options { limits, saga_id_salt, .. } = options;
-        Ok(OpenedNode { name, host, limits, is_held, saga_id_salt, assembly, parts })
+        let Options { limits, saga_id_salt, backups, .. } = options;
+        Ok(OpenedNode { name, host, limits, is_held, saga_id_salt, backups, assembly, parts })
     }
 }
 
@@ -198,6 +199,7 @@ struct OpenedNode {
     limits: Limits,
     is_held: bool,
     saga_id_salt: Option<u64>,
+    backups: Option<BackupSchedule>,
     assembly: Assembly,
     parts: Parts,
 }
@@ -205,7 +207,8 @@ struct OpenedNode {
 fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> {
     // Boxed, since the future is large.
     Box::pin(async move {
-        let OpenedNode { name, host, limits, is_held, saga_id_salt, mut assembly, parts } = opened;
+        let OpenedNode { name, host, limits, is_held, saga_id_salt, backups, mut assembly, parts } =
+            opened;
         let Parts { journal, views, cursors, data_dir, peers, is_balanced, listener, locate } =
             parts;
         if let Some(command) = assembly.remote.first().copied().filter(|_| peers.is_none()) {
@@ -359,6 +362,8 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         node.0.tasks.lock().extend(tasks);
         let tasks = applications::start(&node.0).await;
         node.0.tasks.lock().extend(tasks);
+        let timer = backups.map(|schedule| node.0.backups.start(schedule));
+        node.0.tasks.lock().extend(timer);
         for singleton in singletons.into_iter().filter(|_| !is_held) {
             let task = singleton.spawn(&node);
             node.0.tasks.lock().push(task);

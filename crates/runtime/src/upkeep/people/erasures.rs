@@ -2,6 +2,7 @@
 //! erased people, and a restored node erases them again before it serves.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode, Offset, person_record};
 use catga_host::Files;
@@ -15,9 +16,9 @@ use crate::command::people::keys::{RecordedPerson, person_erased};
 /// The most people that a finding names.
 const NAMED_MAX: usize = 100;
 
-/// Adds the erased people to the next backup in `into`.
+/// Adds the erased people to the next backup in `into`. Blocks.
 pub(crate) async fn with_erased(
-    commands: &Commands,
+    commands: Arc<Commands>,
     into: Backups,
 ) -> Result<Backups, BackupError> {
     let (files, journal) = (commands.node.host.files(), &*commands.node.journal);
@@ -25,7 +26,7 @@ pub(crate) async fn with_erased(
     if commands.people.person_cipher().is_err() && !may_have_people(journal).await {
         return Ok(into);
     }
-    let list = ErasedPeople::updated(&*files, into.dir(), journal).await?;
+    let list = into.erased_updated(&files, journal).await?;
     Ok(into.with_erased(list))
 }
 
@@ -61,11 +62,11 @@ pub(crate) async fn erase_again(
     Ok((count > 0).then_some(before))
 }
 
-/// Reports the people whom the backups in `dir` list as erased, and whose keys this journal has. They are not erased
+/// Reports the people whom `backups` list as erased, and whose keys this journal has. They are not erased
 /// here, since the list may be that of an unrelated journal.
-pub(super) async fn report_missed(commands: &Commands, dir: &Path) -> Result<(), Fault> {
+pub(super) async fn report_missed(commands: &Commands, backups: &Backups) -> Result<(), Fault> {
     let node = &commands.node;
-    let list = ErasedPeople::read_with_later(&*node.host.files(), dir).map_err(unusable)?;
+    let list = backups.erased_with_later(&node.host.files()).map_err(unusable)?;
     let mut missed = with_keys(commands, list.ids().collect()).await?;
     if !missed.is_empty() {
         // Another member may have listed an erasure that this node has not applied.
@@ -76,7 +77,7 @@ pub(super) async fn report_missed(commands: &Commands, dir: &Path) -> Result<(),
         let message = format!(
             "the backups in {} list people as erased whose data this journal has ({} in all), as after an erasure \
              between `restore` and the first start; erase them again: {}",
-            dir.display(),
+            backups.dir().display(),
             missed.len(),
             missed[..missed.len().min(NAMED_MAX)].join(", ")
         );

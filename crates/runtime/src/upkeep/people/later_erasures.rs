@@ -1,13 +1,12 @@
 //! Lists each erasure in the directories of the backups at once, so that a restore repeats it without a later backup.
 
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Offset, person_record};
+use catga_core::{Fault, Offset, person_record};
 use catga_host::{AbortOnDrop, timeout};
-use catga_journal::ErasedPeople;
+use catga_journal::Backups;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 
@@ -43,7 +42,9 @@ struct Listing {
 
 #[derive(Clone)]
 struct Directory {
-    path: PathBuf,
+    backups: Backups,
+    /// The offset of the last erasure that it is known to list.
+    listed: Offset,
     /// False if only a backup was made there. The program may remove such a directory, once it has uploaded it.
     is_named: bool,
     /// True once this process has seen or made its list.
@@ -58,13 +59,14 @@ enum Unlisted {
 }
 
 impl LaterErasures {
-    /// Lists the erasures in `dir` from now on.
-    pub(crate) fn list_in(&self, commands: &Arc<Commands>, dir: &Path, is_named: bool) {
+    /// Lists the erasures beside `backups` from now on.
+    pub(crate) fn list_in(&self, commands: &Arc<Commands>, backups: Backups, is_named: bool) {
         let node = &commands.node;
         if commands.people.person_cipher().is_err() || node.lifecycle.check().is_err() {
             return;
         }
-        let directory = Directory { path: dir.to_owned(), is_named, had_list: !is_named };
+        let backups = (node.locate)(backups);
+        let directory = Directory { backups, listed: Offset::ZERO, is_named, had_list: !is_named };
         let mut running = self.0.lock();
         let (listing, _) = running.get_or_insert_with(|| {
             let (directories, added, stop) = Default::default();
@@ -79,6 +81,12 @@ impl LaterErasures {
     /// Lists the last erasures, and ends the task.
     pub(crate) async fn finish(&self) {
         let Some((listing, mut task)) = self.0.lock().take() else { return };
+        // A bucket that may be unreachable is worth a wait only if it lacks an erasure.
+        let last = listing.last_erasure().await.unwrap_or(Offset(u64::MAX));
+        let is_done = |it: &Directory| it.backups.objects().is_some() && it.listed >= last;
+        if listing.directories.lock().iter().all(is_done) {
+            return;
+        }
         let _ = listing.stop.set(());
         let _ = timeout(&*listing.commands.node.host, FINISH_WAIT, &mut task.0).await;
     }
@@ -87,10 +95,11 @@ impl LaterErasures {
 impl Listing {
     fn add(&self, mut directory: Directory) {
         let mut all = self.directories.lock();
-        if let Some(index) = all.iter().position(|it| it.path == directory.path) {
+        if let Some(index) = all.iter().position(|it| it.backups.dir() == directory.backups.dir()) {
             let former = all.remove(index);
             directory.is_named |= former.is_named;
             directory.had_list |= former.had_list;
+            directory.listed = former.listed;
         }
         all.push(directory);
         if all.iter().filter(|it| !it.is_named).count() > UNNAMED_MAX
@@ -117,16 +126,17 @@ impl Listing {
                     Unlisted::NoBackupsYet => ("it has no backups yet".to_owned(), false),
                     Unlisted::Failed(why) => (why, directory.is_named),
                 };
-                let dir = directory.path.display();
+                let path = directory.backups.dir().to_owned();
+                let dir = path.display();
                 let message = format!("a restore from {dir} would not repeat new erasures: {why}");
                 if is_finding {
                     error = Some(message);
                     continue;
                 }
-                if !warned.contains(&directory.path) {
+                if !warned.contains(&path) {
                     tracing::warn!("{message}");
                 }
-                warnings.push(directory.path.clone());
+                warnings.push(path);
             }
             warned = warnings;
             match error {
@@ -148,24 +158,32 @@ impl Listing {
         }
     }
 
+    async fn last_erasure(&self) -> Result<Offset, Fault> {
+        // Each erasure writes this record.
+        let head = self.commands.node.journal.record(&person_record(ANY_PERSON)).await?;
+        Ok(head.map_or(Offset::ZERO, |head| head.offset))
+    }
+
     async fn write(&self, directory: &Directory) -> Result<(), Unlisted> {
         let (node, journal) = (&self.commands.node, &*self.commands.node.journal);
         let failed = |why: &dyn Display| Unlisted::Failed(why.to_string());
-        // Each erasure writes this record.
-        let head = journal.record(&person_record(ANY_PERSON)).await.map_err(|it| failed(&it))?;
-        let last = head.map_or(Offset::ZERO, |head| head.offset);
+        let last = self.last_erasure().await.map_err(|it| failed(&it))?;
         // The records of a snapshot are visible before its history.
         journal.applied().reach(last).await;
-        let place = (&*directory.path, node.name.as_str());
-        let listed =
-            ErasedPeople::list_since_backup(&*node.host.files(), place, (journal, last)).await;
+        let (backups, files) = (&directory.backups, node.host.files());
+        let listed = backups.list_erased_since(&files, node.name.as_str(), (journal, last)).await;
         if let Ok(Some(incarnation)) = listed {
             // Once after each start, and while the original of a restored journal may still erase.
             if !directory.had_list || incarnation != journal.incarnation() {
-                report_missed(&self.commands, &directory.path).await.map_err(|it| failed(&it))?;
+                report_missed(&self.commands, backups).await.map_err(|it| failed(&it))?;
             }
             let mut all = self.directories.lock();
-            all.iter_mut().filter(|it| it.path == directory.path).for_each(|it| it.had_list = true);
+            if let Some(known) = all.iter_mut().find(|it| it.backups.dir() == backups.dir()) {
+                known.had_list = true;
+                if incarnation == journal.incarnation() {
+                    known.listed = last;
+                }
+            }
         }
         match listed {
             _ if last == Offset::ZERO => Ok(()),

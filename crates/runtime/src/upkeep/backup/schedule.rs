@@ -1,0 +1,179 @@
+//! Makes a backup on the leader at an interval.
+//!
+//! The directory is the only record of the last backup. So the rhythm survives restarts and elections, and a backup
+//! changes nothing in the journal that would need another one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_config::BackupSettings;
+use catga_core::Offset;
+use catga_host::{Backoff, timeout};
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Unit;
+
+use super::{BackupMaker, behind};
+use crate::base::context::leadership_changed;
+use crate::base::metrics::gauge_value;
+use crate::base::race::unless;
+use crate::{Backup, Backups, FindingCode, StartFault};
+
+/// How often each node reads the newest backup at least. A follower so finds wrong credentials before it leads.
+const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+
+const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(5));
+
+/// A backup that takes longer than this and than its interval is a finding, since a volume may hang without an error.
+const STALL_WAIT: Duration = Duration::from_mins(10);
+
+/// Where backups go, and how often.
+#[derive(Clone, Debug)]
+pub(crate) struct BackupSchedule {
+    pub(crate) into: Backups,
+    pub(crate) every: Duration,
+}
+
+impl BackupSchedule {
+    /// Applies `settings` to the schedule of the program, or to a new one.
+    pub(crate) fn configured(
+        of_program: Option<Self>,
+        settings: &BackupSettings,
+    ) -> Result<Option<Self>, StartFault> {
+        let every = settings.every.get()?.or(of_program.as_ref().map(|it| it.every));
+        let Some(every) = every else { return Ok(None) };
+        let invalid = |why: &str| StartFault::BadOption {
+            option: "backup.every",
+            value: format!("{every:?}"),
+            why: why.to_owned(),
+        };
+        if every.is_zero() {
+            return Err(invalid("it must be a time above 0, such as 1m"));
+        }
+        let mut into = match (of_program, settings.dir.get()?) {
+            (Some(schedule), Some(dir)) => schedule.into.with_dir(dir),
+            (Some(schedule), None) => schedule.into,
+            (None, Some(dir)) => Backups::new(dir),
+            (None, None) => return Err(invalid("it needs `backup.dir` (BACKUP_DIR)")),
+        };
+        if let Some(keep) = settings.keep.get()? {
+            into = into.keep(keep.get());
+        }
+        Ok(Some(Self { into, every }))
+    }
+}
+
+/// The task that follows a [`BackupSchedule`].
+pub(super) struct BackupTimer {
+    maker: Arc<BackupMaker>,
+    schedule: BackupSchedule,
+    current: Gauge,
+    had_backups: bool,
+}
+
+impl BackupTimer {
+    pub(super) fn new(maker: Arc<BackupMaker>, schedule: BackupSchedule) -> Self {
+        let help = "Time up to which the scheduled backups are known to have everything";
+        let current = maker.metrics.add("backup_current_timestamp", help, Some(Unit::Seconds));
+        Self { maker, schedule, current, had_backups: false }
+    }
+
+    pub(super) async fn run(mut self) {
+        let (maker, BackupSchedule { into, every }) = (self.maker.clone(), self.schedule.clone());
+        let (node, mut failures) = (&maker.commands.node, 0_u32);
+        let report = |why: &str| {
+            let message = format!("no backups are made in {}: {why}", into.dir().display());
+            node.findings.warn(FindingCode::BackupsFailing.finding(message));
+        };
+        while node.lifecycle.check().is_ok() {
+            let changes = node.journal.leadership_changes().get();
+            let (mut round, limit) = (Box::pin(self.round()), every.max(STALL_WAIT));
+            let outcome = loop {
+                match timeout(&*node.host, limit, &mut round).await {
+                    Ok(outcome) => break outcome,
+                    Err(_) => report(&format!("the last attempt has not ended within {limit:?}")),
+                }
+            };
+            let pause = match outcome {
+                Ok(pause) => {
+                    failures = 0;
+                    node.findings.clear(FindingCode::BackupsFailing);
+                    pause.min(LOOK_INTERVAL)
+                }
+                Err(why) => {
+                    // A single failure may come from an election, or from an operator's backup on another node.
+                    if failures > 0 {
+                        report(&why);
+                    }
+                    failures = failures.saturating_add(1);
+                    RETRY.longest(failures - 1).min(every)
+                }
+            };
+            let election = leadership_changed(&*node.journal, changes);
+            unless(unless(maker.made_on_request.notified(), election), node.host.sleep(pause))
+                .await;
+        }
+    }
+
+    /// Makes a backup if one is due. Returns the time until the next one may be due.
+    async fn round(&mut self) -> Result<Duration, String> {
+        let (maker, every) = (self.maker.clone(), self.schedule.every);
+        let (node, newest) = (&maker.commands.node, self.newest().await?);
+        if !node.runs_here() {
+            return Ok(LOOK_INTERVAL);
+        }
+        // A backup from a clock that was far ahead must not stop the schedule.
+        let time_left = |backup: &Backup| {
+            let age_ms = node.host.wall_ms().abs_diff(backup.at.as_millis());
+            every.saturating_sub(Duration::from_millis(age_ms))
+        };
+        let backed_up = newest.as_ref().map_or(Offset::ZERO, |it| it.position.offset);
+        let is_current = node.journal.applied().get() <= backed_up;
+        if is_current {
+            self.note_current(node.host.wall_ms());
+        }
+        match newest.as_ref().map(time_left) {
+            Some(left) if !left.is_zero() => return Ok(left),
+            _ if is_current => return Ok(every),
+            _ => {}
+        }
+        let _turn = maker.turn.write().await;
+        let made = maker.make_now(self.schedule.into.clone().thinned()).await;
+        let made = made.map_err(|error| error.to_string())?;
+        self.note(&made);
+        // Slow backups leave a gap, since each one keeps old files from being removed.
+        Ok(time_left(&made).max(every / 10))
+    }
+
+    /// Reads the newest backup. Fails if the next one would hide better backups, or land on the wrong disk.
+    async fn newest(&mut self) -> Result<Option<Backup>, String> {
+        let node = self.maker.commands.node.clone();
+        let (backups, files) = (self.schedule.into.clone(), node.host.files());
+        let newest = behind(&*node.host, async move { backups.newest(&files) }).await;
+        match newest.map_err(|error| error.to_string())? {
+            Some(other) if other.position.incarnation != node.journal.incarnation() => {
+                Err(format!(
+                    "its newest backup, {} of {}, is of another journal. If the nodes have lost their data, stop them and \
+                 restore it. If this journal has replaced that one, as after a restore, run `backup` once. If this is \
+                 a copy, remove `backup.every` (BACKUP_EVERY)",
+                    other.number, other.at
+                ))
+            }
+            None if self.had_backups && self.schedule.into.objects().is_none() => {
+                let why = "it has lost its backups; mount its volume again, or restart this node if they were \
+                           removed on purpose";
+                Err(why.to_owned())
+            }
+            newest => Ok(newest.inspect(|backup| self.note(backup))),
+        }
+    }
+
+    fn note(&mut self, backup: &Backup) {
+        self.had_backups = true;
+        self.maker.note_last(backup.at.as_millis());
+        self.note_current(backup.at.as_millis());
+    }
+
+    fn note_current(&self, at_ms: u64) {
+        self.current.set(self.current.get().max(gauge_value(at_ms / 1000)));
+    }
+}
