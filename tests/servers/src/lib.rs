@@ -1,5 +1,5 @@
-//! Real servers for tests and benchmarks: PostgreSQL, PgBouncer, Redis, MongoDB, NATS, RabbitMQ, an issuer of
-//! tokens, and the API server of Kubernetes.
+//! Real servers for tests and benchmarks: PostgreSQL, PgBouncer, Redis, MongoDB, NATS, RabbitMQ, SeaweedFS, an
+//! issuer of tokens, and the API server of Kubernetes.
 //!
 //! `cargo xtask test` installs missing servers [once](install_missing), before the first test. Each test then starts a
 //! private server on a free port. The server stops when the test ends or is killed.
@@ -10,6 +10,7 @@ mod build_tools;
 mod certificates;
 mod cloudevents;
 mod http;
+mod http_stub;
 mod install;
 mod issuer;
 mod kubernetes;
@@ -29,6 +30,7 @@ mod process;
 mod program;
 mod rabbitmq;
 mod redis;
+mod seaweed;
 mod tinyproxy;
 mod typescript;
 mod unpack;
@@ -39,6 +41,7 @@ pub use build_tools::install_build_tools;
 #[cfg(feature = "certificates")]
 pub use certificates::{Ca, Certificates, Issued};
 pub use cloudevents::python_with_cloudevents;
+pub use http_stub::HttpStub;
 pub use install::install_packages;
 pub use issuer::Issuer;
 pub use kubernetes::{KUBERNETES, Kubernetes};
@@ -55,11 +58,12 @@ pub use pgbouncer::PgBouncer;
 pub use port::Port;
 pub use postgres::{Postgres, PostgresPair};
 pub use program::{
-    CARGO_DENY, MONGODB, OPENSSL, PGBOUNCER, POSTGRES, PROMTOOL, Program, REDIS, TINYPROXY,
-    VALGRIND,
+    CARGO_DENY, MONGODB, OPENSSL, PGBOUNCER, POSTGRES, PROMTOOL, Program, REDIS, SEAWEEDFS,
+    TINYPROXY, VALGRIND,
 };
 pub use rabbitmq::RabbitMq;
 pub use redis::Redis;
+pub use seaweed::Seaweed;
 pub use tinyproxy::Tinyproxy;
 pub use typescript::run_typescript_client;
 pub use user::is_root;

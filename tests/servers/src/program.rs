@@ -67,6 +67,16 @@ pub const MONGODB: Program = Program {
     conda: "mongodb",
 };
 
+/// A server of the S3 protocol. Its flags differ between versions.
+pub const SEAWEEDFS: Program = Program {
+    name: "SeaweedFS",
+    programs: &["weed"],
+    variable: "SEAWEEDFS_BIN",
+    directories: &["/opt/homebrew/bin"],
+    debian: "",
+    conda: "seaweedfs=4.18",
+};
+
 /// The program of OpenSSL, which makes certificates and serves TLS.
 pub const OPENSSL: Program = Program {
     name: "OpenSSL",
@@ -121,8 +131,8 @@ pub const CARGO_DENY: Program = Program {
 pub(crate) const WITH_FIXED_PATHS: [Program; 3] = [CHROMIUM, VALGRIND, rabbitmq::PROGRAM];
 
 /// The servers that `Program::directory` can find. NATS and RabbitMQ have their own lookup.
-pub(crate) const ALL: [Program; 7] =
-    [OPENSSL, TINYPROXY, POSTGRES, PGBOUNCER, REDIS, MONGODB, PROMTOOL];
+pub(crate) const ALL: [Program; 8] =
+    [OPENSSL, TINYPROXY, POSTGRES, PGBOUNCER, REDIS, MONGODB, SEAWEEDFS, PROMTOOL];
 
 impl Program {
     /// Returns the directory with the programs. Uses the [variable](Self::variable) if it is set. Otherwise searches
@@ -181,7 +191,7 @@ impl Program {
             let check = match *self {
                 NODE => NODE_CHECK,
                 KUBERNETES => "--help",
-                OPENSSL => "version",
+                OPENSSL | SEAWEEDFS => "version",
                 TINYPROXY => "-v",
                 _ => "--version",
             };
