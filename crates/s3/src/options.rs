@@ -1,0 +1,152 @@
+//! The options of a bucket, from code or from the variables of AWS.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_client::http::Uri;
+use catga_client::is_loopback;
+use catga_host::Environment;
+use catga_journal::Backups;
+
+use crate::address::{is_name, may_have_secret};
+use crate::bucket::Bucket;
+
+/// A wrong option or variable. Its text has no secret.
+pub(crate) type OptionError = Box<dyn std::error::Error + Send + Sync>;
+
+/// A place for [`Backups`] in a bucket of Amazon S3, or of a compatible store with conditional writes.
+///
+/// What the code does not set comes from the standard variables, such as `AWS_REGION` and `AWS_ACCESS_KEY_ID`. Nothing
+/// connects before the first use, which also reports wrong options.
+///
+/// ```
+/// use catga_journal::Backups;
+/// use catga_s3::S3;
+///
+/// # let (id, secret) = ("id", "secret");
+/// let bucket = S3::new("s3://backups/shop").endpoint("https://s3.example.com").credentials(id, secret);
+/// let backups = Backups::from(bucket).keep(30);
+/// ```
+#[derive(Clone)]
+#[must_use = "it does nothing until it becomes `Backups`"]
+pub struct S3 {
+    pub(crate) url: String,
+    endpoint: Option<String>,
+    region: Option<String>,
+    pub(crate) access_key: Option<(String, String)>,
+    pub(crate) timeout: Duration,
+    pub(crate) variables: Environment,
+}
+
+impl S3 {
+    /// The objects below `url`, which is `s3://BUCKET/PREFIX`. The bucket must exist.
+    pub fn new(url: impl Into<String>) -> Self {
+        Self {
+            url: url.into(),
+            endpoint: None,
+            region: None,
+            access_key: None,
+            timeout: Duration::from_secs(30),
+            variables: Environment::of_process(),
+        }
+    }
+
+    /// Sets the URL of the server, in place of `AWS_ENDPOINT_URL`. It may use `http`. The default is Amazon's.
+    pub fn endpoint(self, url: impl Into<String>) -> Self {
+        Self { endpoint: Some(url.into()), ..self }
+    }
+
+    /// Sets the region, in place of `AWS_REGION`. The default is `us-east-1`.
+    pub fn region(self, region: impl Into<String>) -> Self {
+        Self { region: Some(region.into()), ..self }
+    }
+
+    /// Sets an access key, in place of all credentials in the variables.
+    pub fn credentials(self, key_id: impl Into<String>, secret: impl Into<String>) -> Self {
+        Self { access_key: Some((key_id.into(), secret.into())), ..self }
+    }
+
+    /// Limits the time of one request. An upload gets a further second for each 128 KiB. The default is 30 s.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Reads these variables in place of those of the process.
+    pub fn variables(self, variables: Environment) -> Self {
+        Self { variables, ..self }
+    }
+
+    /// Backups in this bucket, with the other options of `backups`.
+    #[doc(hidden)]
+    pub fn with_options_of(self, backups: Backups) -> Backups {
+        let shown = if may_have_secret(&self.url) { "s3://(hidden)" } else { self.url.as_str() };
+        let backups = backups.with_dir(shown.into());
+        backups.in_objects(Arc::new(Bucket::new(self)))
+    }
+
+    pub(crate) fn chosen_region(&self) -> Result<String, OptionError> {
+        let region = match &self.region {
+            Some(region) => Some(region.clone()),
+            None => self.variables.text(self.first_set("AWS_REGION", "AWS_DEFAULT_REGION"))?,
+        };
+        let region = region.unwrap_or_else(|| "us-east-1".to_owned());
+        if !is_name(&region) {
+            return Err(format!(
+                "`{region}` is not a region, such as eu-west-1: correct AWS_REGION"
+            )
+            .into());
+        }
+        Ok(region)
+    }
+
+    /// None for Amazon's.
+    pub(crate) fn chosen_endpoint(&self) -> Result<Option<String>, OptionError> {
+        let Some(url) = &self.endpoint else { return self.endpoint_in("AWS_ENDPOINT_URL_S3") };
+        parse_endpoint("the endpoint", url)?;
+        Ok(Some(url.clone()))
+    }
+
+    /// The URL in the variable of one service, or else in that of all services.
+    pub(crate) fn endpoint_in(&self, name: &'static str) -> Result<Option<String>, OptionError> {
+        let name = self.first_set(name, "AWS_ENDPOINT_URL");
+        let Some(url) = self.secret(name)? else { return Ok(None) };
+        let parsed = parse_endpoint(name, &url)?;
+        let is_exposed = parsed.scheme_str() == Some("http") && !is_loopback(&parsed);
+        if is_exposed && self.switch("AWS_ALLOW_HTTP")? != Some(true) {
+            let advice = "use https, or set AWS_ALLOW_HTTP=true if you trust the network";
+            return Err(format!("{name} is {url}, which is not encrypted: {advice}").into());
+        }
+        Ok(Some(url))
+    }
+
+    /// A blank variable counts as unset, as for the tools of AWS.
+    pub(crate) fn secret(&self, name: &'static str) -> Result<Option<String>, OptionError> {
+        Ok(if self.variables.is_set(name) { self.variables.secret(name)? } else { None })
+    }
+
+    pub(crate) fn switch(&self, name: &'static str) -> Result<Option<bool>, OptionError> {
+        let parsed = self.variables.text(name)?.map(|text| text.to_lowercase().parse::<bool>());
+        parsed.transpose().map_err(|_| format!("{name} must be true or false").into())
+    }
+
+    fn first_set(&self, first: &'static str, second: &'static str) -> &'static str {
+        if self.variables.is_set(first) { first } else { second }
+    }
+}
+
+impl From<S3> for Backups {
+    fn from(bucket: S3) -> Self {
+        bucket.with_options_of(Self::new(""))
+    }
+}
+
+catga_host::debug_fields!(S3 { region, timeout, .. });
+
+fn parse_endpoint(name: &str, url: &str) -> Result<Uri, String> {
+    let parsed = url.parse::<Uri>().ok().filter(|_| !may_have_secret(url) && !url.contains('#'));
+    parsed.filter(|url| matches!(url.scheme_str(), Some("http" | "https"))).ok_or_else(|| {
+        format!(
+            "{name} must be a URL such as https://s3.example.com, without credentials or a query"
+        )
+    })
+}

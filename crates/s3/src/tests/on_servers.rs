@@ -1,0 +1,41 @@
+use std::time::Duration;
+
+use catga_journal::conformance::check_objects;
+use catga_journal::{ObjectError, Objects};
+use catga_servers::Seaweed;
+
+use crate::S3;
+use crate::bucket::Bucket;
+
+fn options(server: &Seaweed, url: &str) -> S3 {
+    S3::new(url).variables(server.variables().into_iter().collect())
+}
+
+#[tokio::test]
+async fn a_bucket_keeps_the_contract_with_any_prefix() {
+    let server = Seaweed::start().expect("SeaweedFS");
+    for url in ["s3://backups", "s3://backups/shop-2/", "s3://backups/shop", "s3://backups/ü b/c+d"]
+    {
+        check_objects(&Bucket::new(options(&server, url))).await.expect(url);
+    }
+}
+
+#[tokio::test]
+async fn no_failure_is_taken_for_a_missing_object() {
+    let mut server = Seaweed::start().expect("SeaweedFS");
+    let shop = options(&server, "s3://backups/shop");
+    let errors = |options: S3| {
+        let bucket = Bucket::new(options);
+        [bucket.list("").err(), bucket.get("a", None).err(), bucket.length("a").err()]
+    };
+    for error in errors(options(&server, "s3://missing/shop")) {
+        assert!(matches!(error, Some(ObjectError::NoBucket(_))), "{error:?}");
+    }
+    for error in errors(shop.clone().credentials(Seaweed::KEY_ID, "wrong")) {
+        assert!(matches!(error, Some(ObjectError::Denied(_))), "{error:?}");
+    }
+    server.freeze().expect("a signal");
+    for error in errors(shop.timeout(Duration::from_millis(20))) {
+        assert!(matches!(error, Some(ObjectError::Unavailable(_))), "{error:?}");
+    }
+}
