@@ -97,6 +97,7 @@
 //! | `mongodb-srv` | also its URLs with `mongodb+srv://` | `mongodb` |
 //! | `postgres` | `.postgres(…)`: the journal in PostgreSQL; tables that all nodes share there | `servers` |
 //! | `servers` | the code that those share; choose one of them instead | `cluster` |
+//! | `s3` | backups in a bucket: `s3://BUCKET/PREFIX` in place of their directory, and `S3` | `cluster` |
 //! | `sqlite` | tables in SQLite | |
 //! | `kafka`, `rabbitmq` | bridges to these brokers; `kafka` needs make, a C++ compiler, pkg-config and the headers of OpenSSL to build | |
 //! | `personal` | `RootKeys`, for [`Personal`] data that can be erased | |
@@ -181,6 +182,8 @@ pub use catga_mongodb::{Mongo, mongodb};
 pub use catga_postgres::Postgres;
 #[cfg(feature = "redis")]
 pub use catga_redis::Redis;
+#[cfg(feature = "s3")]
+pub use catga_s3::S3;
 /// The macros of utoipa expand to paths that begin with `utoipa`: `use catga::utoipa::{self, ToSchema};`.
 #[cfg(feature = "http")]
 pub use utoipa;

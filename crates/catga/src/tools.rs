@@ -1,9 +1,12 @@
 //! Checks machines; verifies and dumps the data of stopped nodes; lists, verifies and restores backups; checks that
 //! a program can read a history and continue its sagas.
+//!
+//! With the feature `s3`, each directory of backups may be `s3://BUCKET/PREFIX`.
 
 mod doctor;
 mod dump;
 mod events;
+mod location;
 mod restore;
 mod sagas;
 #[cfg(feature = "servers")]
@@ -24,10 +27,15 @@ pub use self::events::{
     CheckedEvents, EventCheck, EventReaders, Rebuild, RebuiltView, SampledEvent, UnreadableEvent,
     check_events, check_without_ended, sample_events,
 };
-pub use self::restore::{Restored, restore, restore_on};
+use self::location::backups_in;
+#[doc(hidden)]
+pub use self::location::locate;
+pub use self::restore::{Restored, restore, restore_backup, restore_on};
 pub use self::sagas::check_sagas;
 #[cfg(feature = "servers")]
-pub use self::servers::{back_up_stopped, lost_entries, restore_to, restore_to_on};
+pub use self::servers::{
+    back_up_stopped, lost_entries, restore_backup_to, restore_to, restore_to_on,
+};
 pub use catga_cluster::RestoreError;
 pub use catga_journal::{FileReport, ParseWhichError, Which};
 
@@ -50,8 +58,8 @@ pub use catga_journal::{FileReport, ParseWhichError, Which};
 pub fn verify(dir: impl AsRef<Path>) -> Result<Vec<FileReport>, Fault> {
     let (files, dir): (Arc<dyn Files>, _) = (Arc::new(Disk), dir.as_ref());
     // `inspect` reports a directory that cannot be listed.
-    if Backups::are_in(&*files, dir).unwrap_or_default() {
-        let reports = Backups::new(dir).verify(&files);
+    if let Some(backups) = backups_in(&*files, dir) {
+        let reports = backups.verify(&files);
         return reports.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string()));
     }
     if let Some(archived) = archive_in(&files, dir) {
@@ -136,7 +144,7 @@ pub fn backups(
     dir: impl AsRef<Path>,
 ) -> Result<BTreeMap<u64, Result<Backup, BackupError>>, BackupError> {
     let files: Arc<dyn Files> = Arc::new(Disk);
-    Backups::new(dir.as_ref()).list(&files)
+    locate(Backups::new(dir.as_ref())).list(&files)
 }
 
 #[cfg(test)]

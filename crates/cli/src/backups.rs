@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::client::Call;
 use crate::operator::Target;
 use crate::output::{add_row, quoted, table, text};
-use crate::{Done, Output, Program};
+use crate::{Done, Output, OutputFormat, Program, progress};
 
 /// How long a backup may take. The first one copies everything.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -28,7 +28,8 @@ pub(crate) async fn make(target: &Target) -> Done {
         let (new_pieces, new_bytes) = (&made["newPieces"], &made["newBytes"]);
         format!(
             "backup {number} of {at}: everything up to position {position}; {pieces} files, {bytes} bytes, of \
-             which {new_pieces} files, {new_bytes} bytes, are new"
+             which {new_pieces} files, {new_bytes} bytes, are new\n{}",
+            lacking_note(&made)
         )
     })
 }
@@ -77,12 +78,17 @@ pub(crate) async fn restore(
     to: Option<&str>,
     output: Output,
 ) -> Done {
+    let from = match output.format {
+        OutputFormat::Text => Backups::new(from).on_progress(progress::of_restore()),
+        // Scripts read standard error as one value of JSON.
+        OutputFormat::Json => Backups::new(from),
+    };
     let restored = match to {
         Some(kind) => {
             let servers = Servers::of_kind(&kind.to_lowercase(), &crate::config::variables())?;
-            tools::restore_to(servers, from, which, into, name).await?
+            tools::restore_backup_to(servers, from, which, into, name).await?
         }
-        None => tools::restore(from, which, into, name).await?,
+        None => tools::restore_backup(from, which, into, name).await?,
     };
     let backup = &restored.backup;
     let json = json!({
@@ -95,7 +101,7 @@ pub(crate) async fn restore(
     });
     output.write(&json, || {
         format!(
-            "{} contains a new node with the data of backup {} of {}, up to position {}.\n{}\
+            "{} contains a new node with the data of backup {} of {}, up to position {}.\n{}{}\
              Start this node first, and then the others with empty directories:\n\n  \
              {}NODE_ID={} DATA_DIR={} {}\n\n{}\
              A program with the launcher needs `--nodes 1` for a single node. In its cluster, the name must be that of \
@@ -107,6 +113,7 @@ pub(crate) async fn restore(
             backup.number,
             backup.at,
             restored.position,
+            lacking_note(&json["backup"]),
             notes(restored.erased_people.len(), &restored.other_journal_backups, into),
             to.map(|kind| format!("Journal__In={} ", quoted(&store_of(kind)))).unwrap_or_default(),
             quoted(name),
@@ -146,6 +153,19 @@ fn notes(erased: usize, other: &[u64], into: &Path) -> String {
     lines.concat()
 }
 
+/// The line about the views that `backup` needs and does not contain, if there are any.
+fn lacking_note(backup: &Value) -> String {
+    let views: Vec<_> =
+        backup["lacking"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    if views.is_empty() {
+        return String::new();
+    }
+    format!(
+        "WARNING: the backup lacks views that cannot be rebuilt completely: {}.\n",
+        views.join(", ")
+    )
+}
+
 /// The store that a restore to `kind` has used. With `nats`, a variable may have chosen another one than JetStream.
 fn store_of(kind: &str) -> String {
     let is_nats = kind.trim().eq_ignore_ascii_case("nats");
@@ -172,6 +192,7 @@ fn as_json(backup: &Backup) -> Value {
         "bytes": backup.bytes,
         "newPieces": backup.new_pieces,
         "newBytes": backup.new_bytes,
+        "lacking": backup.lacking,
     })
 }
 

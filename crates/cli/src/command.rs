@@ -18,6 +18,7 @@ use crate::join_token::TokenCommand;
 use crate::keys::KeysCommand;
 use crate::letters::LettersCommand;
 use crate::members::MembersCommand;
+use crate::moment::moment;
 use crate::node_name::node_name;
 use crate::operator::{Paging, Target};
 use crate::passes::{Link, PassesCommand};
@@ -206,9 +207,9 @@ pub enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// List the backups in a directory.
+    /// List the backups in a directory or a bucket.
     Backups {
-        /// The directory [default: BACKUP_DIR].
+        /// The directory, or `s3://BUCKET/PREFIX` [default: BACKUP_DIR].
         dir: Option<PathBuf>,
         /// The format of the result.
         #[command(flatten)]
@@ -218,7 +219,7 @@ pub enum Command {
     ///
     /// The node starts a new cluster, which other nodes join with empty directories.
     Restore {
-        /// The directory of the backups.
+        /// The directory of the backups, or `s3://BUCKET/PREFIX`.
         #[arg(value_name = "BACKUP_DIR")]
         from: PathBuf,
         /// The data directory of the new node, which must be empty or missing.
@@ -230,6 +231,9 @@ pub enum Command {
         /// The backup to restore: `latest`, or a number that `backups` shows.
         #[arg(long, default_value = "latest")]
         which: Which,
+        /// Restore the newest backup from before this time, such as '2027-03-01 14:30 UTC' or '10m ago'.
+        #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "which")]
+        before: Option<catga::Timestamp>,
         /// Restore the journal to the servers that the nodes' variables name, such as Nats__Url or
         /// Postgres__Connection, and Catga__App. This ends the current journal on those servers and stops its nodes.
         /// With `nats`, Journal__In chooses the store, such as redis or mongodb.

@@ -94,6 +94,7 @@ fn code_of_io(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => "not-found",
         io::ErrorKind::PermissionDenied => "denied",
+        io::ErrorKind::NotConnected => "unreachable",
         io::ErrorKind::StorageFull => "storage-full",
         _ => FAILED,
     }

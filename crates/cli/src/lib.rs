@@ -42,6 +42,7 @@ mod letters;
 #[cfg(doctest)]
 mod manual;
 mod members;
+mod moment;
 mod new;
 mod node;
 mod node_name;
@@ -51,6 +52,7 @@ mod passes;
 mod people;
 mod performance;
 mod program;
+mod progress;
 mod rehearsal;
 mod sagas;
 mod schedules;

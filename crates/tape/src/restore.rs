@@ -121,7 +121,7 @@ pub fn back_up_stopped<'a>(
             |applier| std::future::ready(Ok(MemoryLog::open(node, applier, LogLimits::default())));
         let replica = Replica::open(Arc::clone(host), replica, log).await?;
         let backup = async {
-            let mut erased = ErasedPeople::updated(&*host.files(), into.dir(), &*replica).await?;
+            let mut erased = into.erased_updated(&host.files(), &*replica).await?;
             // A restored node records these erasures only at its first start.
             let pending = ErasedPeople::read(&*host.files(), dir.path())?;
             let position = (identity.incarnation, erased.upto(identity.incarnation));

@@ -99,6 +99,7 @@ pub(super) async fn serve(application: &Application, options: NodeOptions) -> Ou
     log_durability(&node, &options.storage);
     if let Storage::Disk(data) | Storage::Cluster(_, data) | Storage::Servers(_, data) =
         &options.storage
+        && settings.local_backup_dir().is_some()
         && let Some(check) = settings.check_backups(&data.path).await
         && check.severity > Severity::Good
     {

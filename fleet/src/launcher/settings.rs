@@ -94,9 +94,14 @@ impl Settings {
         Some(catga::tools::check_backups(self.backups.as_ref()?, data_dir).await)
     }
 
+    /// BACKUP_DIR, unless it is a bucket, for which a start must not wait.
+    pub(super) fn local_backup_dir(&self) -> Option<&Path> {
+        self.backups.as_ref().map(Backups::dir).filter(|dir| !Backups::is_url(dir))
+    }
+
     /// Creates the directory for backups if it is missing.
     pub(super) fn make_backup_dir(&self) -> Result<(), String> {
-        let Some(dir) = self.backups.as_ref().map(Backups::dir) else { return Ok(()) };
+        let Some(dir) = self.local_backup_dir() else { return Ok(()) };
         catga::host::Disk::create_private_dir(dir)
             .map_err(|error| backup_dir_error(dir, &error.to_string()))
     }
@@ -169,6 +174,9 @@ fn check_variables() -> Result<(), String> {
 /// `backups_from_variables`.
 fn check_backup_dir(dir: &Setting<PathBuf>) -> Result<(), String> {
     let Ok(Some(dir)) = dir.get() else { return Ok(()) };
+    if Backups::is_url(&dir) && catga::tools::locate(Backups::new(&dir)).objects().is_none() {
+        return Err(backup_dir_error(&dir, "a bucket needs the feature `s3` of `catga`"));
+    }
     match dir.ancestors().find(|part| part.exists()) {
         Some(part) if !part.is_dir() => {
             Err(backup_dir_error(&dir, &format!("`{}` is a file", part.display())))

@@ -298,6 +298,7 @@ pub(crate) fn in_data_dir(parts: Parts, dir: &catga_cluster::DataDir) -> Parts {
         .with_views(dir.files(), dir.views())
         .with_cursors(dir.files(), dir.subscribers())
         .with_data_dir(dir.path())
+        .with_locator(crate::tools::locate)
 }
 
 /// Checks the machine in the background while a node starts, and logs the results.

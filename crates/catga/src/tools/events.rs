@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode, RecordedEvent};
 use catga_host::{Disk, Files};
-use catga_journal::{Backups, DumpedEffect, Which};
+use catga_journal::{DumpedEffect, Which};
 
 pub use self::check::{CheckedEvents, EventCheck, UnreadableEvent, check_events};
 pub use self::readers::EventReaders;
@@ -41,8 +41,8 @@ fn read_events(
         effect.events.into_iter().filter(is_own).all(&mut *each)
     };
     // `inspect` reports a directory that cannot be listed.
-    if Backups::are_in(&*files, dir).unwrap_or_default() {
-        let read = Backups::new(dir).effects(&files, which.unwrap_or_default(), each);
+    if let Some(backups) = super::backups_in(&*files, dir) {
+        let read = backups.effects(&files, which.unwrap_or_default(), each);
         return read.map_err(|error| unreadable(error.to_string()));
     }
     super::read_effects(&files, dir, which, each)

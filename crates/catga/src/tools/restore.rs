@@ -52,7 +52,7 @@ impl Restored {
 }
 
 /// Restores a backup from the directory `backups` into the data directory `into` of the new node `name`. The whole
-/// backup is verified before anything is written.
+/// backup is verified before anything is written. From a bucket, it is verified while it is downloaded.
 ///
 /// The node belongs to a new cluster: it starts as a single node, or as the first member, which others join with
 /// empty directories. It lacks what was recorded after the backup, so session tokens of the old cluster are
@@ -98,17 +98,49 @@ pub async fn restore_on(
     into: impl AsRef<Path>,
     name: impl Into<Arc<str>>,
 ) -> Result<Restored, RestoreError> {
-    let (name, backups) = (NodeName::new(name), Backups::new(backups.as_ref()));
+    restore_node(host, Backups::new(backups.as_ref()), which, into.as_ref(), NodeName::new(name))
+        .await
+}
+
+/// Like [`restore`], for backups with options, such as credentials or [progress](Backups::on_progress).
+///
+/// # Errors
+/// As for [`restore`].
+///
+/// # Cancel safety
+/// As for [`restore`].
+pub async fn restore_backup(
+    backups: Backups,
+    which: Which,
+    into: impl AsRef<Path>,
+    name: impl Into<Arc<str>>,
+) -> Result<Restored, RestoreError> {
+    let host: Arc<dyn Host> = Arc::new(TokioHost::current());
+    restore_node(&host, backups, which, into.as_ref(), NodeName::new(name)).await
+}
+
+async fn restore_node(
+    host: &Arc<dyn Host>,
+    backups: Backups,
+    which: Which,
+    into: &Path,
+    name: NodeName,
+) -> Result<Restored, RestoreError> {
+    let backups = super::locate(backups);
     check_name(&name)
-        .and_then(|()| check_target(backups.dir(), into.as_ref()))
-        .map_err(|source| RestoreError::Machine { dir: into.as_ref().to_owned(), source })?;
+        .and_then(|()| check_target(backups.dir(), into))
+        .map_err(|source| RestoreError::Machine { dir: into.to_owned(), source })?;
     let verified = backups.whole(&host.files(), which)?;
-    let identity = catga_cluster::restore(host, &verified, into.as_ref(), &name).await?;
+    let identity = catga_cluster::restore(host, &verified, into, &name).await?;
     Ok(Restored::new(&verified, identity.name, identity.incarnation)?)
 }
 
-/// Fails if `into` is the directory of the backups: both would use the same file `lock`.
+/// Fails if `into` is a URL, or the directory of the backups: both would use the same file `lock`.
 pub(super) fn check_target(backups: &Path, into: &Path) -> io::Result<()> {
+    if Backups::is_url(into) {
+        let why = "a data directory must be a path, and not a URL";
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+    }
     let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
     if real(backups) != real(into) {
         return Ok(());

@@ -7,7 +7,7 @@ use std::{fs, io};
 use catga_cluster::{DataDir, DataDirError};
 use catga_core::{Fault, FaultCode, FaultReason, Layer, NodeName};
 use catga_host::{Host, TokioHost};
-use catga_journal::{Backups, Which};
+use catga_journal::Which;
 use catga_runtime::{Backend, Builder, Rehearsal, StartFault};
 
 use crate::OnDisk;
@@ -62,7 +62,7 @@ async fn make_copy(dir: &Path, which: Option<Which>, copy: &Path) -> Result<Node
         |error| unreadable(format!("cannot copy {} to {}: {error}", dir.display(), copy.display()));
     fs::create_dir(copy).map_err(failed)?;
     // `inspect` reports a directory that cannot be listed.
-    if Backups::are_in(&*files, dir).unwrap_or_default() {
+    if super::backups_in(&*files, dir).is_some() {
         let restored =
             super::restore_on(&host, dir, which.unwrap_or_default(), copy, name.as_str()).await;
         return Ok(restored.map_err(|error| unreadable(error.to_string()))?.node);

@@ -65,13 +65,42 @@ pub async fn restore_to_on(
     into: impl AsRef<Path>,
     name: impl Into<Arc<str>>,
 ) -> Result<Restored, Fault> {
-    let node = NodeName::new(name);
-    let checked = check_name(&node).and_then(|()| check_target(backups.as_ref(), into.as_ref()));
+    let backups = Backups::new(backups.as_ref());
+    restore_journal(host, servers, (backups, which), into.as_ref(), NodeName::new(name)).await
+}
+
+/// Like [`restore_to`], for backups with options, such as credentials or [progress](Backups::on_progress).
+///
+/// # Errors
+/// As for [`restore_to`].
+///
+/// # Cancel safety
+/// As for [`restore_to`].
+pub async fn restore_backup_to(
+    servers: Servers,
+    backups: Backups,
+    which: Which,
+    into: impl AsRef<Path>,
+    name: impl Into<Arc<str>>,
+) -> Result<Restored, Fault> {
+    let host: Arc<dyn Host> = Arc::new(TokioHost::current());
+    restore_journal(&host, servers, (backups, which), into.as_ref(), NodeName::new(name)).await
+}
+
+async fn restore_journal(
+    host: &Arc<dyn Host>,
+    servers: Servers,
+    (backups, which): (Backups, Which),
+    into: &Path,
+    node: NodeName,
+) -> Result<Restored, Fault> {
+    let backups = super::locate(backups);
+    let checked = check_name(&node).and_then(|()| check_target(backups.dir(), into));
     checked.map_err(|error| Fault::invalid(error.to_string()))?;
-    let verified = Backups::new(backups.as_ref()).whole(&host.files(), which);
+    let verified = backups.whole(&host.files(), which);
     let verified =
         verified.map_err(|error| Fault::new(FaultCode::BackupFailed, error.to_string()))?;
-    let restored = servers.restore(host, &verified, DataDir::new(into.as_ref()), node.clone());
+    let restored = servers.restore(host, &verified, DataDir::new(into), node.clone());
     let incarnation = Box::pin(restored).await?;
     Restored::new(&verified, node, incarnation)
         .map_err(|error| Fault::new(FaultCode::BackupFailed, error.to_string()))
@@ -92,7 +121,7 @@ pub async fn back_up_stopped(
     let (host, dir): (Arc<dyn Host>, _) = (Arc::new(TokioHost::current()), dir.as_ref());
     let (application, node) = owner(&*host.files(), dir)?;
     let options = Options::new(application, node).with_data_dir(dir);
-    catga_tape::back_up_stopped(&host, &options, into.into()).await
+    catga_tape::back_up_stopped(&host, &options, super::locate(into.into())).await
 }
 
 /// Writes the lost effects to `out`, as one line of JSON each, and returns their number. These are the effects that

@@ -79,7 +79,9 @@ impl Servers {
             }
             let survives = opened.journal.guarantees().survives;
             tracing::info!(%node, store = %stores.journal, %survives, "opened the journal");
-            let mut parts = Parts::new(Arc::clone(&opened.journal)).balanced();
+            let mut parts = Parts::new(Arc::clone(&opened.journal))
+                .balanced()
+                .with_locator(crate::tools::locate);
             if let Some(dir) = &opened.dir {
                 parts = parts
                     .with_views(dir.files(), dir.views())
