@@ -22,7 +22,7 @@ fn copied(output: &str) -> u64 {
 }
 
 /// Returns all orders, sorted by id.
-async fn orders(server: &Server) -> Vec<Value> {
+pub(crate) async fn orders(server: &Server) -> Vec<Value> {
     let call = Call::get("/orders/customer/ann").header("catga-read", "linearizable");
     let answer = Client::new(vec![server.address()]).send(&call).await.expect("a response");
     let shown: Value = answer.json().expect("JSON");

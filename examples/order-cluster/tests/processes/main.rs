@@ -9,6 +9,7 @@
 )]
 
 mod backup;
+mod bucket;
 mod crashes;
 mod disk;
 mod enrolment;

@@ -15,7 +15,7 @@ pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_order-cluster");
 pub(crate) const WAIT: Wait = Wait::secs(60).every_ms(10);
 
 /// Variables that the program must not inherit from the environment of the tests.
-const REMOVED_VARIABLES: &str = "ADMIN_TOKEN BACKUP_DIR BACKUP_KEEP BIND CLUSTER_ADDRESS CLUSTER_MEMBERS \
+const REMOVED_VARIABLES: &str = "ADMIN_TOKEN BACKUP_DIR BACKUP_EVERY BACKUP_KEEP BIND CLUSTER_ADDRESS CLUSTER_MEMBERS \
     CLUSTER_SECRET CLUSTER_TLS_CA CLUSTER_TLS_CERT CLUSTER_TLS_KEY DATA_DIR JOIN_TOKEN LOG_FORMAT NODE_ID PORT RUST_LOG";
 
 /// Returns a command for `program`, with its output in pipes. `dir` is its DATA_DIR, unless `variables` has one.
