@@ -1,5 +1,6 @@
 //! Backs up a running replica.
 
+use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -44,7 +45,7 @@ pub(super) fn backup(
             // The receiver is gone if the caller was dropped.
             let _ = done.send(made);
             if let Some((store, added)) = unswept {
-                source.note_removals(&into, &added, source.sweep(&store, &added).await);
+                source.sweep(&store, &added).await;
             }
         };
         drop(host.spawn_behind("backup", Box::pin(task)));
@@ -70,27 +71,32 @@ impl BackupSource {
         let store = BackupStore::make(&self.host.files(), into).await?;
         let _lock = store.lock()?;
         let added = Box::pin(self.add(&store, into, from, begun)).await?;
-        let removed = match added.remove_old(&store).await {
-            Ok(()) if added.sweeps_behind(&store) => {
-                return Ok((added.backup.clone(), Some((store, added))));
-            }
-            Ok(()) => self.sweep(&store, &added).await,
-            failed => failed,
-        };
-        self.note_removals(into, &added, removed);
+        let removed = added.remove_old(&store).await;
+        // After a failed sync, a removed manifest may come back.
+        let sweeps = added.is_sweep_due && removed.is_ok();
+        self.note_removals(into.dir(), &added, removed);
+        if sweeps && added.sweeps_behind(&store) {
+            return Ok((added.backup.clone(), Some((store, added))));
+        }
+        if sweeps {
+            self.sweep(&store, &added).await;
+        }
         Ok((added.backup, None))
     }
 
-    async fn sweep(&self, store: &BackupStore, added: &AddedBackup) -> Result<(), BackupError> {
-        added.sweep(store, self.host.wall_ms(), &|| upgrade(&self.shared).map(drop)).await
+    async fn sweep(&self, store: &BackupStore, added: &AddedBackup) {
+        let check_cancelled = || upgrade(&self.shared).map(drop);
+        let swept = added.sweep(store, self.host.wall_ms(), &check_cancelled).await;
+        // Noted apart, so that the backups between two sweeps do not hide their failures.
+        self.note_removals(&store.pieces_dir(), added, swept);
     }
 
-    fn note_removals(&self, into: &Backups, added: &AddedBackup, removed: Result<(), BackupError>) {
+    fn note_removals(&self, dir: &Path, added: &AddedBackup, removed: Result<(), BackupError>) {
         if let Ok(shared) = upgrade(&self.shared)
             && let Some(disk) = &shared.disk
         {
             let removed = removed.map_err(|error| error.to_string());
-            disk.checkpoints.removals.note(into.dir(), Some(added.backup.at), removed);
+            disk.checkpoints.removals.note(dir, Some(added.backup.at), removed);
         }
     }
 

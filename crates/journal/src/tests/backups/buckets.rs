@@ -182,3 +182,19 @@ fn racing_writers_lose_no_erased_person() {
         assert!(matches!(first(), Err(BackupError::ErasuresMissing { .. })));
     });
 }
+
+#[test]
+fn unreadable_manifest_keeps_all_pieces_and_degrades_the_replica() {
+    catga_testkit::run(1, async |_| {
+        let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        fixture.back_up_after(0, &backups).await;
+        let intact = bucket.get("00000001.backup", None).expect("the manifest");
+        bucket.put("00000001.backup", "corrupt".into()).await.expect("stored");
+        for _ in 0..8 {
+            fixture.back_up_after(6, &backups).await;
+        }
+        assert!(fixture.replica.degraded().is_some_and(|why| why.contains("00000001.backup")));
+        bucket.put("00000001.backup", intact).await.expect("stored");
+        assert_eq!(fixture.intact(&backups).len(), 9);
+    });
+}

@@ -86,3 +86,20 @@ fn corrupt_piece_is_repaired_in_its_turn_and_a_missing_one_at_once() {
         }
     });
 }
+
+#[test]
+fn compressed_segment_replaces_the_plain_one() {
+    catga_testkit::run(1, async |_| {
+        let mut fixture = Fixture::new(1).await;
+        let mut effect = fixture.next_effect();
+        effect.events[0].payload = vec![b'a'; 200_000].into();
+        fixture.count(effect).await;
+        assert!(fixture.back_up().await.bytes > 200_000);
+        fixture.raise_engine().await;
+        fixture.host.advance(Duration::from_secs(60)).await;
+        assert!(fixture.back_up().await.bytes < 100_000);
+        for number in 1..=2 {
+            check_restored(&fixture.files(), Which::Number(number), &fixture.entries).await;
+        }
+    });
+}

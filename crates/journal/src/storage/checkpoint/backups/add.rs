@@ -32,7 +32,7 @@ pub(crate) type CancelCheck<'a> = &'a (dyn Fn() -> Result<(), Fault> + Send + Sy
 pub(crate) struct AddedBackup {
     pub(crate) backup: Backup,
     pub(super) catalog: Catalog,
-    pub(super) is_sweep_due: bool,
+    pub(crate) is_sweep_due: bool,
 }
 
 impl BackupStore {

@@ -22,23 +22,17 @@ impl AddedBackup {
 
     /// True if the sweep may take minutes, and holds no lock that the next backup needs.
     pub(crate) fn sweeps_behind(&self, store: &BackupStore) -> bool {
-        self.is_sweep_due
-            && store.options.is_thinned
-            && !store.is_directory()
-            && !self.catalog.has_few()
+        store.options.is_thinned && !store.is_directory() && !self.catalog.has_few()
     }
 
-    /// Removes the pieces that no backup needs, if that is due.
+    /// Removes the pieces that no backup needs.
     pub(crate) async fn sweep(
         &self,
         store: &BackupStore,
         now_ms: u64,
         check_cancelled: CancelCheck<'_>,
     ) -> Result<(), BackupError> {
-        if self.is_sweep_due {
-            sweep::run(store, self.backup.number, now_ms, check_cancelled).await?;
-        }
-        Ok(())
+        sweep::run(store, self.backup.number, now_ms, check_cancelled).await
     }
 
     /// The backups before the newest `keep` readable ones, newest first.

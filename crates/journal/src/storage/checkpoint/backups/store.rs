@@ -162,7 +162,7 @@ impl BackupStore {
         }
     }
 
-    pub(super) fn pieces_dir(&self) -> PathBuf {
+    pub(crate) fn pieces_dir(&self) -> PathBuf {
         self.dir.join(PIECES)
     }
 
