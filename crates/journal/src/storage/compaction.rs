@@ -7,6 +7,8 @@
 //! A request may span several segments, which it merges. Segments are never split, so on each node the range of a
 //! request consists of whole segments.
 
+#[cfg(test)]
+mod fuzz;
 mod plan;
 
 use bytes::Bytes;

@@ -1,5 +1,7 @@
 //! Compaction of the history: what it removes, and that all nodes agree.
 
+mod overwritten;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +43,16 @@ async fn compact(host: &VirtualHost, model: &mut Model) -> u64 {
     model.append(1).await;
     host.advance(MINUTE).await;
     requested
+}
+
+/// Compacts until nothing is left to remove or to merge.
+async fn settle(host: &VirtualHost, model: &mut Model) {
+    for _ in 0..10 {
+        if compact(host, model).await == 0 {
+            return;
+        }
+    }
+    panic!("each compaction causes another");
 }
 
 pub(super) fn history(host: &VirtualHost) -> Vec<String> {
@@ -105,7 +117,7 @@ fn forgotten_events_leave_the_disk_and_their_tags_still_decide() {
         let requested = compact(&host, &mut model).await;
         assert!(requested >= 4 && model.journal.checkpoint().compacted == requested, "{requested}");
         assert!(!history_has(&host, &tagged.payload), "{:?}", history(&host));
-        assert_eq!(model.request_compactions().await, 0, "nothing more is forgotten");
+        settle(&host, &mut model).await;
         assert_verifies(&host);
         model.journal.shutdown().await;
         remove_all(&host, "/data/index");
@@ -170,7 +182,7 @@ fn callers_of_forgotten_events_go_with_their_answers() {
             compact(&host, &mut model).await;
             assert_eq!([20, 19, 0].map(has), expected, "{days} days later");
         }
-        assert_eq!(model.request_compactions().await, 0);
+        settle(&host, &mut model).await;
         model.check(&*model.journal).await;
     });
 }

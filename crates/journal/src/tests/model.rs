@@ -14,7 +14,7 @@ use super::replica::options;
 use super::scripted::{ScriptedLog, scripted_replica_on};
 use crate::conformance::effects::{append, counted, event, open_session};
 use crate::conformance::{Random, read_all};
-use crate::{DiskOptions, Filter, Journal, KeptFrom, Replica, ReplicaOptions};
+use crate::{DiskOptions, Filter, HistoryReaders, Journal, KeptFrom, Replica, ReplicaOptions};
 
 pub(super) type Scripted = Arc<Replica<ScriptedLog>>;
 
@@ -43,6 +43,7 @@ pub(super) struct Model {
     pub(super) random: Random,
     /// All events that are not forgotten.
     pub(super) events: Vec<RecordedEvent>,
+    pub(super) readers: HistoryReaders,
     sequence: u64,
 }
 
@@ -56,7 +57,8 @@ impl Model {
 
     pub(super) async fn of_first_version(journal: Scripted, seed: u64) -> Self {
         open_session(&*journal, 1).await.expect("a session");
-        Self { journal, random: Random::new(seed), events: Vec::new(), sequence: 0 }
+        let readers = HistoryReaders { label: |_| None, needs_answer: |_| false };
+        Self { journal, readers, random: Random::new(seed), events: Vec::new(), sequence: 0 }
     }
 
     pub(super) async fn raise_engine(&mut self) {
@@ -139,7 +141,9 @@ impl Model {
     /// Requests all compactions that are due, and returns their number.
     pub(super) async fn request_compactions(&mut self) -> u64 {
         let (mut after, mut requested) = (Offset::ZERO, 0);
-        while let Some(compaction) = self.journal.plan_compaction(after).await.expect("a plan") {
+        while let Some(compaction) =
+            self.journal.plan_compaction_for(after, self.readers).await.expect("a plan")
+        {
             after = compaction.last;
             if !compaction.records.is_empty() {
                 let (records, conditions) = (compaction.records, compaction.conditions);

@@ -10,6 +10,7 @@ mod growth;
 mod held_retention;
 mod holds;
 pub(crate) mod ledger;
+mod live_data;
 mod misses;
 mod moved_events;
 mod namesakes;
