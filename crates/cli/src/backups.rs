@@ -108,6 +108,7 @@ pub(crate) async fn restore(
              a member, such as node1: otherwise restore again with such a name.\n\
              A program without `.config(…)` ignores DATA_DIR: move the directory to its `.data_dir(…)`.\n\
              Erase again the people who were erased while no node could write to the backups.\n\
+             With BACKUP_EVERY, run `backup` once if this node replaces the original: the schedule waits for that.\n\
              Its sagas, sends and schedules are held until you run `{} resume`.",
             into.display(),
             backup.number,
@@ -135,7 +136,12 @@ fn notes(erased: usize, other: &[u64], into: &Path) -> String {
         ));
     }
     if !other.is_empty() {
-        let numbers: Vec<_> = other.iter().map(ToString::to_string).collect();
+        let mut numbers: Vec<_> = other.iter().map(ToString::to_string).collect();
+        // A schedule leaves more than a thousand.
+        if numbers.len() > 10 {
+            numbers.drain(5..numbers.len() - 5);
+            numbers.insert(5, "…".to_owned());
+        }
         lines.push(format!(
             "WARNING: these backups in the directory are of another journal: {}.\n\
              That is expected after an earlier restore. Otherwise check that this is the right backup; \
@@ -206,6 +212,8 @@ mod tests {
         assert_eq!(notes(0, &[], into), "");
         let own = notes(1, &[], into);
         assert!(own.contains("erases 1 person ") && !own.contains("WARNING"), "{own}");
+        let many = notes(0, &Vec::from_iter(1..=1440), into);
+        assert!(many.contains("4, 5, …, 1436, "), "{many}");
         let mixed = notes(2, &[3, 4], into);
         assert!(
             mixed.contains("another journal: 3, 4.") && mixed.contains("erased-people"),
