@@ -18,4 +18,5 @@ pub(crate) mod rolling_hash;
 pub mod segment;
 pub(crate) mod stream_walk;
 pub(crate) mod summaries;
+mod view_files;
 pub(crate) mod wide_effect;

@@ -65,6 +65,7 @@ use crate::read::projector::Projections;
 use crate::read::subscription::Subscriptions;
 use crate::read::tables::Tables;
 use crate::upkeep::backup::BackupMaker;
+use crate::upkeep::view_copies::ViewCopies;
 use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending};
 
 /// A running node, to which commands, queries and events are sent.
@@ -98,6 +99,7 @@ pub(crate) struct NodeInner {
     pub(crate) leases: Leases,
     pub(crate) applications: applications::Applications,
     pub(crate) backups: Arc<BackupMaker>,
+    pub(crate) view_copies: Arc<ViewCopies>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) gauges: Gauges,
     pub(crate) checks: Checks,

@@ -6,6 +6,7 @@ mod panics;
 pub(crate) mod projector;
 pub(crate) mod provenance;
 mod search;
+pub(crate) mod stored_view;
 pub(crate) mod subscription;
 pub(crate) mod tables;
 pub(crate) mod view_store;

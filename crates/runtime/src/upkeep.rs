@@ -11,3 +11,4 @@ pub(crate) mod people;
 pub(crate) mod retention;
 pub(crate) mod single_node_upgrade;
 pub(crate) mod unknown_events;
+pub(crate) mod view_copies;

@@ -75,5 +75,6 @@ fn find(
 /// Writes the checkpoint last, so that the next start repeats an interrupted copy.
 async fn copy(shared: &TapeShared, backup: &WholeBackup, dir: &DataDir) -> Result<(), BackupError> {
     let disk = dir.disk(&shared.options);
+    backup.restore_views(&*disk.files, dir.path()).await?;
     backup.restore(&disk.files, &disk.dir, shared.genesis().incarnation).await.map(drop)
 }

@@ -55,6 +55,7 @@ pub fn restore<'a>(
             .map_err(backup_fault)?;
         let state = backup.restore(&files, &dir.disk(options).dir, genesis.incarnation).await;
         genesis.origin = state.map_err(backup_fault)?.upto;
+        backup.restore_views(&*files, dir.path()).await.map_err(backup_fault)?;
         Box::pin(switch_to(setup, &genesis)).await?;
         dir.save_identity(options, &genesis, false).await?;
         Ok(genesis.incarnation)
@@ -130,6 +131,10 @@ pub fn back_up_stopped<'a>(
             let into = match RestorePoint::read(&*host.files(), dir.path())? {
                 Some(point) => into.with_restore_point(point),
                 None => into,
+            };
+            let into = match replica.forgotten_upto() > Offset::ZERO {
+                true => into.attach_views_in(&*host.files(), dir.path(), identity.incarnation)?,
+                false => into,
             };
             replica.backup(into, Offset::ZERO).await
         };

@@ -72,6 +72,7 @@ pub fn restore<'a>(
         let (files, incarnation) = (data.files(), data.identity().incarnation);
         backup.prepare_first_start(&*files, data.path(), incarnation).await?;
         let snapshot = backup.restore(&files, &data.journal(), incarnation).await?;
+        backup.restore_views(&*files, data.path()).await?;
         create_log(host, data, snapshot).await?;
         Ok(restoring.complete().await?)
     })

@@ -215,6 +215,7 @@ pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
         // While timers wait, an idle leader records the time once a minute.
         idle = if applied > before + 1 { 0 } else { idle + 1 };
         let context = node.context.clone();
+        node.view_copies.drop_unused();
         Node(node).health();
         unstarted.check(&context).await;
     }

@@ -1,5 +1,5 @@
 //! Named questions between the members of a cluster. The runtime carries their bytes, and a [`Responder`] outside it
-//! answers them. They need neither a leader nor a quorum.
+//! answers them, except that for the copy of a view. They need neither a leader nor a quorum.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use super::NodeInner;
 use crate::command::forward::question::IncomingQuestion;
+use crate::upkeep::view_copies;
 use crate::{Node, Unanswered};
 
 /// The longest time that a node works on one answer, whatever its peer asks for.
@@ -89,8 +90,10 @@ pub(super) async fn answer(
         return Err(Unanswered::Stopping);
     }
     let responder = node.responder.0.lock().iter().find_map(Weak::upgrade);
-    let answer =
-        responder.ok_or(Unanswered::NoOperatorRoutes)?.respond(&question.name, question.body);
+    let answer = match question.name.as_str() {
+        view_copies::QUESTION => node.view_copies.answer(question.body),
+        name => responder.ok_or(Unanswered::NoOperatorRoutes)?.respond(name, question.body),
+    };
     match timeout(&*node.context.host, question.wait.min(WAIT_MAX), answer).await {
         Ok(Ok(answer)) if answer.len() > question.bytes_max => Err(Unanswered::TooLarge),
         Ok(answer) => answer,

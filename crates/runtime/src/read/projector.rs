@@ -5,6 +5,7 @@
 
 mod checkpoint_schedule;
 mod checkpointer;
+mod copies;
 mod draft;
 mod durable_offset;
 mod erased;
@@ -27,6 +28,7 @@ use catga_journal::{Journal, Watermark};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use self::checkpointer::Checkpointer;
+pub(crate) use self::copies::ProjectionFiles;
 use self::erased::ErasedProjection;
 use crate::base::context::NodeContext;
 use crate::base::error_marks;

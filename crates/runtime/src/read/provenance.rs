@@ -12,6 +12,7 @@ mod proof;
 mod statement_ranges;
 mod statements;
 
+use std::fmt;
 use std::panic::catch_unwind;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -114,6 +115,12 @@ macro_rules! provenance {
     }};
 }
 
+impl fmt::Display for Provenance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} `{}`", self.kind, self.name)
+    }
+}
+
 impl Provenance {
     pub(crate) fn of_projection<P: Projection>() -> Self {
         let saved = || catch_unwind(|| P::default().save().ok()?).ok()?;
@@ -123,6 +130,10 @@ impl Provenance {
 
     pub(crate) fn of_table<T: TableProjection>() -> Self {
         provenance!("table", T, None, None)
+    }
+
+    pub(crate) fn is_table(&self) -> bool {
+        self.kind == "table"
     }
 
     /// The proof of the view when it is folded up to `offset`.

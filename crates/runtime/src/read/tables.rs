@@ -10,6 +10,7 @@
 mod audit;
 mod batch;
 mod connection_use;
+mod copies;
 mod dead_letters;
 mod demand;
 mod fence;
@@ -38,6 +39,7 @@ use catga_host::{Host, timeout};
 use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
 
+pub(crate) use self::copies::TableFile;
 use self::dead_letters::DeadLetters;
 pub(crate) use self::demand::DeferredReader;
 use self::demand::Demand;

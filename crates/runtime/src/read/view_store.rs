@@ -199,7 +199,7 @@ impl ViewStore {
         self.path(key.projection).with_extension("next-proof")
     }
 
-    fn proof_path(&self, key: &CheckpointKey) -> PathBuf {
+    pub(crate) fn proof_path(&self, key: &CheckpointKey) -> PathBuf {
         self.path(key.projection).with_extension("view-proof")
     }
 

@@ -17,12 +17,14 @@ use crate::base::metrics::{Metrics, gauge_value};
 use crate::command::Commands;
 use crate::jobs::calls::ImportRecord;
 use crate::upkeep::people::{LaterErasures, with_erased};
+use crate::upkeep::view_copies::ViewCopies;
 use crate::{Backup, BackupError, Backups};
 
 /// The backups of one node.
 pub(crate) struct BackupMaker {
     commands: Arc<Commands>,
     metrics: Arc<Metrics>,
+    views: Arc<ViewCopies>,
     failed: Counter,
     /// Registered with the first backup.
     last: OnceLock<Gauge>,
@@ -35,11 +37,16 @@ pub(crate) struct BackupMaker {
 }
 
 impl BackupMaker {
-    pub(crate) fn new(commands: Arc<Commands>, metrics: Arc<Metrics>) -> Arc<Self> {
+    pub(crate) fn new(
+        commands: Arc<Commands>,
+        metrics: Arc<Metrics>,
+        views: Arc<ViewCopies>,
+    ) -> Arc<Self> {
         let failed = metrics.add("backups_failed", "Backups that failed", None);
         Arc::new(Self {
             commands,
             metrics,
+            views,
             failed,
             last: OnceLock::new(),
             erasures: LaterErasures::default(),
@@ -85,7 +92,7 @@ impl BackupMaker {
                 Ok((behind(&*commands.node.host, listing).await?, head.offset))
             };
             let backup = match prepared.await {
-                Ok((into, head)) => commands.node.journal.backup(into, head),
+                Ok((into, head)) => self.views.clone().back_up(into, head),
                 Err(error) => Box::pin(std::future::ready(Err(error))),
             };
             let (maker, (result, receiver)) = (Arc::downgrade(self), oneshot::channel());

@@ -27,6 +27,7 @@ use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::streams::retention_queue::{QUEUES, RetentionQueue};
 use crate::jobs::agenda::Agenda;
+use crate::upkeep::view_copies::ViewCopies;
 
 /// The pause after a check that found nothing due. It limits the rate of checks, since every saga adds an entry.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -41,6 +42,7 @@ const PAUSE_PER_ENTRY: Duration = Duration::from_millis(1);
 pub(crate) struct Retention {
     pub(crate) agenda: Arc<Agenda>,
     pub(crate) readers: Readers,
+    pub(crate) view_copies: Arc<ViewCopies>,
 }
 
 /// A summary of the due entries, against which each member checks its readers.
@@ -90,7 +92,9 @@ impl Retention {
                 continue;
             }
             let demand = self.demand(&queues).await?;
+            let turn = self.view_copies.retention_turn().await;
             let progress = self.readers.progress(commands, demand).await?;
+            turn.release(Offset(progress.upto));
             let held = if commands.node.runs_here() {
                 let mut held = self.forget(&queues, &progress).await?;
                 // The other members begin their rounds at the same time.
@@ -119,6 +123,7 @@ impl Retention {
             demand.entries = demand.entries.saturating_add(1);
             demand.offset = demand.offset.max(entry.offset);
             demand.due_ms = demand.due_ms.max(entry.due_ms);
+            self.view_copies.note_due(&entry.stream, entry.offset);
             if entry.queue == RetentionQueue::Streams {
                 commands.streams.forget_states_before(&entry.stream, entry.version)?;
             }

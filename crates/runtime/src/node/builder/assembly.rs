@@ -51,6 +51,7 @@ use crate::upkeep::backup::BackupMaker;
 use crate::upkeep::compaction::Compactions;
 use crate::upkeep::engine_upgrade::EngineUpgrade;
 use crate::upkeep::single_node_upgrade::SingleNodeUpgrade;
+use crate::upkeep::view_copies::ViewCopies;
 use crate::{Node, OpenListener, SagaHook, StartFault, Wiring};
 
 /// The parts of a node before its journal is open.
@@ -211,6 +212,7 @@ impl Assembly {
         self,
         now: Offset,
         commands: Arc<Commands>,
+        view_copies: Arc<ViewCopies>,
         deadlines: Task,
         listener: Option<Arc<dyn OpenListener>>,
     ) -> Node {
@@ -275,7 +277,8 @@ impl Assembly {
         tracing::info!(node = %name, log = journal.guarantees().log, "started");
         let node = Arc::new(NodeInner {
             context,
-            backups: BackupMaker::new(commands.clone(), metrics.clone()),
+            backups: BackupMaker::new(commands.clone(), metrics.clone(), view_copies.clone()),
+            view_copies,
             peer_effects: PeerEffects::new(commands.clone()),
             gauges: Gauges::new(&metrics),
             registry,

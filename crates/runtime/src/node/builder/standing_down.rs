@@ -1,4 +1,4 @@
-//! A node that waits for its tables at its start runs no command. As the leader it would stop all other nodes too.
+//! A node that waits for its views at its start runs no command. As the leader it would stop all other nodes too.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(super) async fn without_leading<T>(
             host.sleep(CHECK_INTERVAL).await;
             if let Some(to) = successor(peers, name) {
                 let error = peers.change(MembershipChange::Lead(to.clone())).await.err();
-                tracing::warn!(%to, ?error, "passing the leadership on, since the tables are not open");
+                tracing::warn!(%to, ?error, "passing the leadership on, since the views are not open");
             }
         }
     };

@@ -36,6 +36,7 @@ use crate::upkeep::new_journal::activate_version;
 use crate::upkeep::people::{check_root_keys, erase_again};
 use crate::upkeep::retention::{Readers, Retention, withdraw_report};
 use crate::upkeep::unknown_events;
+use crate::upkeep::view_copies::{Recovery, ViewCopies};
 use crate::{Backend, Limits, Node, Parts, Rehearsal, StartError, StartFault, ViewStore};
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
@@ -265,6 +266,20 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 }
             };
         saga_id_salt.into_iter().for_each(|salt| commands.saga_salt.choose(salt));
+        let recovery = Recovery::new(
+            &commands.node,
+            data_dir.as_deref(),
+            (&assembly.wiring.projectors, views.as_ref()),
+            (&assembly.wiring.tables, assembly.wiring.table_backend.as_ref()),
+        );
+        // While the restore point keeps other nodes from joining, since they will ask for these views.
+        if commands.releases.outdated().is_none()
+            && let Err(faults) = recovery.adopt_restored(&mut assembly.table_projectors).await
+        {
+            deadlines_task.abort();
+            journal.shutdown().await;
+            return Err(StartError::new(faults));
+        }
         let subscriptions = &assembly.subscriptions;
         let mut before_erasures = None;
         let prepared = async {
@@ -288,6 +303,16 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         let last_reading = Box::pin(LastReading::read(&commands.node)).await;
         // An outdated release leaves the stored views as they are, for the newer one.
         let is_current = commands.releases.outdated().is_none();
+        Box::pin(withdraw_report(&commands)).await;
+        if is_current {
+            let fetch = recovery.fetch(&mut assembly.table_projectors);
+            let (name, peers) = (&commands.node.name, commands.node.peers.as_deref());
+            if let Err(faults) = without_leading(fetch, (&*host, name), peers).await {
+                deadlines_task.abort();
+                journal.shutdown().await;
+                return Err(StartError::new(faults));
+            }
+        }
         for projector in assembly.table_projectors.iter_mut().filter(|_| is_current) {
             if let Err(fault) = projector.resume(&*journal).await {
                 deadlines_task.abort();
@@ -295,7 +320,6 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 return Err(StartError::new(vec![fault]));
             }
         }
-        Box::pin(withdraw_report(&commands)).await;
         let (mut hashing, bookmarks) = (None, views.as_ref().map(ViewStore::bookmark_files));
         if let Some(views) = views.filter(|_| is_current) {
             let projectors = &assembly.wiring.projectors;
@@ -322,7 +346,8 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             return Err(journal_fault(error));
         }
         let singletons = std::mem::take(&mut assembly.singletons);
-        let node = assembly.launch(now, commands, deadlines_task, listener);
+        let view_copies = ViewCopies::new(commands.node.clone(), recovery.into_views());
+        let node = assembly.launch(now, commands, view_copies.clone(), deadlines_task, listener);
         *node.0.agenda.last_reading.lock() = last_reading;
         if let Some(dir) = data_dir {
             let _ = node.0.data_dir.set(dir);
@@ -349,7 +374,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             tables: node.0.tables.0.clone(),
             subscriptions: node.0.subscriptions.all().to_vec(),
         };
-        let retention = Retention { agenda: node.0.agenda.clone(), readers };
+        let retention = Retention { agenda: node.0.agenda.clone(), readers, view_copies };
         let retention = node.0.context.host.spawn("retention", Box::pin(retention.run()));
         // The test of a saga reads no health, and the checks would be most of the cost of its virtual time.
         let checks = node.0.agenda.hook.is_none().then(|| {

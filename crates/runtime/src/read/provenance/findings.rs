@@ -35,7 +35,7 @@ impl Provenance {
         let is_known = self.lacks.get().or(self.waived.get()).is_some();
         if !is_known && self.forgotten.any(journal, range, wants).await? {
             self.set_lacks(format!(
-                "{FORGOTTEN}; copy its files from a member that has it complete, unless the journal was restored since, or write `needs_forgotten = false` if \
+                "{FORGOTTEN}; restart the node while a member that has it complete is running, or write `needs_forgotten = false` if \
                  `events check --without-ended` finds no difference"
             ));
         }

@@ -30,9 +30,16 @@ impl ForgottenEvents {
     }
 
     /// True if a mark of `stream` makes [`any`](Self::any) search.
-    pub(super) fn watches(&self, stream: &StreamName) -> bool {
+    pub(crate) fn watches(&self, stream: &StreamName) -> bool {
         let key = KeptFrom::key(&StreamName::from_stored(stream.category()));
         self.prefixes.is_empty() || self.prefixes.iter().any(|prefix| prefix == key.as_str())
+    }
+
+    /// False if no stream of the reader's categories has forgotten events. It reads no history.
+    pub(crate) async fn may_exist(&self, journal: &dyn Journal) -> bool {
+        journal.forgotten_upto() > Offset::ZERO
+            && (self.prefixes.is_empty()
+                || self.has_mark_after(journal, Offset::ZERO).await != Ok(false))
     }
 
     /// True if `wants` accepts a forgotten event in `range`.

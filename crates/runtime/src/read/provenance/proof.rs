@@ -25,7 +25,7 @@ pub(crate) struct Proof {
     #[prost(fixed64, tag = "6")]
     pub(super) folds_hash: u64,
     #[prost(string, optional, tag = "7")]
-    pub(super) lacks: Option<String>,
+    pub(crate) lacks: Option<String>,
     /// The offset at which the dead letters of a table last changed.
     #[prost(uint64, tag = "8")]
     pub(crate) dead_letters_at: u64,

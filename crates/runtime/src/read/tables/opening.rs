@@ -25,16 +25,12 @@ pub(crate) async fn open(
     backend: &Arc<dyn TableBackend>,
     (host, supervisor): (&Arc<dyn Host>, &Arc<Supervisor>),
     limits: &Limits,
-    (data_dir, incarnation): (Option<&Path>, u64),
+    journal: (Option<&Path>, u64),
 ) -> Result<Vec<TableProjector>, Vec<StartFault>> {
-    let dir = data_dir.and_then(|dir| host.files().real_path(&dir.join("tables")));
     let mut opening = Vec::new();
     for table in tables {
         let definition = table.definition;
-        let mut place =
-            TablePlace::new(definition.name, definition.version, incarnation, definition.schema);
-        place.dir.clone_from(&dir);
-        (place.now_ms, place.statement_timeout) = (host.wall_ms(), limits.attempt_timeout);
+        let place = place_of(table, &**host, limits, journal);
         let (opened, result) = oneshot::channel::<OpenResult>();
         let folder = Folder::new(table, supervisor.work(WorkKind::Table, definition.name));
         let (backend, work, machine) = (backend.clone(), folder.work.clone(), host.clone());
@@ -61,9 +57,9 @@ pub(crate) async fn open(
         match opened {
             Ok(Ok((store, notes))) => {
                 outside::check(table, &*store);
-                let queries = Queries::new(table.definition.name, store.clone(), host, limits);
-                // Cannot fail, since a table is opened once.
-                let _ = table.queries.set(queries);
+                // A table that has adopted a copy is opened a second time.
+                let queries = || Queries::new(table.definition.name, store.clone(), host, limits);
+                table.queries.get_or_init(queries).set_store(Some(store.clone()));
                 projectors.push(TableProjector::new(store, folder, notes));
             }
             Ok(Err(error)) => faults.push(fault(table, error.to_string())),
@@ -71,6 +67,19 @@ pub(crate) async fn open(
         }
     }
     if faults.is_empty() { Ok(projectors) } else { Err(faults) }
+}
+
+pub(super) fn place_of(
+    TableState { definition, .. }: &TableState,
+    host: &dyn Host,
+    limits: &Limits,
+    (data_dir, incarnation): (Option<&Path>, u64),
+) -> TablePlace {
+    let mut place =
+        TablePlace::new(definition.name, definition.version, incarnation, definition.schema);
+    place.dir = data_dir.and_then(|dir| host.files().real_path(&dir.join("tables")));
+    (place.now_ms, place.statement_timeout) = (host.wall_ms(), limits.attempt_timeout);
+    place
 }
 
 async fn open_one(

@@ -56,7 +56,7 @@ pub(crate) struct TableProjector {
     /// Selects the events of the table and the requests of operators.
     filter: Filter,
     /// What the database had when it was opened.
-    opened: Notes,
+    pub(super) opened: Notes,
     /// The offset after which the next batch begins.
     folded: Offset,
     /// True while another node folds.

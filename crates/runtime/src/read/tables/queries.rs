@@ -87,9 +87,19 @@ impl Queries {
         store.file_bytes()
     }
 
+    /// None once the table is closed.
+    pub(super) fn store(&self) -> Option<Arc<dyn TableStore>> {
+        self.shared.lock().store.clone()
+    }
+
+    /// Replaces the database, before the node has started.
+    pub(super) fn set_store(&self, store: Option<Arc<dyn TableStore>>) {
+        self.shared.lock().store = store;
+    }
+
     /// Makes the committed rows durable, on a thread of its own.
     pub(super) async fn sync(&self) -> Result<(), String> {
-        let store = self.shared.lock().store.clone().ok_or("it is closed")?;
+        let store = self.store().ok_or("it is closed")?;
         let (result, received) = oneshot::channel();
         let sync = async move {
             let synced = store.sync().await.map_err(|error| error.to_string());

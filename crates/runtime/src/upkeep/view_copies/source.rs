@@ -1,0 +1,168 @@
+//! Makes and keeps the copies of one view.
+//!
+//! A copy with the events after it gives the current view. So it is used again until one of those may be forgotten.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use catga_core::{Offset, StreamName};
+use catga_host::File;
+use parking_lot::Mutex;
+
+use crate::base::context::NodeContext;
+use crate::base::supervisor::{Work, WorkKind};
+use crate::read::stored_view::{CopyError, StoredView};
+
+/// How long an unused copy is kept. Backups that are further apart make their own.
+const IDLE_MAX: Duration = Duration::from_mins(5);
+
+/// Bounds what a restore must fold, and the time since a copy was verified.
+const AGE_MAX: Duration = Duration::from_hours(24);
+
+/// Retention outdates a copy only after this many times its duration, so that copies use 5% of a core.
+const PACE_FACTOR: u32 = 20;
+
+pub(super) struct Source {
+    node: Arc<NodeContext>,
+    pub(super) view: Arc<dyn StoredView>,
+    file_names: OnceLock<Vec<String>>,
+    state: Mutex<State>,
+    /// Held while a copy is made. It has the error of the last attempt until a caller takes it.
+    making: Arc<tokio::sync::Mutex<Option<CopyError>>>,
+    work: OnceLock<Work>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The newest due event in the view's categories.
+    due: Offset,
+    /// Up to where this process has let such events be forgotten.
+    released: Offset,
+    /// The newest one is last. The others stay for the members that fetch them.
+    copies: Vec<ViewCopy>,
+}
+
+#[derive(Clone)]
+pub(super) struct ViewCopy {
+    /// Never zero.
+    pub(super) id: u64,
+    pub(super) files: Vec<Arc<dyn File>>,
+    /// It needs no event up to here.
+    covers: Offset,
+    /// Retention does not outdate it before this time.
+    protected_until: Duration,
+    used_at: Duration,
+    is_fetched: bool,
+}
+
+impl Source {
+    pub(super) fn new(node: Arc<NodeContext>, view: Arc<dyn StoredView>) -> Arc<Self> {
+        let (file_names, state, making, work) = Default::default();
+        Arc::new(Self { node, view, file_names, state, making, work })
+    }
+
+    pub(super) fn file_names(&self) -> &[String] {
+        self.file_names.get_or_init(|| self.view.file_names())
+    }
+
+    /// True if events of the view's categories are forgotten, or can be at any time.
+    pub(super) async fn is_irreplaceable(&self) -> bool {
+        let has_released = self.state.lock().released > Offset::ZERO;
+        has_released || self.view.provenance().forgotten.may_exist(&*self.node.journal).await
+    }
+
+    pub(super) fn note_due(&self, stream: &StreamName, offset: Offset) {
+        let mut state = self.state.lock();
+        if offset > state.due && self.view.provenance().forgotten.watches(stream) {
+            state.due = offset;
+        }
+    }
+
+    /// None if all due events are released.
+    pub(super) fn pause_before_release(&self) -> Option<Duration> {
+        let state = self.state.lock();
+        let outdated = state.copies.last().filter(|copy| copy.covers < state.due);
+        let until = outdated.map_or(Duration::ZERO, |copy| copy.protected_until);
+        (state.due > state.released).then(|| until.saturating_sub(self.node.host.now()))
+    }
+
+    pub(super) fn release(&self, upto: Offset) {
+        let mut state = self.state.lock();
+        state.released = state.released.max(upto.min(state.due));
+    }
+
+    /// The supervisor reports a failure, until a later backup gets its copy.
+    pub(super) async fn copy_for_backup(self: &Arc<Self>) -> Option<ViewCopy> {
+        let name = format!("backing up {}", self.view.provenance().name);
+        let work = self.work.get_or_init(|| self.node.supervisor.work(WorkKind::Task, &name));
+        let copy = self.copy(Offset(u64::MAX)).await;
+        match &copy {
+            Ok(_) => work.advanced(),
+            Err(error) => _ = work.failed(error),
+        }
+        copy.ok()
+    }
+
+    /// A copy for a journal that has all events after `forgotten_upto`. It is made even if the future is dropped.
+    pub(super) async fn copy(
+        self: &Arc<Self>,
+        forgotten_upto: Offset,
+    ) -> Result<ViewCopy, CopyError> {
+        loop {
+            let mut failure = self.making.clone().lock_owned().await;
+            if let Some(error) = failure.take() {
+                return Err(error);
+            }
+            if let Some(copy) = self.reuse(forgotten_upto) {
+                return Ok(copy);
+            }
+            *failure = Some(CopyError::Unavailable("its thread has ended".to_owned()));
+            let this = self.clone();
+            let task = async move { *failure = this.make().await.err() };
+            drop(self.node.host.spawn_behind("view copy", Box::pin(task)));
+        }
+    }
+
+    /// The copy `id`, which a member fetches.
+    pub(super) fn fetched(&self, id: u64) -> Option<ViewCopy> {
+        let mut state = self.state.lock();
+        let copy = state.copies.iter_mut().find(|copy| copy.id == id)?;
+        (copy.used_at, copy.is_fetched) = (self.node.host.now(), true);
+        Some(copy.clone())
+    }
+
+    pub(super) fn drop_unused(&self) {
+        let unused = self.take(&|copy| self.node.host.now() >= copy.used_at + IDLE_MAX);
+        if !unused.is_empty() {
+            // Closing a large file without a name blocks.
+            drop(self.node.host.spawn_behind("view copy", Box::pin(async move { drop(unused) })));
+        }
+    }
+
+    fn take(&self, wants: &dyn Fn(&ViewCopy) -> bool) -> Vec<ViewCopy> {
+        self.state.lock().copies.extract_if(.., |copy| wants(copy)).collect()
+    }
+
+    fn reuse(&self, forgotten_upto: Offset) -> Option<ViewCopy> {
+        let (mut state, now) = (self.state.lock(), self.node.host.now());
+        let needed = state.released.min(forgotten_upto);
+        let copy = state.copies.last_mut()?;
+        (copy.covers >= needed && now < copy.protected_until + AGE_MAX).then(|| {
+            copy.used_at = now;
+            copy.clone()
+        })
+    }
+
+    /// Blocks.
+    async fn make(&self) -> Result<(), CopyError> {
+        drop(self.take(&|copy| !copy.is_fetched));
+        let (host, released) = (&self.node.host, self.state.lock().released);
+        let (began, covers) = (host.now(), self.view.complete_upto().max(released));
+        let files = self.view.copy().await?;
+        let (id, used_at) = (host.random().max(1), host.now());
+        let protected_until = used_at + (used_at - began) * PACE_FACTOR;
+        let copy = ViewCopy { id, files, covers, protected_until, used_at, is_fetched: false };
+        self.state.lock().copies.push(copy);
+        Ok(())
+    }
+}
