@@ -240,7 +240,7 @@ pub use catga_core::{
     OnFailure, ParsePositionError, PersonCipher, Plain, Quarantined, QueryKind, ReadPast,
     Registrar, Replied, Report, Scope, SessionId, SnapshotCodec, SqlParams, Stack, StartFrom,
     Statement, Stream, StreamName, StreamPlace, Subscriber, SubscriberError, TableBackend,
-    TableError, TablePlace, TableProjection, TableStore, Wire,
+    TableCopies, TableError, TablePlace, TableProjection, TableStore, Wire,
 };
 // The former name. Variants cannot be imported through a deprecated type alias.
 #[doc(hidden)]
