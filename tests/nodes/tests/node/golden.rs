@@ -71,6 +71,7 @@ fn golden() -> Vec<PathBuf> {
     // The tests of their subjects open these.
     let others = [
         "backups",
+        "backups-with-views",
         "bridges",
         "bridges-encrypted",
         "bridges-errors",
