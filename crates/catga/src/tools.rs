@@ -28,6 +28,7 @@ pub use self::events::{
     check_events, check_without_ended, sample_events,
 };
 use self::location::backups_in;
+pub(crate) use self::location::bucket_at;
 #[doc(hidden)]
 pub use self::location::locate;
 pub use self::restore::{Restored, restore, restore_backup, restore_on};
@@ -60,6 +61,12 @@ pub fn verify(dir: impl AsRef<Path>) -> Result<Vec<FileReport>, Fault> {
     // `inspect` reports a directory that cannot be listed.
     if let Some(backups) = backups_in(&*files, dir) {
         let reports = backups.verify(&files);
+        // A URL does not tell what it has.
+        if matches!(reports, Err(BackupError::NotBackups { .. }))
+            && let Some(archived) = archive_in(&files, dir)
+        {
+            return Ok(archived.verify());
+        }
         return reports.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string()));
     }
     if let Some(archived) = archive_in(&files, dir) {
@@ -94,7 +101,8 @@ fn read_effects(
 
 /// The archived segments in `dir`, if it has any.
 fn archive_in(files: &Arc<dyn Files>, dir: &Path) -> Option<ArchivedSegments> {
-    Some(ArchivedSegments::new(Arc::clone(files), dir)).filter(|archived| !archived.is_empty())
+    Some(ArchivedSegments::new(Arc::clone(files), dir).in_objects(bucket_at(dir)))
+        .filter(|archived| !archived.is_empty())
 }
 
 /// Opens the data directory of a stopped node that has its own log.

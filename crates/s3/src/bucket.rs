@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
-use catga_host::{BoxFuture, IoThread};
+use catga_host::{BoxFuture, File, IoThread};
 use catga_journal::{ObjectError, Objects};
 use object_store::PutMode;
 use object_store::path::Path;
@@ -74,6 +74,18 @@ impl Objects for Bucket {
         Box::pin(self.write(name, |client, path| {
             Box::pin(async move { client.put(path, bytes, PutMode::Create).await })
         }))
+    }
+
+    fn upload<'a>(
+        &'a self,
+        name: &'a str,
+        file: Arc<dyn File>,
+    ) -> BoxFuture<'a, Result<(), ObjectError>> {
+        Box::pin(
+            self.write(name, |client, path| {
+                Box::pin(async move { client.upload(path, &*file).await })
+            }),
+        )
     }
 
     fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, ObjectError> {

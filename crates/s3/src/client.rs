@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_host::BoxFuture;
+use catga_host::{BoxFuture, File};
 use catga_journal::ObjectError;
 use object_store::aws::AmazonS3;
 use object_store::path::Path;
@@ -18,6 +18,9 @@ use crate::transport::Transport;
 
 /// With the backoff, a few seconds: enough for a throttled request, while an outage is reported soon.
 const RETRIES_MAX: usize = 5;
+
+/// The size of each part of an upload but the last. S3 needs at least 5 MiB.
+const PART_BYTES: u64 = 5 << 20;
 
 const BACKOFF: BackoffConfig = BackoffConfig {
     init_backoff: Duration::from_millis(200),
@@ -65,6 +68,31 @@ impl Client {
         let is_conditional = mode == PutMode::Create;
         let request = self.store.put_opts(&path, bytes.into(), mode.into());
         self.send(request, is_conditional).await.map(drop)
+    }
+
+    /// Holds one part of `file` in memory at a time.
+    pub(crate) async fn upload(&self, path: Path, file: &dyn File) -> Result<(), ObjectError> {
+        let length = file.len()?;
+        let part = |at: u64| {
+            let mut bytes = vec![0; PART_BYTES.min(length - at) as usize];
+            file.read_at(&mut bytes, at).map(|()| Bytes::from(bytes))
+        };
+        if length <= PART_BYTES {
+            return self.put(path, part(0)?, PutMode::Overwrite).await;
+        }
+        let mut upload = self.send(Box::pin(self.store.put_multipart(&path)), false).await?;
+        let sent = async {
+            for at in (0..length).step_by(PART_BYTES as usize) {
+                self.send(upload.put_part(part(at)?.into()), false).await?;
+            }
+            self.send(upload.complete(), false).await.map(drop)
+        };
+        let sent = sent.await;
+        if sent.is_err() {
+            // If this fails too, the parts stay until a rule of the bucket removes them.
+            let _ = upload.abort().await;
+        }
+        sent
     }
 
     pub(crate) async fn get(

@@ -112,6 +112,8 @@ impl DataDir {
     ///
     /// [`verify`](crate::tools::verify), [`dump`](crate::tools::dump) and [`check_events`](crate::tools::check_events) read it.
     ///
+    /// With the feature `s3`, it may be `s3://BUCKET/PREFIX`.
+    ///
     /// ```no_run
     /// let data = catga::DataDir::new("data/node1").archive("/mnt/cold/shop");
     /// ```
@@ -190,6 +192,7 @@ impl DataDir {
         options.storage.segment_bytes = self.segment_bytes;
         options.storage.cached_bytes = self.log_cached_bytes;
         options.history_segment_bytes = self.history_segment_bytes;
+        options.replica.archive_objects = self.archive.as_deref().and_then(crate::tools::bucket_at);
         options.replica.archive = self.archive;
         options.replica.restore_point_dir = Some(options.dir.clone());
         if let Some(version) = self.engine_version_max {
@@ -250,6 +253,12 @@ impl Backend for DataDir {
             let why = "it must be the path of a directory other than the data directory";
             invalid("archive", format!("{:?}", self.archive.clone().unwrap_or_default()), why);
         }
+        if let Some(url) = self.archive.as_deref().filter(|dir| crate::Backups::is_url(dir))
+            && crate::tools::bucket_at(url).is_none()
+        {
+            let why = "a URL must be s3://BUCKET/PREFIX, and needs the feature `s3` of `catga`";
+            invalid("archive", format!("{url:?}"), why);
+        }
         if self.checkpoint_bytes == 0 {
             invalid("checkpoint_bytes", "0".to_owned(), "every entry would cause a checkpoint");
         }
@@ -266,6 +275,13 @@ impl Backend for DataDir {
     fn set_limits(&mut self, limits: &catga_runtime::Limits) {
         if let Some(SameServers(servers)) = &mut self.servers {
             Arc::make_mut(servers).set_limits(limits);
+        }
+    }
+
+    #[cfg(feature = "servers")]
+    fn set_backups(&mut self, backups: &catga_runtime::Backups) {
+        if let Some(SameServers(servers)) = &mut self.servers {
+            Arc::make_mut(servers).set_backups(backups);
         }
     }
 

@@ -1,9 +1,10 @@
 //! Finds the store that the directory of some backups names.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use catga_host::Files;
-use catga_journal::Backups;
+use catga_journal::{Backups, Objects};
 
 /// Gives `backups` their bucket, if their directory is `s3://…` and they have no store yet. It sends no request.
 ///
@@ -18,6 +19,11 @@ pub fn locate(backups: Backups) -> Backups {
         }
     }
     backups
+}
+
+/// The bucket that `dir` names, if any.
+pub(crate) fn bucket_at(dir: &Path) -> Option<Arc<dyn Objects>> {
+    locate(Backups::new(dir)).objects().cloned()
 }
 
 /// The backups in `dir`, if it is a URL or has some. None also if it cannot be listed.

@@ -1,8 +1,9 @@
 use std::ops::Range;
+use std::sync::Arc;
 use std::{fmt, io};
 
 use bytes::Bytes;
-use catga_host::BoxFuture;
+use catga_host::{BoxFuture, File};
 
 /// Named byte strings outside of any node, such as a directory or a bucket. Backups are stored there.
 ///
@@ -22,6 +23,19 @@ pub trait Objects: fmt::Debug + Send + Sync + 'static {
 
     /// Creates an object, or fails with [`ObjectError::Exists`].
     fn create<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<(), ObjectError>>;
+
+    /// As [`put`](Self::put), for a file that may be large. By default it is read into memory.
+    fn upload<'a>(
+        &'a self,
+        name: &'a str,
+        file: Arc<dyn File>,
+    ) -> BoxFuture<'a, Result<(), ObjectError>> {
+        Box::pin(async move {
+            let mut bytes = vec![0; file.len()? as usize];
+            file.read_at(&mut bytes, 0)?;
+            self.put(name, bytes.into()).await
+        })
+    }
 
     /// Reads an object, or a range that lies within it and is not empty.
     ///

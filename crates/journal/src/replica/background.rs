@@ -3,15 +3,19 @@
 use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use catga_core::Fault;
-use catga_host::{BoxFuture, timeout};
+use catga_host::{AbortOnDrop, BoxFuture, timeout};
 use tokio::sync::{Mutex, MutexGuard, oneshot};
 
 use super::checkpoint::RETRY_INTERVAL;
 use super::disk::ReplicaDisk;
 use super::faults;
 use super::shared::ReplicaShared;
+
+/// How long a shutdown waits for work outside of the data directory.
+const OUTSIDE_WAIT: Duration = Duration::from_millis(100);
 
 /// Runs `work` on a low-priority thread, where it may block. `work` must call [`ReplicaDisk::check_open`] often.
 pub(super) async fn behind<T: Send + 'static>(
@@ -55,6 +59,23 @@ impl ReplicaDisk {
     /// Fails once the replica is shutting down.
     pub(super) fn check_open(&self) -> Result<(), Fault> {
         if self.is_closing.load(Ordering::Relaxed) { Err(faults::shutting_down()) } else { Ok(()) }
+    }
+
+    /// Runs `work` on a thread for which a shutdown does not wait, since a bucket or a volume may block it for minutes.
+    pub(super) async fn outside(
+        &self,
+        work: BoxFuture<'static, Result<(), Fault>>,
+    ) -> Result<(), Fault> {
+        let (done, mut result) = oneshot::channel();
+        let task = Box::pin(async move { _ = done.send(work.await) });
+        let _task = AbortOnDrop(self.host.spawn_behind("archive", task));
+        loop {
+            self.check_open()?;
+            if let Ok(ended) = timeout(&*self.host, OUTSIDE_WAIT, &mut result).await {
+                return ended
+                    .unwrap_or_else(|_| Err(Fault::internal("the task archive was cancelled")));
+            }
+        }
     }
 
     /// Takes `lock`, unless the replica shuts down first: its holder may be waiting for disk space.

@@ -73,12 +73,16 @@ pub(super) async fn run(log: Weak<dyn DynLog>, shared: Arc<ReplicaShared>) {
 async fn check_archive(shared: &Arc<ReplicaShared>, is_first: bool) -> Result<(), Fault> {
     behind(shared, "archive-check", move |shared, disk| {
         Box::pin(async move {
-            let Some(archived) = &disk.archived else { return Ok(()) };
-            archived.check_not_emptied(&disk.options.dir)?;
-            if is_first {
-                archived.check(shared.node.as_str()).await.map_err(storage_fault)?;
-            }
-            Ok(())
+            let Some(archived) = disk.archived.clone() else { return Ok(()) };
+            let (dir, node) = (disk.options.dir.clone(), shared.node.clone());
+            let check = async move {
+                archived.check_not_emptied(&dir)?;
+                if is_first {
+                    archived.check(node.as_str()).await.map_err(storage_fault)?;
+                }
+                Ok(())
+            };
+            disk.outside(Box::pin(check)).await
         })
     })
     .await
@@ -191,11 +195,18 @@ async fn compact(
     let dir = disk.checkpoints.history_dir();
     if let Some(archived) = &disk.archived {
         for source in sources {
-            let path = source.name().path(&dir);
-            let copied =
-                archived.add(shared.incarnation, source, &path, shared.node.as_str()).await;
+            let (archived, source, path) = (archived.clone(), *source, source.name().path(&dir));
+            let (incarnation, node) = (shared.incarnation, shared.node.clone());
+            let copy = async move {
+                archived
+                    .add(incarnation, &source, &path, node.as_str())
+                    .await
+                    .map_err(storage_fault)
+            };
+            let copied = disk.outside(Box::pin(copy)).await;
+            disk.check_open()?;
             // If the source is corrupt, the scrub starts its repair.
-            copied.inspect_err(|_| _ = archive.scrub(source.first - 1)).map_err(storage_fault)?;
+            copied.inspect_err(|_| _ = archive.scrub(source.first - 1))?;
         }
     }
     let mut plan =

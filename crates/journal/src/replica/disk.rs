@@ -160,7 +160,9 @@ pub(super) fn open<'a>(
             scrub: HistoryScrub::default(),
             leftover_callers: LeftoverCallers::default(),
             index_repair: IndexRepair::default(),
-            archived: options.archive.as_ref().map(|dir| ArchivedSegments::new(host.files(), dir)),
+            archived: options.archive.as_ref().map(|dir| {
+                ArchivedSegments::new(host.files(), dir).in_objects(options.archive_objects.clone())
+            }),
             cause_summaries: Summaries::open(files.clone(), dir, incarnation),
             summaries: Summaries::open(files.clone(), dir, incarnation),
         };

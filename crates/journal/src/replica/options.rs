@@ -6,6 +6,7 @@ use catga_core::NodeName;
 use catga_engine::{ENGINE_VERSION, Limits};
 use catga_host::Files;
 
+use crate::Objects;
 use crate::storage::archive::ArchiveOptions;
 
 /// The options of a [`Replica`](crate::Replica).
@@ -40,6 +41,8 @@ pub struct ReplicaOptions {
     /// The directory to which a replica on disk copies each segment of the history before it compacts it; see
     /// [`ArchivedSegments`](crate::ArchivedSegments).
     pub archive: Option<PathBuf>,
+    /// The store of the archive, if that is not a directory.
+    pub archive_objects: Option<Arc<dyn Objects>>,
     /// While this directory has a [`RestorePoint`](crate::RestorePoint), no peer gets a snapshot. Only the restored
     /// node knows what its first start must record, so no other node may serve or lead before that.
     pub restore_point_dir: Option<PathBuf>,
@@ -161,6 +164,7 @@ impl ReplicaOptions {
             doubtful_max: 4096,
             disk: None,
             archive: None,
+            archive_objects: None,
             restore_point_dir: None,
         }
     }

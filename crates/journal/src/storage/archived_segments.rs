@@ -1,10 +1,10 @@
-//! The directory to which segments are copied before a compaction rewrites them.
+//! The directory or bucket to which segments are copied before a compaction rewrites them.
 
-use std::cmp::Reverse;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use catga_core::sorted;
 use catga_core::{Fault, FaultCode, Position, payload_hash};
 use catga_host::{Files, Open};
@@ -12,12 +12,16 @@ use catga_host::{Files, Open};
 use crate::gather::Gather;
 use crate::storage::archive::{SealedSegment, read_segment};
 use crate::storage::checkpoint::{dumped, storage_fault};
+use crate::storage::objects::window_file;
 use crate::storage::plural::counted_noun;
 use crate::storage::record::Record;
 use crate::storage::segment::{AtPath, FileKind, SYNC_BYTES, SegmentError, SegmentReader};
-use crate::{DumpedEffect, FileReport};
+use crate::{DumpedEffect, FileReport, Objects};
 
 const EXTENSION: &str = ".archived";
+
+/// The bytes that one request reads from a bucket.
+const RANGE_BYTES: u64 = 4 << 20;
 
 /// A directory with segments of a history as they were before their compaction. Several nodes may share one.
 ///
@@ -34,6 +38,8 @@ const EXTENSION: &str = ".archived";
 pub struct ArchivedSegments {
     files: Arc<dyn Files>,
     dir: PathBuf,
+    /// None for a directory, where each node writes under a name of its own and then renames.
+    objects: Option<Arc<dyn Objects>>,
 }
 
 /// The parts of a file name, written in hexadecimal. They suffice to verify the file.
@@ -46,9 +52,13 @@ struct ArchivedName {
 }
 
 impl ArchivedName {
-    fn path(self, dir: &Path) -> PathBuf {
+    fn file(self) -> String {
         let Self { incarnation, first, last, hash } = self;
-        dir.join(format!("{incarnation:016x}-{first:016x}-{last:016x}-{hash:016x}{EXTENSION}"))
+        format!("{incarnation:016x}-{first:016x}-{last:016x}-{hash:016x}{EXTENSION}")
+    }
+
+    fn has(self, offset: u64) -> bool {
+        (self.first..=self.last).contains(&offset)
     }
 
     fn parse(name: &str) -> Option<Self> {
@@ -62,7 +72,13 @@ impl ArchivedName {
 impl ArchivedSegments {
     /// The segments in `dir`.
     pub fn new(files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
-        Self { files, dir: dir.into() }
+        Self { files, dir: dir.into(), objects: None }
+    }
+
+    /// Uses `objects`, if there are any, in place of files. The directory is then only their name in messages.
+    #[must_use]
+    pub fn in_objects(self, objects: Option<Arc<dyn Objects>>) -> Self {
+        Self { objects, ..self }
     }
 
     /// True if the directory has no archived segment, or cannot be read.
@@ -77,33 +93,65 @@ impl ArchivedSegments {
     /// # Errors
     /// When a file cannot be read, or is corrupt. The effects before the error are correct.
     pub fn effects(&self, mut each: impl FnMut(DumpedEffect) -> bool) -> Result<(), Fault> {
-        let mut names = Vec::new();
-        for name in self.names().map_err(storage_fault)? {
-            match self.open(&name.path(&self.dir)).and_then(|file| file.len()) {
-                Err(error) if !error.is_corruption() => return Err(storage_fault(error)),
-                length => names.push((name, length.ok())),
-            }
-        }
-        // Of two generations of a segment, the larger one has all events of the other.
-        sorted::sort_by_key(&mut names, |(name, length)| {
-            (name.incarnation, name.first, Reverse(*length))
-        });
-        names.dedup_by_key(|(name, _)| (name.incarnation, name.first));
-        for (name, _) in names {
-            if !self.read(name, &name.path(&self.dir), &mut each).map_err(storage_fault)? {
-                break;
+        let names = self.names().map_err(storage_fault)?;
+        let mut goes_on = true;
+        for names in names.chunk_by(|one, other| one.incarnation == other.incarnation) {
+            // A merged segment overlaps its sources, so the best file may change wherever one begins or ends.
+            let bounds = names.iter().flat_map(|name| [name.first - 1, name.last]);
+            let mut bounds: Vec<u64> = bounds.gather();
+            sorted::sort(&mut bounds);
+            bounds.dedup();
+            for range in bounds.windows(2).map(|pair| pair[0] + 1..=pair[1]) {
+                let fullest = self.fullest(names, *range.start()).map_err(storage_fault)?;
+                let Some(name) = fullest else { continue };
+                let read = self.read(name, &mut |effect| {
+                    goes_on = !range.contains(&effect.offset.0) || each(effect);
+                    goes_on
+                });
+                read.map_err(storage_fault)?;
+                if !goes_on {
+                    return Ok(());
+                }
             }
         }
         Ok(())
+    }
+
+    /// The earliest generation with the record at `offset`. It has all events of the later ones.
+    fn fullest(
+        &self,
+        names: &[ArchivedName],
+        offset: u64,
+    ) -> Result<Option<ArchivedName>, SegmentError> {
+        let mut names: Vec<_> = names.iter().copied().filter(|name| name.has(offset)).gather();
+        let narrowest = names.iter().map(|name| name.last - name.first).min();
+        names.retain(|name| Some(name.last - name.first) == narrowest);
+        let mut fullest = (0, names.first().copied());
+        // The lengths of the files do not tell, since only some may be compressed.
+        for name in names.iter().filter(|_| names.len() > 1) {
+            let mut bytes = 0;
+            let read = self.open(*name).and_then(|file| {
+                read_segment(&file, (name.first, name.last), name.hash, &mut |_, record| {
+                    bytes += record.len();
+                    Ok(true)
+                })
+            });
+            match read {
+                // Without a record it counts as the shorter one. Otherwise it may have events that the others lack.
+                Err(error) if !error.is_corruption() || bytes > 0 => return Err(error),
+                _ => fullest = fullest.max((bytes, Some(*name))),
+            }
+        }
+        Ok(fullest.1)
     }
 
     /// Reads every record of every segment, and reports each file.
     #[inline]
     pub fn verify(&self) -> Vec<FileReport> {
         let report = |name: ArchivedName| {
-            let (path, ArchivedName { first, last, .. }) = (name.path(&self.dir), name);
+            let (path, ArchivedName { first, last, .. }) = (self.dir.join(name.file()), name);
             let records = counted_noun(last - first + 1, "record");
-            let read = self.read(name, &path, &mut |_| true);
+            let read = self.read(name, &mut |_| true);
             FileReport::new(path, read.map(|_| format!("{records}, offsets {first} to {last}")))
         };
         match self.names() {
@@ -141,8 +189,15 @@ impl ArchivedSegments {
 
     /// Checks that the node `node` can create files in the directory.
     pub(crate) async fn check(&self, node: &str) -> Result<(), SegmentError> {
+        let name = format!("{:016x}.part", payload_hash(node.as_bytes()));
+        let path = self.dir.join(&name);
+        if let Some(objects) = &self.objects {
+            objects.put(&name, Bytes::new()).await.at(&path)?;
+            // An archive may forbid deletions.
+            let _ = objects.delete(&name).await;
+            return Ok(());
+        }
         self.files.create_dir(&self.dir).await.at(&self.dir)?;
-        let path = self.dir.join(format!("{:016x}.part", payload_hash(node.as_bytes())));
         // It may be left from a crash.
         let _ = self.files.remove(&path);
         self.files.open(&path, Open::Create).and_then(|_| self.files.remove(&path)).at(&path)
@@ -157,25 +212,52 @@ impl ArchivedSegments {
         from: &Path,
         node: &str,
     ) -> Result<(), SegmentError> {
-        self.files.create_dir(&self.dir).await.at(&self.dir)?;
         let SealedSegment { first, last, hash, generation, .. } = *sealed;
         let name = ArchivedName { incarnation, first, last, hash };
-        let is_there = self.names()?.into_iter().any(|other| {
-            let is_same_segment = ArchivedName { hash, ..other } == name;
-            (other == name || (is_same_segment && generation > 0))
-                && self.read(other, &other.path(&self.dir), &mut |_| true).is_ok()
-        });
-        if !is_there {
-            let path = name.path(&self.dir);
+        let path = self.dir.join(name.file());
+        if let Some(objects) = &self.objects {
+            if !self.covers(name, generation)? {
+                // An object cannot be verified before it has its name.
+                self.verify_file(name, from)?;
+                let source = self.files.open(from, Open::Read).at(from)?;
+                objects.upload(&name.file(), source).await.at(&path)?;
+                self.read(name, &mut |_| true)?;
+            }
+            return Ok(());
+        }
+        self.files.create_dir(&self.dir).await.at(&self.dir)?;
+        if !self.covers(name, generation)? {
             let part = path.with_extension(format!("{:016x}.part", payload_hash(node.as_bytes())));
             // It may be left from a crash.
             let _ = self.files.remove(&part);
             let copied = self.copy(from, &part).await;
-            let copied = copied.and_then(|()| self.read(name, &part, &mut |_| true));
+            let copied = copied.and_then(|()| self.verify_file(name, &part));
             copied.inspect_err(|_| _ = self.files.remove(&part))?;
             self.files.rename(&part, &path).at(&path)?;
         }
         self.files.sync_dir(&self.dir).await.at(&self.dir)
+    }
+
+    /// True if intact files have all records of the segment `name`, which may be merged from several.
+    fn covers(&self, name: ArchivedName, generation: u64) -> Result<bool, SegmentError> {
+        let mut next = name.first;
+        for other in self.names()? {
+            let is_within = other.incarnation == name.incarnation
+                && name.has(other.first)
+                && name.has(other.last);
+            if (other == name || (is_within && generation > 0))
+                && other.has(next)
+                && self.read(other, &mut |_| true).is_ok()
+            {
+                next = other.last + 1;
+            }
+        }
+        Ok(next > name.last)
+    }
+
+    fn verify_file(&self, name: ArchivedName, path: &Path) -> Result<(), SegmentError> {
+        let file = SegmentReader::open(&*self.files, path, FileKind::History)?;
+        read_segment(&file, (name.first, name.last), name.hash, &mut |_, _| Ok(true)).map(drop)
     }
 
     async fn copy(&self, from: &Path, to: &Path) -> Result<(), SegmentError> {
@@ -194,22 +276,34 @@ impl ArchivedSegments {
     fn read(
         &self,
         name: ArchivedName,
-        path: &Path,
         each: &mut dyn FnMut(DumpedEffect) -> bool,
     ) -> Result<bool, SegmentError> {
         let ArchivedName { incarnation, first, last, hash } = name;
-        read_segment(&self.open(path)?, (first, last), hash, &mut |offset, bytes| {
+        let file = self.open(name)?;
+        read_segment(&file, (first, last), hash, &mut |offset, bytes| {
             let position = Position { incarnation, partition: 0, offset };
-            Ok(each(dumped(Record::decode_in(path, bytes)?, position)))
+            Ok(each(dumped(Record::decode_in(file.path(), bytes)?, position)))
         })
     }
 
-    fn open(&self, path: &Path) -> Result<SegmentReader, SegmentError> {
-        SegmentReader::open(&*self.files, path, FileKind::History)
+    fn open(&self, name: ArchivedName) -> Result<SegmentReader, SegmentError> {
+        let (name, path) = (name.file(), self.dir.join(name.file()));
+        let Some(objects) = self.objects.clone() else {
+            return SegmentReader::open(&*self.files, &path, FileKind::History);
+        };
+        let length = objects.length(&name).at(&path)?;
+        let file = window_file(length, move |at| {
+            Ok((at, objects.get(&name, Some(at..length.min(at + RANGE_BYTES)))?))
+        });
+        SegmentReader::of(file, &path, FileKind::History)
     }
 
+    /// In their order, since both kinds of lists are sorted.
     fn names(&self) -> Result<Vec<ArchivedName>, SegmentError> {
-        let names = self.files.list(&self.dir).at(&self.dir)?;
+        let names = match &self.objects {
+            Some(objects) => objects.list("").at(&self.dir)?,
+            None => self.files.list(&self.dir).at(&self.dir)?,
+        };
         Ok(names.iter().filter_map(|name| ArchivedName::parse(name)).gather())
     }
 }

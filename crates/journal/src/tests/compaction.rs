@@ -347,8 +347,25 @@ fn an_unusable_archive_is_reported_at_the_start() {
 
 #[test]
 fn nothing_is_compacted_before_it_is_archived() {
+    check_archive(false);
+}
+
+#[test]
+fn nothing_is_compacted_before_it_is_in_the_bucket() {
+    check_archive(true);
+}
+
+fn check_archive(is_bucket: bool) {
     catga_testkit::run(1, async |host: Arc<VirtualHost>| {
-        let options = ReplicaOptions { archive: Some("/cold".into()), ..on_disk(&host) };
+        let bucket: Arc<dyn crate::Objects> =
+            Arc::new(crate::DirectoryObjects::new(host.files(), "/cold"));
+        let (dir, objects) =
+            if is_bucket { ("test://cold", Some(bucket)) } else { ("/cold", None) };
+        let options = ReplicaOptions {
+            archive: Some(dir.into()),
+            archive_objects: objects.clone(),
+            ..on_disk(&host)
+        };
         let (mut model, all) = forgetful(&host, options).await;
         host.disk().fail(Fault::of(Call::Write).every().on(|path| path.starts_with("/cold")));
         compact(&host, &mut model).await;
@@ -361,14 +378,16 @@ fn nothing_is_compacted_before_it_is_archived() {
         host.disk().heal();
         host.advance(6 * MINUTE).await;
         assert_eq!(model.journal.degraded(), None);
-        let (archived, mut events) = (ArchivedSegments::new(host.files(), "/cold"), Vec::new());
+        let archived = ArchivedSegments::new(host.files(), dir).in_objects(objects);
+        let mut events = Vec::new();
         let read = archived.effects(|effect| {
             events.extend(effect.events);
             true
         });
         assert!(read.is_ok() && events.len() > 100 && all.starts_with(&events), "{read:?}");
         let path = archived.verify().remove(0).path;
-        host.disk().flip_bit(&path, 300).expect("there");
+        let file = std::path::Path::new("/cold").join(path.file_name().expect("a name"));
+        host.disk().flip_bit(file, 300).expect("there");
         let corrupt: Vec<_> =
             archived.verify().into_iter().filter(|it| it.found.is_err()).collect();
         assert!(corrupt.len() == 1 && corrupt[0].path == path, "{corrupt:?}");

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use catga_host::{Disk, Files, Open};
 use catga_journal::conformance::check_objects;
 use catga_journal::{ObjectError, Objects};
 use catga_servers::Seaweed;
@@ -37,5 +38,19 @@ async fn no_failure_is_taken_for_a_missing_object() {
     server.freeze().expect("a signal");
     for error in errors(shop.timeout(Duration::from_millis(20))) {
         assert!(matches!(error, Some(ObjectError::Unavailable(_))), "{error:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_large_file_is_uploaded_in_parts() {
+    let (server, dir) =
+        (Seaweed::start().expect("SeaweedFS"), tempfile::tempdir().expect("a directory"));
+    let bucket = Bucket::new(options(&server, "s3://backups/archive"));
+    let file = Disk.open(&dir.path().join("file"), Open::Create).expect("a file");
+    for times in [1, 1 << 20] {
+        let bytes = b"segment".repeat(times);
+        file.write_at(&bytes, 0).expect("written");
+        bucket.upload("a", file.clone()).await.expect("uploaded");
+        assert!(bucket.get("a", None).expect("it exists") == bytes);
     }
 }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use catga_core::{Fault, NodeName};
 use catga_host::{BoxFuture, Host, MachineNeeds};
 use catga_journal::WholeBackup;
-use catga_runtime::{Backend, Limits, Parts, StartFault};
+use catga_runtime::{Backend, Backups, Limits, Parts, StartFault};
 use catga_tape::Options;
 
 use super::Servers;
@@ -36,6 +36,10 @@ impl Backend for Servers {
 
     fn set_limits(&mut self, limits: &Limits) {
         self.start_wait = limits.start_wait;
+    }
+
+    fn set_backups(&mut self, backups: &Backups) {
+        self.backups = Some(backups.clone());
     }
 
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
@@ -117,6 +121,7 @@ impl Servers {
         let application = self.application().map_err(|error| Fault::invalid(error.to_string()))?;
         let mut options = Options::new(application, node.clone());
         (options.start_wait, options.cuts_tape) = (self.start_wait, self.cuts_log);
+        options.backups = self.backups.clone().map(crate::tools::locate);
         options.retained_bytes = self.retained_bytes.unwrap_or(options.retained_bytes);
         if let Some(data) = self.data.clone() {
             options.data_dir = Some(MachineNeeds::from(&data).data_dir);
@@ -126,6 +131,7 @@ impl Servers {
             options.replica.engine_version_max = data.replica.engine_version_max;
             options.replica.limits = data.replica.limits;
             options.replica.archive = data.replica.archive;
+            options.replica.archive_objects = data.replica.archive_objects;
             options.replica.restore_point_dir = data.replica.restore_point_dir;
         }
         Ok(options)
