@@ -2,6 +2,7 @@
 //! of all nodes, and a restore. After each of the last three, the invariants are checked.
 
 mod backups;
+mod bucket;
 mod contention;
 mod deployment;
 mod disturbance;

@@ -107,6 +107,10 @@ impl Machine {
         program::shorten(&mut limits, world, self.number);
         let builder =
             program::add_to(builder.limits(limits), world, self.number, release, database);
+        let builder = match (&deployment.bucket, deployment.restored_dir()) {
+            (Some(bucket), None) => bucket.schedule(builder),
+            _ => builder,
+        };
         if deployment.log == Log::Balanced { builder.balanced() } else { builder }
     }
 

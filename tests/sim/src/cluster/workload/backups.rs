@@ -11,6 +11,7 @@ use catga_host::Host;
 use fastrand::Rng;
 
 use super::WorkloadRun;
+use super::bucket::BUCKET;
 use super::deployment::RESTORED;
 use super::disturbance::SKEW_MAX_MS;
 use crate::client::Endpoint;
@@ -44,8 +45,8 @@ pub(super) async fn make(run: WorkloadRun<'_>, node: &MachineEndpoint<'_>) -> Op
     Some(MadeBackup { machine, disk, backup })
 }
 
-/// Replaces the journal by one of the `made` backups, and starts no node. Returns the simulated time of the restore,
-/// and the last offset of the backup.
+/// Replaces the journal by one of the `made` or scheduled backups, and starts no node. Returns the simulated time of the
+/// restore, and the last offset of the backup.
 pub(super) async fn restore_one(
     run: WorkloadRun<'_>,
     made: &[MadeBackup],
@@ -68,8 +69,15 @@ pub(super) async fn restore_one(
         _ => Some(make(run, &node).await.ok_or_else(|| failed("makes no backup".to_owned()))?),
     };
     drop(node);
-    let backup = &chosen.or(last.as_ref()).expect("a backup was made").backup;
+    let unusable = |why| failed(format!("cannot use the bucket: {why}"));
+    let (dir, backup) = match &deployment.bucket {
+        Some(bucket) => (BUCKET, bucket.choose(run, rng).await.map_err(unusable)?),
+        None => (BACKUPS, chosen.or(last.as_ref()).expect("a backup was made").backup.clone()),
+    };
     run.power_off().await;
+    if let Some(bucket) = &deployment.bucket {
+        bucket.download(machine.host.files()).await.map_err(unusable)?;
+    }
     if world.has(Feature::Leases) {
         // Tokens rise across a restore only if no clock is behind the time of the last grant.
         simulation.host.sleep(Duration::from_millis(2 * SKEW_MAX_MS)).await;
@@ -79,11 +87,11 @@ pub(super) async fn restore_one(
     let restored = match deployment.log {
         Log::Server => {
             let servers = deployment.servers(&host, &name);
-            let restored = restore_to_on(&host, servers, BACKUPS, which, RESTORED, name);
+            let restored = restore_to_on(&host, servers, dir, which, RESTORED, name);
             Box::pin(restored).await.map_err(|fault| fault.to_string())
         }
         _ => {
-            let restored = restore_on(&host, BACKUPS, which, RESTORED, name);
+            let restored = restore_on(&host, dir, which, RESTORED, name);
             Box::pin(restored).await.map_err(|error| error.to_string())
         }
     };

@@ -9,6 +9,7 @@ use catga_host::Host;
 use catga_tape::simulated::Server;
 use parking_lot::Mutex;
 
+use super::bucket::Bucket;
 use crate::Log;
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
@@ -39,6 +40,8 @@ pub(in crate::cluster) struct Deployment {
     pub(super) server: Server,
     /// Whether the nodes trim the log on that server.
     cuts_log: bool,
+    /// Half of the runs with backups also have scheduled ones.
+    pub(in crate::cluster) bucket: Option<Bucket>,
     pub(super) rollout: Mutex<Rollout>,
     pub(super) has_grown: AtomicBool,
     pub(super) has_lost_downtime: AtomicBool,
@@ -54,6 +57,8 @@ impl Deployment {
             history_segment_bytes,
             server: Server::new(world.host.clone(), world.host.random()),
             cuts_log: world.host.random().is_multiple_of(2),
+            bucket: (world.has(Feature::Backups) && world.host.random().is_multiple_of(2))
+                .then(|| Bucket::new(world.host.clone())),
             world: Arc::new(world),
             rollout: Mutex::new(Rollout::NotBegun),
             has_grown: AtomicBool::new(false),
