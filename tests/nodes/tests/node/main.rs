@@ -46,6 +46,7 @@ mod undeclared_changes;
 mod unguarded_states;
 mod unique_values;
 mod unknown_events;
+mod view_copies;
 mod void_guards;
 
 mod agenda;
