@@ -1,6 +1,7 @@
 //! Backups of a cluster under load, and restores into new clusters.
 
 mod failures;
+mod scheduled;
 
 use std::cell::{Cell, RefCell};
 use std::path::Path;

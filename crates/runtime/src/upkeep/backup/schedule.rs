@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use catga_config::BackupSettings;
 use catga_core::Offset;
+use catga_engine::COMPACT_STORAGE;
 use catga_host::{Backoff, timeout};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
@@ -25,6 +26,10 @@ const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(
 
 /// A backup that takes longer than this and than its interval is a finding, since a volume may hang without an error.
 const STALL_WAIT: Duration = Duration::from_mins(10);
+
+/// The shortest interval for a directory before engine version 6. Each backup there copies the whole growing segment, so
+/// those of a day would fill the volume.
+const FORMER_FORMAT_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Where backups go, and how often.
 #[derive(Clone, Debug)]
@@ -68,13 +73,15 @@ pub(super) struct BackupTimer {
     schedule: BackupSchedule,
     current: Gauge,
     had_backups: bool,
+    /// True once a backup had effects that this journal lacks. Its later effects are then not those of the original.
+    has_diverged: bool,
 }
 
 impl BackupTimer {
     pub(super) fn new(maker: Arc<BackupMaker>, schedule: BackupSchedule) -> Self {
         let help = "Time up to which the scheduled backups are known to have everything";
         let current = maker.metrics.add("backup_current_timestamp", help, Some(Unit::Seconds));
-        Self { maker, schedule, current, had_backups: false }
+        Self { maker, schedule, current, had_backups: false, has_diverged: false }
     }
 
     pub(super) async fn run(mut self) {
@@ -84,6 +91,11 @@ impl BackupTimer {
             let message = format!("no backups are made in {}: {why}", into.dir().display());
             node.findings.warn(FindingCode::BackupsFailing.finding(message));
         };
+        if self.interval() > every {
+            tracing::info!(
+                "until engine version 6 is active, the directory gets one backup an hour"
+            );
+        }
         while node.lifecycle.check().is_ok() {
             let changes = node.journal.leadership_changes().get();
             let (mut round, limit) = (Box::pin(self.round()), every.max(STALL_WAIT));
@@ -97,7 +109,7 @@ impl BackupTimer {
                 Ok(pause) => {
                     failures = 0;
                     node.findings.clear(FindingCode::BackupsFailing);
-                    pause.min(LOOK_INTERVAL)
+                    pause.min(every).min(LOOK_INTERVAL)
                 }
                 Err(why) => {
                     // A single failure may come from an election, or from an operator's backup on another node.
@@ -109,14 +121,17 @@ impl BackupTimer {
                 }
             };
             let election = leadership_changed(&*node.journal, changes);
-            unless(unless(maker.made_on_request.notified(), election), node.host.sleep(pause))
-                .await;
+            let waiting = unless(election, node.host.sleep(pause));
+            drop(round);
+            if unless(maker.made_on_request.notified(), waiting).await.is_none() {
+                self.has_diverged = false;
+            }
         }
     }
 
     /// Makes a backup if one is due. Returns the time until the next one may be due.
     async fn round(&mut self) -> Result<Duration, String> {
-        let (maker, every) = (self.maker.clone(), self.schedule.every);
+        let (maker, every) = (self.maker.clone(), self.interval());
         let (node, newest) = (&maker.commands.node, self.newest().await?);
         if !node.runs_here() {
             return Ok(LOOK_INTERVAL);
@@ -127,6 +142,7 @@ impl BackupTimer {
             every.saturating_sub(Duration::from_millis(age_ms))
         };
         let backed_up = newest.as_ref().map_or(Offset::ZERO, |it| it.position.offset);
+        self.check_not_diverged(backed_up).await?;
         let is_current = node.journal.applied().get() <= backed_up;
         if is_current {
             self.note_current(node.host.wall_ms());
@@ -142,6 +158,30 @@ impl BackupTimer {
         self.note(&made);
         // Slow backups leave a gap, since each one keeps old files from being removed.
         Ok(time_left(&made).max(every / 10))
+    }
+
+    /// Fails in a copy of a data directory, which has the incarnation of its original.
+    async fn check_not_diverged(&mut self, backed_up: Offset) -> Result<(), String> {
+        let node = &self.maker.commands.node;
+        if node.journal.applied().get() < backed_up {
+            // Another node may lead by now.
+            let head = node.confirmed_head(node.limits.deadline).await;
+            self.has_diverged |= head.map_err(|fault| fault.to_string())?.offset < backed_up;
+        }
+        let why = "its backups have effects that this journal lacks, so this node runs on an older copy of its data. \
+                   Restore the newest backup, or run `backup` on this node to go on without them. If this is a trial, \
+                   remove `backup.every` (BACKUP_EVERY)";
+        if self.has_diverged { Err(why.to_owned()) } else { Ok(()) }
+    }
+
+    fn interval(&self) -> Duration {
+        let BackupSchedule { into, every } = &self.schedule;
+        let is_former = self.maker.commands.node.journal.engine().active < COMPACT_STORAGE;
+        if is_former && into.objects().is_none() {
+            FORMER_FORMAT_INTERVAL.max(*every)
+        } else {
+            *every
+        }
     }
 
     /// Reads the newest backup. Fails if the next one would hide better backups, or land on the wrong disk.
@@ -175,5 +215,35 @@ impl BackupTimer {
 
     fn note_current(&self, at_ms: u64) {
         self.current.set(self.current.get().max(gauge_value(at_ms / 1000)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use catga_config::SETTINGS;
+
+    use super::*;
+
+    #[test]
+    fn settings_override_the_program_and_an_interval_needs_a_directory() {
+        let with = |of_program, variables: &[(&str, &str)]| {
+            let settings = SETTINGS.backup.read(&variables.iter().copied().collect());
+            let schedule =
+                BackupSchedule::configured(of_program, &settings).map_err(|it| it.to_string())?;
+            Ok::<_, String>(schedule.map(|it| (it.into, it.every.as_secs())))
+        };
+        let (dir, every) = (("BACKUP_DIR", "/b"), ("BACKUP_EVERY", "1m"));
+        let own = |seconds| {
+            Some(BackupSchedule { into: "/own".into(), every: Duration::from_secs(seconds) })
+        };
+        assert_eq!(with(None, &[dir]), Ok(None));
+        assert_eq!(with(None, &[dir, every]), Ok(Some(("/b".into(), 60))));
+        assert_eq!(with(own(5), &[every]), Ok(Some(("/own".into(), 60))));
+        assert_eq!(
+            with(own(5), &[dir, ("BACKUP_KEEP", "3")]),
+            Ok(Some((Backups::new("/b").keep(3), 5)))
+        );
+        assert!(with(None, &[every]).is_err_and(|why| why.contains("BACKUP_DIR")));
+        assert!(with(own(0), &[]).is_err_and(|why| why.contains("above 0")));
     }
 }

@@ -46,7 +46,10 @@ fn the_dashboard_and_the_alerts_fit_the_page_of_a_node() {
         // The leader counts the open sagas from time to time.
         tokio::time::sleep(Duration::from_secs(20)).await;
         shops.nodes[shops.leader()].register_check(|| Some(vec![Finding::new("shelf-empty", "")]));
-        shops.metrics(shops.leader()).await
+        let backed_up = catga_tests::shop::shop().backup_every(Duration::from_secs(60), "/backups");
+        let other = TestCluster::on_raft(&host, 6, 1);
+        let backed_up = other.start_alone(0, backed_up).await.expect("it starts");
+        shops.metrics(shops.leader()).await + &backed_up.metrics_text()
     });
     let queries = queries();
     assert!(queries.len() > 25, "{queries:?}");

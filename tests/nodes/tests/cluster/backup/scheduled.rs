@@ -1,0 +1,201 @@
+//! Backups that the leader makes by itself.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga::prelude::*;
+use catga::{Backup, Backups, Builder, StartError};
+use catga_host::Host;
+use catga_journal::{DirectoryObjects, Objects};
+use catga_testkit::disk::{Call, Fault};
+use catga_testkit::{VirtualHost, run};
+use catga_tests::shop::{count, order, shop};
+use catga_tests::{TestCluster, leader, name};
+
+const EVERY: Duration = Duration::from_secs(10);
+
+/// A store on the disk of the test, which outlives all machines.
+struct Bucket(Arc<VirtualHost>, Backups);
+
+impl Bucket {
+    fn new(test: &Arc<VirtualHost>) -> Self {
+        let objects = Arc::new(DirectoryObjects::new(test.files(), "/bucket"));
+        Self(test.clone(), Backups::new("test://bucket").in_objects(objects))
+    }
+
+    fn shop(&self) -> Builder {
+        shop().backup_every(EVERY, self.1.clone())
+    }
+
+    fn newest(&self) -> Backup {
+        self.1.newest(&self.0.files()).expect("readable").expect("a backup")
+    }
+
+    async fn pass(&self, intervals: u32) {
+        self.0.advance(EVERY * intervals + Duration::from_secs(1)).await;
+    }
+}
+
+fn failure(node: &Node) -> String {
+    let findings = node.health().findings.into_iter();
+    findings.filter(|it| it.code == "backups-failing").map(|it| it.message).collect()
+}
+
+fn seconds(node: &Node, gauge: &str) -> u64 {
+    let (text, name) = (node.metrics_text(), format!("catga_{gauge}_timestamp_seconds "));
+    text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok()).expect(gauge)
+}
+
+#[test]
+fn a_new_leader_keeps_the_rhythm_and_an_idle_one_makes_no_backups() {
+    run(1, async |test| {
+        let (cluster, bucket) = (TestCluster::on_raft(&test, 1, 3), Bucket::new(&test));
+        let nodes = cluster.start_all(|_| bucket.shop()).await;
+        bucket.pass(0).await;
+        let (first, former) = (bucket.newest(), leader(&nodes));
+        assert_eq!((first.number, first.node.as_str()), (1, &*name(former)));
+        nodes[former].shutdown().await;
+        let others = [1, 2].map(|it| nodes[(former + it) % 3].clone());
+        order(&others[0], "alice").await;
+        bucket.pass(0).await;
+        assert_eq!(bucket.newest(), first);
+
+        bucket.pass(1).await;
+        let (second, node) = (bucket.newest(), &others[leader(&others)]);
+        assert_eq!((second.number, second.position), (2, node.position()));
+        assert_eq!((second.at.as_millis() - first.at.as_millis() + 500) / 1000, EVERY.as_secs());
+        bucket.pass(6).await;
+        assert_eq!(bucket.newest(), second);
+        let made = second.at.as_millis() / 1000;
+        assert_eq!(others.each_ref().map(|it| seconds(it, "last_backup")), [made; 2]);
+        assert!(seconds(node, "backup_current") >= made + 5 * EVERY.as_secs());
+    });
+}
+
+#[test]
+fn a_failing_bucket_is_a_finding_until_it_works() {
+    run(1, async |test| {
+        let (cluster, bucket) = (TestCluster::on_raft(&test, 1, 1), Bucket::new(&test));
+        test.disk().fail(Fault::of(Call::Write).every().os_error(13));
+        let node = cluster.start_alone(0, bucket.shop()).await.expect("it starts");
+        order(&node, "alice").await;
+        bucket.pass(1).await;
+        let why = failure(&node);
+        assert!(why.contains("test://bucket") && why.contains("os error 13"), "{why}");
+        test.disk().heal();
+        bucket.pass(1).await;
+        assert_eq!((&*failure(&node), bucket.newest().position), ("", node.position()));
+    });
+}
+
+#[test]
+fn a_hanging_bucket_is_a_finding_and_delays_nothing() {
+    run(1, async |test| {
+        let (cluster, bucket) = (TestCluster::on_raft(&test, 1, 1), Bucket::new(&test));
+        test.disk().set_sync_time(Duration::from_hours(1)..=Duration::from_hours(1));
+        let began = test.now();
+        let node = cluster.start_alone(0, bucket.shop()).await.expect("it starts");
+        bucket.pass(61).await;
+        assert!(failure(&node).contains("has not ended"), "{}", failure(&node));
+        order(&node, "alice").await;
+        assert!(node.shutdown().await);
+        assert!(test.now() - began < EVERY * 61 + Duration::from_secs(3));
+    });
+}
+
+#[test]
+fn another_journal_adds_no_backups_until_an_operator_makes_one() {
+    run(1, async |test| {
+        let (mut cluster, bucket) = (TestCluster::on_raft(&test, 1, 1), Bucket::new(&test));
+        let lost = cluster.start_alone(0, bucket.shop()).await.expect("it starts");
+        order(&lost, "alice").await;
+        bucket.pass(1).await;
+        let good = bucket.newest();
+        cluster.wipe(0).await;
+        let empty = cluster.start_alone(0, bucket.shop()).await.expect("it starts");
+        for _ in 0..5 {
+            order(&empty, "bob").await;
+        }
+        bucket.pass(3).await;
+        assert_eq!(bucket.newest(), good);
+        assert!(failure(&empty).contains("of another journal"), "{}", failure(&empty));
+
+        empty.backup(empty.scheduled_backups().expect("a schedule")).await.expect("a backup");
+        order(&empty, "bob").await;
+        bucket.pass(1).await;
+        assert_eq!((&*failure(&empty), bucket.newest().position), ("", empty.position()));
+    });
+}
+
+#[test]
+fn an_older_copy_of_the_data_directory_adds_no_backups() {
+    run(1, async |test| {
+        let (cluster, bucket) = (TestCluster::on_raft(&test, 1, 1), Bucket::new(&test));
+        cluster.start_alone(0, shop()).await.expect("it starts").shutdown().await;
+        let (disk, copy) =
+            (cluster.host(0).disk(), DirectoryObjects::new(cluster.host(0).files(), "/copy"));
+        for path in disk.paths().iter().filter(|path| !path.starts_with("/data/reserve")) {
+            if let (Ok(name), Ok(bytes)) = (path.strip_prefix("/data"), disk.contents(path)) {
+                copy.put(&name.to_string_lossy(), bytes.into()).await.expect("copied");
+            }
+        }
+        let mut newest = Vec::new();
+        for (dir, orders) in [("/data", 10), ("/copy", 20)] {
+            let node = cluster.assign(0, bucket.shop()).data_dir(dir).start().await.expect(dir);
+            bucket.pass(0).await;
+            for _ in 0..orders {
+                order(&node, "alice").await;
+            }
+            bucket.pass(2).await;
+            assert_eq!(failure(&node).contains("an older copy"), dir == "/copy");
+            newest.push(bucket.newest());
+            node.shutdown().await;
+        }
+        assert_eq!(newest[0], newest[1]);
+    });
+}
+
+async fn start_cutting(cluster: &TestCluster, bucket: &Bucket) -> Result<Node, StartError> {
+    let servers = cluster.connect(0, &name(0)).cut_log().retained_bytes(1024);
+    cluster.assign(0, bucket.shop()).servers(servers).data_dir("/data").start().await
+}
+
+#[test]
+fn a_single_node_that_cuts_its_log_loses_nothing_with_its_disk() {
+    run(1, async |test| {
+        let (mut cluster, bucket) = (TestCluster::on_server(&test, 1, 1), Bucket::new(&test));
+        let node = start_cutting(&cluster, &bucket).await.expect("it starts");
+        for _ in 0..50 {
+            order(&node, "alice").await;
+        }
+        bucket.pass(2).await;
+        let first = cluster.server().ends().first;
+        assert!(first > 30, "{first}");
+
+        // Neither a checkpoint nor a backup elsewhere allows a cut.
+        test.disk().fail(Fault::of(Call::Write).every());
+        for _ in 0..50 {
+            order(&node, "alice").await;
+        }
+        node.backup("/elsewhere").await.expect("a backup");
+        bucket.pass(2).await;
+        assert_eq!(cluster.server().ends().first, first);
+        let before = node.position();
+        cluster.wipe(0).await;
+        test.disk().heal();
+        assert!(bucket.newest().position.offset < before.offset);
+
+        let disk = cluster.host(0).disk();
+        disk.fail(Fault::of(Call::Write).every().on(|it| it.starts_with("/data/journal/index")));
+        let why = start_cutting(&cluster, &bucket).await.expect_err("the copy fails").to_string();
+        assert!(why.contains("cannot start from backup"), "{why}");
+        disk.heal();
+        let node = start_cutting(&cluster, &bucket).await.expect("it starts");
+        assert_eq!(node.position().incarnation, before.incarnation);
+        order(&node, "alice").await;
+        assert_eq!(count(&node, "alice").await, 101);
+        bucket.pass(2).await;
+        assert!(cluster.server().ends().first > first + 40);
+        assert_eq!(node.health().degraded, [""; 0]);
+    });
+}
