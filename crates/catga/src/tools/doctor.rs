@@ -49,8 +49,9 @@ where
     checks
 }
 
-/// Checks whether the node with its data in `data_dir` could write to `backups`. It changes nothing. A problem is a
-/// warning, since the node can run without backups. A bucket is only listed, which blocks the thread.
+/// Checks whether the node with its data in `data_dir` could write to `backups`. It changes no backup. A problem is a
+/// warning, since the node can run without backups. A bucket blocks the thread, and gets the small object `probe`, as
+/// from each node.
 ///
 /// ```no_run
 /// # async fn example() {
@@ -64,9 +65,6 @@ where
 pub async fn check_backups(backups: &Backups, data_dir: &Path) -> MachineCheck {
     let (severity, found) = match backup_problem(backups, data_dir).await {
         Some(why) => (Severity::Warning, format!("every backup to BACKUP_DIR will fail: {why}")),
-        None if Backups::is_url(backups.dir()) => {
-            (Severity::Good, format!("{} is readable", backups.dir().display()))
-        }
         None => (Severity::Good, format!("{} is usable", backups.dir().display())),
     };
     MachineCheck::new("backups", severity, found)
@@ -75,8 +73,8 @@ pub async fn check_backups(backups: &Backups, data_dir: &Path) -> MachineCheck {
 async fn backup_problem(backups: &Backups, data_dir: &Path) -> Option<String> {
     let (host, dir) = (TokioHost::current(), backups.dir());
     if Backups::is_url(dir) {
-        let listed = super::locate(backups.clone()).newest(&host.files());
-        return listed.err().map(|error| error.to_string());
+        let prepared = super::locate(backups.clone()).prepare(&host.files()).await;
+        return prepared.err().map(|error| error.to_string());
     }
     if resolved(dir) == resolved(data_dir) {
         return Some(format!("{} is the data directory: choose another one", dir.display()));

@@ -100,7 +100,12 @@ async fn a_failing_bucket_is_explained_and_harms_nothing() {
         ("BACKUP_DIR", "s3://missing/shop".to_owned(), "`missing` does not exist"),
         ("AWS_ENDPOINT_URL_S3", proxy("501 Not Implemented"), "conditional writes"),
         ("AWS_ENDPOINT_URL_S3", proxy("200 OK"), "conditional writes"),
+        ("BACKUP_DIR", "s3://backups".to_owned(), "contains `shop`"),
     ] {
+        let data = dir.path().join("data").display().to_string();
+        let own = [("DATA_DIR", data.as_str()), ("BACKUP_DIR", URL), (name, value.as_str())];
+        let (Ok(checks) | Err(checks)) = run(&["doctor"], &[&variables[..], &own[..]].concat());
+        assert!(checks.contains(expected), "{checks}");
         let mut server =
             Server::start(options.clone().variable(name, value)).await.expect("it starts");
         order(&server, name).await;
