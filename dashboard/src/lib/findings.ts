@@ -12,6 +12,7 @@ export const FINDINGS = [
   { code: "sagas-stuck", class: "needs-operator", severity: "critical", title: "Sagas are stuck" },
   { code: "subscriber-paused", class: "needs-operator", severity: "critical", title: "The subscriber {subscriber} is paused" },
   { code: "table-stopped", class: "needs-operator", severity: "critical", title: "The table {table} has stopped on {node}" },
+  { code: "backups-failing", class: "needs-operator", severity: "warning", title: "Scheduled backups fail on {node}" },
   { code: "backups-unusable", class: "needs-operator", severity: "warning", title: "No backups can be made on {node}" },
   { code: "breaker-open", class: "needs-operator", severity: "warning", title: "Calls of {system} are refused on {node}" },
   { code: "calls-waiting", class: "needs-operator", severity: "warning", title: "Calls of {system} wait on {node}" },

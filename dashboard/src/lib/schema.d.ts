@@ -15,6 +15,8 @@ export interface components {
             bytes: number;
             /** @description The id of the cluster; empty for a node without peers. */
             cluster: string;
+            /** @description The views that it lacks, and that a restore cannot rebuild whole. */
+            lacking: string[];
             /**
              * Format: int64
              * @description How many bytes were copied.
@@ -437,6 +439,11 @@ export interface components {
         };
         /** @description What a member says about itself. */
         CatgaNodeReport: {
+            /**
+             * Format: int64
+             * @description With scheduled backups, the time up to which it knows that they have everything; 0 if it knows of none.
+             */
+            backupCurrentMs?: number | null;
             /** @description The build that it runs. */
             build: components["schemas"]["CatgaBuild"];
             /**
@@ -456,7 +463,7 @@ export interface components {
             jobs: components["schemas"]["CatgaJobs"] | null;
             /**
              * Format: int64
-             * @description When it made its last backup, if it remembers one.
+             * @description When it or its schedule made the last backup, if it remembers one.
              */
             lastBackupMs: number | null;
             /** @description The leader that it knows. */

@@ -27,7 +27,7 @@
   <Card title={t('cluster.backups')} padded>
     <p>
       {backup
-        ? t('cluster.backup.last', {
+        ? t(backup.isScheduled ? 'cluster.backup.scheduled' : 'cluster.backup.last', {
             node: backup.node,
             time: format.time(backup.atMs, false),
             ago: format.ago(backup.atMs, nodes.nowMs),

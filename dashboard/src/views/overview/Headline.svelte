@@ -35,6 +35,9 @@
         ? t(spare ? 'overview.spare' : 'overview.noSpare', { count: spare })
         : tOr(`overview.survives.${nodes.survives}`, {}, ''),
       backup ? t('overview.backup', { age: format.duration(nodes.nowMs - backup.atMs) }) : '',
+      backup?.unchangedMs
+        ? t('overview.backupCurrent', { ago: format.ago(backup.unchangedMs, nodes.nowMs) })
+        : '',
     ];
   });
 </script>

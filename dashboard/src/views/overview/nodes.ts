@@ -57,12 +57,24 @@ export function buildName(nodes: Nodes, { version, hash }: Report['build']): str
   return hasTwin && hash ? `${version} (${hash.slice(0, 7)})` : version;
 }
 
+interface LastBackup {
+  node: string;
+  atMs: number;
+  /** With a schedule, `node` knows of the backup, but another node may have made it. */
+  isScheduled: boolean;
+  /** The last time after the backup at which the journal was seen unchanged. */
+  unchangedMs?: number;
+}
+
 /** The newest backup that a member remembers. */
-export function lastBackup(nodes: Nodes): { node: string; atMs: number } | undefined {
-  const all = nodes.nodes.flatMap(({ name, report }) =>
-    report?.lastBackupMs ? { node: name, atMs: report.lastBackupMs } : [],
-  );
-  return all.sort((a, b) => b.atMs - a.atMs)[0];
+export function lastBackup(nodes: Nodes): LastBackup | undefined {
+  const all = nodes.nodes.flatMap(({ name, report }) => {
+    if (!report?.lastBackupMs) return [];
+    const { lastBackupMs: atMs, backupCurrentMs: currentMs } = report;
+    const unchangedMs = currentMs && currentMs > atMs ? currentMs : undefined;
+    return { node: name, atMs, isScheduled: typeof currentMs === 'number', unchangedMs };
+  });
+  return all.sort((a, b) => (b.unchangedMs ?? b.atMs) - (a.unchangedMs ?? a.atMs))[0];
 }
 
 export function isGone({ missing }: Member): boolean {
