@@ -287,7 +287,7 @@ impl TableStore for SqliteStore {
 
     fn write_copy(&self, copy: &Path) -> Result<(), TableError> {
         self.scrub.check()?;
-        copies::write(&self.location, copy).inspect_err(|error| self.scrub.suspect(error))
+        copies::write(&self.location, copy).inspect_err(|error| self.scrub.note(error))
     }
 
     fn query<'a>(

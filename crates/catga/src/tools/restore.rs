@@ -56,7 +56,9 @@ impl Restored {
 ///
 /// The node belongs to a new cluster: it starts as a single node, or as the first member, which others join with
 /// empty directories. It lacks what was recorded after the backup, so session tokens of the old cluster are
-/// rejected, and views are rebuilt. Commands from before the backup that are sent again with their key or id get
+/// rejected. Views that the backup does not have are rebuilt.
+///
+/// Commands from before the backup that are sent again with their key or id get
 /// their first answer. Its sagas, sends and schedules are held until [`resume_restored`](crate::Node::resume_restored).
 ///
 /// ```no_run

@@ -15,6 +15,9 @@ use crate::base::context::NodeContext;
 use crate::read::provenance::Provenance;
 use crate::read::stored_view::{Contents, CopyError, SCRATCH_DIR, StoredView, remove_copies};
 
+/// The space that a copy leaves, since a node with a full disk rejects commands.
+const SPARE_BYTES: u64 = 128 << 20;
+
 /// The file of one table, if its database has one.
 pub(crate) struct TableFile {
     pub(crate) node: Arc<NodeContext>,
@@ -85,7 +88,13 @@ impl StoredView for TableFile {
             let (_, path) = self.copy_in(&dir)?;
             let store = self.table.queries.get().and_then(|queries| queries.store());
             let closed = || CopyError::Unavailable("the table is closed".to_owned());
-            let written = store.ok_or_else(closed)?.write_copy(&path);
+            let store = store.ok_or_else(closed)?;
+            let needed = store.file_bytes().unwrap_or(0) + SPARE_BYTES;
+            if files.space(&dir).is_ok_and(|free| free < needed) {
+                let why = format!("its copy needs {} MiB free in {}", needed >> 20, dir.display());
+                return Err(CopyError::Unavailable(why));
+            }
+            let written = store.write_copy(&path);
             let opened = files.open(&dir.join(self.file_name()), Open::Read);
             // Without a name, the file ends with its last reader, also in a crash.
             remove_copies(&*files, &dir, &self.file_name());

@@ -12,7 +12,7 @@ use super::transfer::{Fetch, RETRY_PAUSE};
 use crate::base::context::NodeContext;
 use crate::command::lineage::Lineage;
 use crate::read::provenance::Origin;
-use crate::read::stored_view::{Contents, CopyError, StoredView, on_thread, remove_copies};
+use crate::read::stored_view::{Contents, CopyError, StoredView, on_thread};
 
 /// A view that would be incomplete with the files of this node.
 pub(super) struct Need<'a> {
@@ -110,8 +110,11 @@ impl<'a> Need<'a> {
 
     async fn download(&self, fetch: &Fetch<'_>, dir: &Path) -> Result<(), CopyError> {
         tracing::info!(member = %fetch.member, "fetching {}", self.view.provenance());
-        remove_copies(&*self.node.host.files(), dir, "");
-        fetch.download(dir).await?;
+        match fetch.download(dir).await {
+            // A member that has restarted meanwhile makes another copy.
+            Err(CopyError::Unusable(_)) => fetch.download(dir).await?,
+            downloaded => downloaded?,
+        }
         self.grade(&self.inspect(dir).await?).await.map(drop)
     }
 

@@ -14,13 +14,16 @@ use crate::Unanswered;
 use crate::base::context::NodeContext;
 use crate::command::forward::question::IncomingQuestion;
 use crate::read::provenance::Proof;
-use crate::read::stored_view::{CopyError, StoredView, on_thread};
+use crate::read::stored_view::{CopyError, StoredView, on_thread, remove_copies};
 
 /// The name of the question. An older build refuses it like any unknown one.
 pub(crate) const QUESTION: &str = "view-copy";
 
 /// Small, since forwarded commands share the connection.
 const PART_BYTES: usize = 256 << 10;
+
+/// More unwritten data could delay the syncs of the log.
+const SYNC_BYTES: u64 = 16 << 20;
 
 const OFFER_WAIT: Duration = Duration::from_secs(2);
 const PART_WAIT: Duration = Duration::from_secs(10);
@@ -118,10 +121,11 @@ impl Fetch<'_> {
         Ok(self.ask(&self.request(file), OFFER_WAIT).await?.offer.unwrap_or_default())
     }
 
-    /// Writes the files of a copy into `dir`, without a sync.
+    /// Replaces the files in `dir` by those of a copy. They are not durable yet.
     pub(super) async fn download(&self, dir: &Path) -> Result<(), CopyError> {
         let (files, mut request) = (self.node.host.files(), self.request(String::new()));
         files.create_dir(dir).await.map_err(|error| CopyError::io(dir, &error))?;
+        remove_copies(&*files, dir, "");
         for name in self.view.file_names() {
             let path = dir.join(&name);
             let failed = |error| CopyError::io(&path, &error);
@@ -129,9 +133,17 @@ impl Fetch<'_> {
             (request.file, request.at) = (name, Some(0));
             while let Some(at) = request.at {
                 let Response { copy, part, .. } = self.part(&request).await?;
-                file.write_at(&part, at).map_err(failed)?;
                 request.copy = copy;
                 request.at = (!part.is_empty()).then_some(at + part.len() as u64);
+                let (file, path) = (file.clone(), path.clone());
+                let write = async move {
+                    let mut written = file.write_at(&part, at);
+                    if written.is_ok() && at > 0 && at.is_multiple_of(SYNC_BYTES) {
+                        written = file.sync().await;
+                    }
+                    written.map_err(|error| CopyError::io(&path, &error))
+                };
+                on_thread(&*self.node.host, Box::pin(write)).await?;
             }
         }
         Ok(())
