@@ -104,7 +104,8 @@ async fn a_failing_bucket_is_explained_and_harms_nothing() {
     ] {
         let data = dir.path().join("data").display().to_string();
         let own = [("DATA_DIR", data.as_str()), ("BACKUP_DIR", URL), (name, value.as_str())];
-        let (Ok(checks) | Err(checks)) = run(&["doctor"], &[&variables[..], &own[..]].concat());
+        let (Ok(checks) | Err(checks)) =
+            run(&["doctor", "--nodes", "1"], &[&variables[..], &own[..]].concat());
         assert!(checks.contains(expected), "{checks}");
         let mut server =
             Server::start(options.clone().variable(name, value)).await.expect("it starts");
