@@ -13,6 +13,9 @@ use crate::location::Location;
 /// The shortest pause between two checks.
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 
+/// The longest pause, since a check with its low priority is slow on a busy machine.
+const PAUSE_MAX: Duration = Duration::from_hours(6);
+
 /// How many times as long as a check the pause after it is. That bounds the load, whatever the size of the table.
 const PAUSE_FACTOR: u32 = 200;
 
@@ -99,7 +102,7 @@ impl Drop for Scrub {
 fn find_damage(location: &Location, closed: &Cancelled, mut began: Instant) -> Option<TableError> {
     let mut growth = GROWTH_FIRST;
     loop {
-        thread::park_timeout((began.elapsed() * PAUSE_FACTOR).max(PAUSE_MIN));
+        thread::park_timeout((began.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX));
         began = Instant::now();
         let log_max = location.log_bytes() + growth;
         match (!closed.is_cancelled()).then(|| verify(location, closed, log_max))? {

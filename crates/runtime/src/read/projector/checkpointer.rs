@@ -170,7 +170,7 @@ impl Checkpointer {
     pub(super) async fn save(self: &Arc<Self>, host: &Arc<dyn Host>) {
         let len = self.schedule.lock().begin(host.now());
         if self.has_large_copy() {
-            return;
+            return self.schedule.lock().set_retry(Some(LARGE_RETRY_PAUSE));
         }
         // The last checkpoint may still be being written.
         let Ok(lock) = Arc::clone(&self.write_lock).try_lock_owned() else { return };

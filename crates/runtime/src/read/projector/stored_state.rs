@@ -38,6 +38,8 @@ impl StoredState {
         while let Some(file) = store.open(key)? {
             let (head, len) = (file.head(), file.unread());
             let form = if may_stream && len >= LARGE {
+                // A corrupt length could make the program allocate so much that the process ends.
+                store.open(key)?.map_or(Ok(()), PayloadReader::finish)?;
                 // A `Deserialize` that needs borrowed bytes may hide its failure behind a default.
                 let has_len =
                     |it: &Decoded| unless_panicked(|| Some(it.0.streamed_len(len))) == Some(len);

@@ -99,7 +99,7 @@ async fn a_large_state_that_cannot_be_streamed_has_checkpoints_too() {
 }
 
 #[tokio::test]
-async fn a_large_checkpoint_that_is_decoded_and_then_found_corrupt_is_not_used() {
+async fn a_large_checkpoint_that_is_corrupt_is_not_used() {
     let (dir, journal) = (temporary(), PersistentJournal::new().await);
     let (node, _view) = start::<Texts>(&journal, dir.path()).await;
     node.send(Record(400)).await.expect("recorded");
