@@ -116,7 +116,7 @@ impl Cases<'_> {
     /// Returns the bytes of the whole journal for each order.
     fn disk(&mut self, size: &str, shop: &Shop) -> Result<f64> {
         let [history, index, table] =
-            ["journal/history", "journal/index", "views"].map(|it| shop.bytes_per_order(it));
+            ["journal/history", "journal/index", "tables"].map(|it| shop.bytes_per_order(it));
         let (history, index, table) = (history?, index?, table?);
         for (part, bytes, limit) in [
             ("history", history, Some(90.0)),
