@@ -20,7 +20,7 @@ use crate::storage::archive::{Form, RewrittenSegment, SealedSegment, SegmentName
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::compaction::{CompactionRequest, PlanReader, REQUESTS};
 use crate::storage::record::Record;
-use crate::storage::segment::AtPath;
+use crate::storage::segment::{AtPath, SegmentError};
 
 /// The maximum number of segments rewritten between two checkpoints. Each needs disk space beside its former file.
 const SEGMENTS_PER_ROUND: usize = 2;
@@ -214,7 +214,10 @@ async fn compact(
     let records = archive.records_of(&SealedSegment { last: request.last, ..sources[0] });
     let records = records.take_while(|_| disk.check_open().is_ok()).map(|next| {
         let (offset, bytes) = next?;
-        let mut record = Record::decode_in(&dir, bytes.clone())?;
+        let mut record = Record::decode(bytes.clone()).ok_or_else(|| {
+            let path = archive.name_of(offset.0).path(&dir);
+            SegmentError::foreign(&path, "cannot decode one of its records")
+        })?;
         let removal = plan.next(&record);
         Ok(if record.remove(offset, &removal) { record.encode() } else { bytes })
     });
