@@ -99,7 +99,8 @@ impl Piece {
     }
 
     /// The file name of an incomplete piece. A segment that has grown since keeps its name, since
-    /// its first bytes are unchanged on the sending node.
+    /// its first bytes are unchanged on the sending node. If that has compressed it, the check fails, and the piece
+    /// begins again.
     pub(crate) fn part_name(&self, source: u64) -> String {
         match self {
             Self::Sealed(SealedSegment { first, generation: 0, .. })
