@@ -3,16 +3,13 @@
 //! Unlike a restore, this keeps the incarnation and loses nothing: the node reads the rest from the tape.
 
 use catga_core::{Fault, FaultCode};
-use catga_journal::{BackupError, Backups, Which, WholeBackup};
+use catga_journal::{Backup, BackupError, Backups, Which, WholeBackup};
 
 use crate::DataDir;
 use crate::format::bookmark::Bookmark;
 use crate::incarnation::Setup;
 use crate::peers::heartbeats;
 use crate::shared::TapeShared;
-
-/// How many of the newest backups are tried. Each attempt may read a whole backup.
-const ATTEMPTS: usize = 3;
 
 /// Does nothing unless only a backup can start the node. Blocks.
 pub(crate) async fn refill(shared: &TapeShared, dir: &DataDir) -> Result<(), Fault> {
@@ -31,45 +28,39 @@ pub(crate) async fn refill(shared: &TapeShared, dir: &DataDir) -> Result<(), Fau
         return Ok(());
     }
     let (node, from) = (shared.name(), backups.dir().display());
-    match find(shared, backups, first) {
-        Ok((backup, bookmark)) => {
+    let failed = |error: BackupError| {
+        Fault::new(
+            FaultCode::BackupFailed,
+            format!("cannot start from a backup in {from}: {error}"),
+        )
+    };
+    let backup = newest(shared, backups).map_err(failed)?;
+    let bookmark = backup.as_ref().and_then(WholeBackup::bookmark).and_then(Bookmark::decode);
+    match backup.zip(bookmark.filter(|it| it.cursor.at.place + 1 >= first)) {
+        Some((backup, bookmark)) => {
             let number = backup.backup().number;
             tracing::info!(%node, %from, number, "filling the empty data directory from a backup");
             dir.remove_partial_journal()?;
             dir.save_bookmark(&bookmark).await?;
-            copy(shared, &backup, dir).await.map_err(|error| {
-                let why = format!("cannot start from backup {number} in {from}: {error}");
-                Fault::new(FaultCode::BackupFailed, why)
-            })?;
+            copy(shared, &backup, dir).await.map_err(failed)?;
         }
-        // A peer may still start.
-        Err(why) => tracing::warn!(%node, %from, why, "cannot start from a backup"),
+        None => tracing::warn!(%node, %from, "the log continues no backup; waiting for a peer"),
     }
     shared.view().progress_at = host.now();
     Ok(())
 }
 
-/// The newest intact backup of this journal that the tape continues, if that begins at the place `first`.
-fn find(
-    shared: &TapeShared,
-    backups: &Backups,
-    first: u64,
-) -> Result<(WholeBackup, Bookmark), String> {
-    let (files, incarnation) = (shared.host.files(), shared.genesis().incarnation);
-    let all = backups.list(&files).map_err(|error| error.to_string())?;
-    let own = all.values().rev().flatten().filter(|it| it.position.incarnation == incarnation);
-    let mut why = None;
-    for number in own.map(|it| it.number).take(ATTEMPTS) {
-        let unusable = match backups.whole(&files, Which::Number(number)) {
-            Ok(backup) => match backup.bookmark().and_then(Bookmark::decode) {
-                Some(mark) if mark.cursor.at.place + 1 >= first => return Ok((backup, mark)),
-                _ => format!("the log does not continue backup {number}, so it needs `restore`"),
-            },
-            Err(error) => error.to_string(),
-        };
-        why.get_or_insert(unusable);
-    }
-    Err(why.unwrap_or_else(|| "there is no backup of this journal".to_owned()))
+/// The newest backup of this journal.
+fn newest(shared: &TapeShared, backups: &Backups) -> Result<Option<WholeBackup>, BackupError> {
+    let files = shared.host.files();
+    let is_own = |backup: &Backup| backup.position.incarnation == shared.genesis().incarnation;
+    let own = match backups.newest(&files)? {
+        Some(other) if !is_own(&other) => {
+            backups.list(&files)?.into_values().flatten().rfind(is_own)
+        }
+        newest => newest,
+    };
+    own.map(|backup| backups.whole(&files, Which::Number(backup.number))).transpose()
 }
 
 /// Writes the checkpoint last, so that the next start repeats an interrupted copy.

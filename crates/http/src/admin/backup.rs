@@ -100,10 +100,7 @@ impl BackupDirectory {
                     *unusable.lock() = Some(format!("no backups can be made: {error}"));
                 }
             }
-            // This reads every manifest, and a schedule leaves thousands.
-            if !is_scheduled {
-                backups.warn_of_other_journals(&files, incarnation);
-            }
+            backups.warn_of_other_journals(&files, incarnation);
         })
     }
 

@@ -188,7 +188,7 @@ fn a_single_node_that_cuts_its_log_loses_nothing_with_its_disk() {
         let disk = cluster.host(0).disk();
         disk.fail(Fault::of(Call::Write).every().on(|it| it.starts_with("/data/journal/index")));
         let why = start_cutting(&cluster, &bucket).await.expect_err("the copy fails").to_string();
-        assert!(why.contains("cannot start from backup"), "{why}");
+        assert!(why.contains("cannot start from a backup"), "{why}");
         disk.heal();
         let node = start_cutting(&cluster, &bucket).await.expect("it starts");
         assert_eq!(node.position().incarnation, before.incarnation);
