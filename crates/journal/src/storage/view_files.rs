@@ -8,7 +8,7 @@ use std::path::Path;
 use catga_host::{Files, Open};
 
 use super::segment::{AtPath, SegmentError, list_if_found};
-use crate::{BackupError, Backups, RestorePoint, WholeBackup};
+use crate::{BackupError, Backups, WholeBackup};
 
 impl WholeBackup {
     /// Where in a data directory the views of a backup wait until a start adopts them.
@@ -56,12 +56,8 @@ impl Backups {
     ) -> Result<Self, SegmentError> {
         let own_table = format!("-{incarnation:x}.db");
         let mut taken = Vec::new();
-        // Of two views with one name, the node's own is taken, unless its first start has not adopted the other yet.
-        let mut parts = ["views", "tables", WholeBackup::VIEWS_DIR];
-        if RestorePoint::read(files, data_dir)?.is_some() {
-            parts.reverse();
-        }
-        for part in parts {
+        // Of two views with one name, the node's own is taken.
+        for part in ["views", "tables", WholeBackup::VIEWS_DIR] {
             let (dir, earlier) = (data_dir.join(part), taken.len());
             for file in list_if_found(files, &dir).at(&dir)? {
                 let name = file.replace(&own_table, ".db");

@@ -1,6 +1,7 @@
 //! A guard on a view that lacks forgotten events.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,6 +79,10 @@ fn an_incomplete_view_lets_only_unused_tags_pass() {
         host.power_cut().await;
         let machine: Arc<dyn Host> = host.clone();
         restore_on(&machine, "/backups", Which::Latest, "/new", name).await.expect("restored");
+        let views = Path::new("/new/restored-views");
+        for file in host.files().list(views).expect("the backup has the view") {
+            host.files().remove(&views.join(file)).expect("removed");
+        }
 
         let node = start("/new").await;
         let twice = fault(node.send(Register(2, "ann".into())).await);

@@ -4,7 +4,8 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use catga_core::{Fault, Layer, NodeName, ReadLevel};
-use catga_host::{BoxFuture, Deadlines, Environment, Host, StopSignals, TokioHost};
+use catga_host::{BoxFuture, Deadlines, Environment, Host, StopSignals, Task, TokioHost};
+use catga_journal::Journal;
 use catga_telemetry::NodeTracer;
 use futures_util::future::{Either, select};
 
@@ -260,9 +261,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             match Commands::open(context, own, people, &assembly.wiring.indexes, stage).await {
                 Ok(commands) => commands,
                 Err(fault) => {
-                    deadlines_task.abort();
-                    journal.shutdown().await;
-                    return Err(journal_fault(fault));
+                    return Err(abandon(deadlines_task, &*journal, journal_fault(fault)).await);
                 }
             };
         saga_id_salt.into_iter().for_each(|salt| commands.saga_salt.choose(salt));
@@ -276,9 +275,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         if commands.releases.outdated().is_none()
             && let Err(faults) = recovery.adopt_restored(&mut assembly.table_projectors).await
         {
-            deadlines_task.abort();
-            journal.shutdown().await;
-            return Err(StartError::new(faults));
+            return Err(abandon(deadlines_task, &*journal, StartError::new(faults)).await);
         }
         let subscriptions = &assembly.subscriptions;
         let mut before_erasures = None;
@@ -296,9 +293,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             Box::pin(subscriptions.resume_lineage(&commands, data_dir.as_deref())).await
         };
         if let Err(fault) = prepared.await {
-            deadlines_task.abort();
-            journal.shutdown().await;
-            return Err(journal_fault(fault));
+            return Err(abandon(deadlines_task, &*journal, journal_fault(fault)).await);
         }
         let last_reading = Box::pin(LastReading::read(&commands.node)).await;
         // An outdated release leaves the stored views as they are, for the newer one.
@@ -308,25 +303,19 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             let fetch = recovery.fetch(&mut assembly.table_projectors);
             let (name, peers) = (&commands.node.name, commands.node.peers.as_deref());
             if let Err(faults) = without_leading(fetch, (&*host, name), peers).await {
-                deadlines_task.abort();
-                journal.shutdown().await;
-                return Err(StartError::new(faults));
+                return Err(abandon(deadlines_task, &*journal, StartError::new(faults)).await);
             }
         }
         for projector in assembly.table_projectors.iter_mut().filter(|_| is_current) {
             if let Err(fault) = projector.resume(&*journal).await {
-                deadlines_task.abort();
-                journal.shutdown().await;
-                return Err(StartError::new(vec![fault]));
+                return Err(abandon(deadlines_task, &*journal, StartError::new(vec![fault])).await);
             }
         }
         let (mut hashing, bookmarks) = (None, views.as_ref().map(ViewStore::bookmark_files));
         if let Some(views) = views.filter(|_| is_current) {
             let projectors = &assembly.wiring.projectors;
             if let Err(fault) = resume(projectors, &host, &views, &journal).await {
-                deadlines_task.abort();
-                journal.shutdown().await;
-                return Err(journal_fault(fault));
+                return Err(abandon(deadlines_task, &*journal, journal_fault(fault)).await);
             }
             if host.build_id().is_some() {
                 let files = views.snapshot_files();
@@ -341,9 +330,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             && let Err(error) =
                 assembly.subscriptions.resume_cursors(&host, &cursors, (&journal, now)).await
         {
-            deadlines_task.abort();
-            journal.shutdown().await;
-            return Err(journal_fault(error));
+            return Err(abandon(deadlines_task, &*journal, journal_fault(error)).await);
         }
         let singletons = std::mem::take(&mut assembly.singletons);
         let view_copies = ViewCopies::new(commands.node.clone(), recovery.into_views());
@@ -395,6 +382,13 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         }
         Ok(node)
     })
+}
+
+/// Stops what a failed start has begun.
+async fn abandon(deadlines: Task, journal: &dyn Journal, error: StartError) -> StartError {
+    deadlines.abort();
+    journal.shutdown().await;
+    error
 }
 
 fn journal_fault(fault: Fault) -> StartError {

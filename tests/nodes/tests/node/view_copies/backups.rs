@@ -36,9 +36,10 @@ fn each_backup_has_all_sales_while_their_events_are_being_forgotten() {
             node.send(Pay(cart)).await.expect("paid");
             host.sleep(ms(200) * cart).await;
             node.backup("/backups").await.expect("a backup");
+            // Beyond the pause between forced checkpoints, and within the life of a copy.
+            host.sleep(Duration::from_mins(2)).await;
         }
-        let left = node.events().of::<Paid>().page(100).await.expect("a page").events.len();
-        assert!(left < 12, "backups do not stop forgetting");
+        assert!(node.events().of::<Paid>().page(100).await.expect("a page").events.is_empty());
         node.shutdown().await;
         host.disk().set_sync_time(ms(0)..=ms(1));
         for number in 1..=12 {
