@@ -1,5 +1,3 @@
-use anyhow::{Result, ensure};
-
 /// Options of every benchmark.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Options {
@@ -27,16 +25,6 @@ impl Options {
     pub(crate) fn wants_case(&self, case: &str, clients: Option<usize>) -> bool {
         let case = self.cases.is_empty() || self.cases.iter().any(|wanted| wanted == case);
         case && (self.clients.is_empty() || clients.is_some_and(|it| self.clients.contains(&it)))
-    }
-
-    /// Rejects selections, for benchmarks whose parts depend on each other.
-    ///
-    /// # Errors
-    /// If subjects, cases or clients are selected.
-    pub(crate) fn ensure_whole(&self) -> Result<()> {
-        let is_whole = self.only.is_empty() && self.cases.is_empty() && self.clients.is_empty();
-        ensure!(is_whole, "this benchmark is run whole: without --only, --cases and --clients");
-        Ok(())
     }
 
     /// Returns `quick` in a quick run, otherwise `full`.
