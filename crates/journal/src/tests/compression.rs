@@ -11,13 +11,18 @@ use super::compaction::{MINUTE, assert_verifies, catch_up, history, transfer};
 use super::model::{Model, machine, on_disk, open};
 use crate::conformance::read_all;
 use crate::storage::segment::decompressed;
-use crate::{Backups, DiskOptions, Journal, LogSnapshot, PieceOffset, Which};
+use crate::{Backups, DiskOptions, Journal, LogSnapshot, PieceOffset, ReplicaOptions, Which};
 
 const FIRST: &str = "/data/history/0000000000000001.history";
 
+fn with_peers(host: &Arc<VirtualHost>) -> ReplicaOptions {
+    let options = on_disk(host);
+    ReplicaOptions { disk: options.disk.map(DiskOptions::with_repair), ..options }
+}
+
 /// A journal without blocks, and its older checkpoint, which ends within the first segment.
 async fn former(host: &Arc<VirtualHost>) -> (Model, LogSnapshot) {
-    let mut model = Model::of_first_version(open(host, on_disk(host)).await, 1).await;
+    let mut model = Model::of_first_version(open(host, with_peers(host)).await, 1).await;
     model.append(8).await;
     let older = model.journal.log().checkpoint().await.expect("a checkpoint");
     model.append(50).await;
@@ -125,9 +130,7 @@ fn a_peer_repairs_a_tail_or_a_segment_that_it_has_compressed() {
         catga_testkit::run(1, async |host: Arc<VirtualHost>| {
             let ((mut model, _), other) = (former(&host).await, machine(2));
             upgrade(&host, &mut model).await;
-            let mut options = on_disk(&other);
-            options.disk = options.disk.map(DiskOptions::with_repair);
-            let follower = open(&other, options).await;
+            let follower = open(&other, with_peers(&other)).await;
             follower.log().apply(&model.journal.log().delivered()[..entries]).expect("applied");
             follower.log().checkpoint().await.expect("a checkpoint");
             other.disk().flip_bit(FIRST, 100).expect("there");
