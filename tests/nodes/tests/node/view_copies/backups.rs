@@ -61,12 +61,23 @@ fn a_power_cut_during_the_first_start_loses_no_restored_view() {
         assert!(host.disk().contents("/restored/restored-views/sales.view").is_err());
         host.disk().recording().expect("it records")
     });
+    let mut seen = Vec::new();
     for state in CrashStates::new(recording, 1).random(1) {
+        // Most states differ only in the files of the journal, or in temporary ones.
+        let mut paths = state.disk.paths();
+        paths.retain(|it| it.ends_with("sales.view") || it.ends_with("sales.view-proof"));
+        let views: Vec<_> =
+            paths.into_iter().map(|it| (state.disk.contents(&it).ok(), it)).collect();
+        if seen.contains(&views) {
+            continue;
+        }
+        seen.push(views);
         run(1, async |_| {
             let node = start(&VirtualHost::with_disk(2, state.disk), shop(), "/restored").await;
             assert_eq!(sales(&node).await, (3, vec![]), "after {}", state.after);
         });
     }
+    assert!(seen.len() >= 4, "{} states", seen.len());
 }
 
 #[test]

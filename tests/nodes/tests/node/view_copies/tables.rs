@@ -29,7 +29,9 @@ struct Archive(Table<Receipts>);
 #[service]
 impl Archive {
     async fn receipts(&self, _query: GetReceipts) -> Answer<Vec<Personal<String>>> {
-        Ok(self.0.rows("select buyer from receipts order by cart", ()).await?)
+        let rows: Vec<(u32, Personal<String>)> =
+            self.0.rows("select cart, buyer from receipts order by cart", ()).await?;
+        Ok(rows.into_iter().map(|(_, buyer)| buyer).collect())
     }
 }
 
@@ -82,6 +84,12 @@ async fn a_table_reaches_members_and_the_backups_of_running_and_stopped_nodes() 
     fs::write(path(&table), [7; 8192]).expect("corrupted");
     let repaired = start("node2").await;
     repaired.send(Pay(300_002)).await.expect("paid");
+    // The service of the command has no views to wait for.
+    let is_folded = async || {
+        let receipts = repaired.ask(GetReceipts {}).await.expect("answered");
+        receipts.len() >= 3 && sales(&repaired).await.0 >= 3
+    };
+    Wait::secs(30).until_async("both views have the payment", is_folded).await;
     check(&repaired, &[true; 3]).await;
     repaired.shutdown().await;
     first.shutdown().await;
