@@ -20,7 +20,7 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let (mut summarized_bytes, mut begun) = (0_u64, Begun::default());
     loop {
         let finished = disk.finished.get();
-        let Ok(bytes) = shared.archive().map(|archive| archive.bytes()) else { return };
+        let Ok(bytes) = shared.archive().map(|archive| archive.record_bytes()) else { return };
         if bytes.abs_diff(summarized_bytes) >= BYTES_MIN {
             summarized_bytes = bytes;
             let former = std::mem::take(&mut begun);

@@ -182,9 +182,9 @@ impl Archive {
         self.sealed_with(first).filter(|sealed| sealed.first == first)
     }
 
-    /// The size of all segments.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.sealed.iter().map(|sealed| sealed.length).sum::<u64>() + self.tail.end
+    /// An estimate of the size of all records before their compression and compaction.
+    pub(crate) fn record_bytes(&self) -> u64 {
+        self.sealed.len() as u64 * self.dir.options.segment_bytes + self.tail.record_bytes
     }
 
     /// The index of the sealed segment with the record; none if the record is not in one.

@@ -53,7 +53,7 @@ async fn readers_and_manifests_from_before_a_compression_stay_valid() {
     let plain = append(&oldest, 1400).await;
     check(&plain, 1700);
     let compressed = compress_all(plain.clone()).await;
-    assert!(compressed.bytes() < plain.bytes() / 3 && fixture.names().len() == 4);
+    assert!(compressed.sealed[0].length < plain.sealed[0].length / 3 && fixture.names().len() == 4);
     for archive in [&oldest, &plain, &compressed] {
         check(archive, archive.last().0);
         archive.read_segment(1).expect("the scrub finds nothing");
