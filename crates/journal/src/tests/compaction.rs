@@ -173,7 +173,9 @@ fn callers_of_forgotten_events_go_with_their_answers() {
         model.append(100).await;
         model.forget_all().await;
         model.checkpoint().await;
-        compact(&host, &mut model).await;
+        // A rewrite for other old answers, or a merge, would remove the callers earlier.
+        model.pass(1);
+        settle(&host, &mut model).await;
         let has = |days_ago: u64| history_has(&host, format!("{CALLER} {days_ago:02}").as_bytes());
         // One rewrite removes the callers of a week.
         for (days, expected) in [(12, [true; 3]), (6, [false, false, true]), (13, [false; 3])] {

@@ -95,6 +95,11 @@ impl Vouchers {
     }
 }
 
+fn with_singleton() -> Builder {
+    Catga::builder()
+        .singleton("poller", |_node, _lease| std::future::pending::<catga::SingletonResult>())
+}
+
 async fn start(host: &Arc<VirtualHost>, builder: Builder, segment_bytes: u64) -> Node {
     let data = DataDir::new("/data").history_segment_bytes(segment_bytes);
     let data =
@@ -118,13 +123,14 @@ fn bytes_in(host: &VirtualHost, dir: &str) -> usize {
 #[test]
 fn an_idle_singleton_leaves_at_most_100_mb_a_year() {
     run(1, async |host| {
-        let builder = Catga::builder()
-            .singleton("poller", |_node, _lease| std::future::pending::<catga::SingletonResult>());
-        let _node = start(&host, builder, 32 << 10).await;
+        let _node = start(&host, with_singleton(), 32 << 10).await;
+        // Checkpoints grow only until they have the newest 65,536 message ids.
+        let bytes =
+            || bytes_in(&host, "/data/journal/history") + bytes_in(&host, "/data/journal/index");
         host.advance(2 * HOUR).await;
-        let before = bytes_in(&host, "/data/journal");
+        let before = bytes();
         host.advance(8 * HOUR).await;
-        let year = bytes_in(&host, "/data/journal").saturating_sub(before) * 3 * 365 / 1_000_000;
+        let year = bytes().saturating_sub(before) * 3 * 365 / 1_000_000;
         eprintln!("an idle singleton leaves {year} MB a year");
         assert!(year <= 100 && has_compacted_segment(&host));
     });
@@ -155,8 +161,10 @@ fn a_forgotten_saga_with_its_order_leaves_at_most_700_bytes_of_history() {
 fn a_compaction_changes_no_tree_of_causes() {
     run(1, async |host| {
         let node =
-            start(&host, Catga::builder().service(|_| Shop).service(|_| Vouchers), 4096).await;
+            start(&host, with_singleton().service(|_| Shop).service(|_| Vouchers), 16 << 10).await;
         for order in 0..8 {
+            // The renewals in between make each segment worth a compaction.
+            host.advance(7 * MINUTE).await;
             place(&node, order).await;
         }
         host.advance(10 * SECOND).await;
@@ -171,7 +179,7 @@ fn a_compaction_changes_no_tree_of_causes() {
         };
         let before = trails().await;
         assert!(!has_compacted_segment(&host));
-        host.advance(3 * MINUTE).await;
+        host.advance(8 * MINUTE).await;
         assert!(has_compacted_segment(&host));
         assert_eq!(trails().await, before);
     });
