@@ -196,7 +196,8 @@ async fn openapi_describes_the_routes_for_operators() {
             "pieces",
             "bytes",
             "newPieces",
-            "newBytes"
+            "newBytes",
+            "lacking"
         ])
     );
 }

@@ -2,6 +2,7 @@
 
 use catga_core::Timestamp;
 use catga_host::BoxFuture;
+use catga_testkit::disk;
 use parking_lot::Mutex;
 
 use super::bucket::Bucket;
@@ -86,7 +87,7 @@ fn backups_are_thinned_and_selected_with_few_requests() {
             made.push(fixture.back_up_after(1, &thinned).await);
         }
         let requests = || std::mem::take(&mut bucket.state.lock().requests);
-        assert!(requests() <= 20);
+        assert!(requests() <= 21);
         assert_eq!(manual.newest(&files).expect("read").as_ref(), made.last());
         assert_eq!(requests(), 2);
         for (before, expected) in [(70, 69), (40, 23)] {
@@ -100,6 +101,29 @@ fn backups_are_thinned_and_selected_with_few_requests() {
         check_restored_from(&manual, &files, Which::Before(made[50].at), &fixture.entries).await;
         let expected: Vec<u64> = [1, 23, 47].into_iter().chain(57..=80).collect();
         assert_eq!(fixture.intact(&manual), expected);
+    });
+}
+
+#[test]
+fn scheduled_backups_store_missing_and_refused_pieces_again() {
+    catga_testkit::run(1, async |host| {
+        let (mut fixture, files) = (Fixture::new(1).await, host.files());
+        let bucket = Arc::new(DirectoryObjects::new(host.files(), "/bucket"));
+        let backups = Backups::new("/bucket").in_objects(bucket.clone()).thinned();
+        fixture.append(100_000).await;
+        fixture.back_up_after(0, &backups).await;
+        let names = bucket.list("pieces").expect("listed");
+        let name = names.iter().find(|name| name.ends_with(".history")).expect("a segment");
+        // One backup may find it in its turn.
+        for _ in 0..3 {
+            bucket.delete(&format!("pieces/{name}")).await.expect("deleted");
+            fixture.back_up_after(1, &backups).await;
+            backups.whole(&files, Which::Latest).expect("all pieces exist");
+        }
+        let refusal = disk::Fault::of(disk::Call::Read).every().os_error(13);
+        host.disk().fail(refusal.on(|path| path.starts_with("/bucket/pieces")));
+        let backup = fixture.back_up_after(0, &backups).await;
+        assert_eq!(backup.new_pieces, backup.pieces);
     });
 }
 

@@ -132,7 +132,12 @@ impl BackupTimer {
     /// Makes a backup if one is due. Returns the time until the next one may be due.
     async fn round(&mut self) -> Result<Duration, String> {
         let (maker, every) = (self.maker.clone(), self.interval());
-        let (node, newest) = (&maker.commands.node, self.newest().await?);
+        let node = &maker.commands.node;
+        let newest = self.newest().await;
+        if newest.is_err() && node.runs_here() {
+            maker.count(false);
+        }
+        let newest = newest?;
         if !node.runs_here() {
             return Ok(LOOK_INTERVAL);
         }
@@ -142,7 +147,7 @@ impl BackupTimer {
             every.saturating_sub(Duration::from_millis(age_ms))
         };
         let backed_up = newest.as_ref().map_or(Offset::ZERO, |it| it.position.offset);
-        self.check_not_diverged(backed_up).await?;
+        self.check_not_diverged(backed_up).await.inspect_err(|_| maker.count(false))?;
         let is_current = node.journal.applied().get() <= backed_up;
         if is_current {
             self.note_current(node.host.wall_ms());
@@ -214,7 +219,9 @@ impl BackupTimer {
     }
 
     fn note_current(&self, at_ms: u64) {
-        self.current.set(self.current.get().max(gauge_value(at_ms / 1000)));
+        // An earlier backup may come from a clock that was ahead.
+        let now = gauge_value(self.maker.commands.node.host.wall_ms() / 1000);
+        self.current.set(self.current.get().max(gauge_value(at_ms / 1000)).min(now));
     }
 }
 

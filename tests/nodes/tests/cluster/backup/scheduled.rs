@@ -119,6 +119,7 @@ fn another_journal_adds_no_backups_until_an_operator_makes_one() {
         bucket.pass(3).await;
         assert_eq!(bucket.newest(), good);
         assert!(failure(&empty).contains("of another journal"), "{}", failure(&empty));
+        assert!(!empty.metrics_text().contains("catga_backups_failed_total 0"));
 
         empty.backup(empty.scheduled_backups().expect("a schedule")).await.expect("a backup");
         order(&empty, "bob").await;

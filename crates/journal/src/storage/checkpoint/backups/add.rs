@@ -13,6 +13,9 @@ use crate::storage::checkpoint::manifest::Manifest;
 use crate::storage::checkpoint::outgoing::OutgoingPieces;
 use crate::storage::segment::{AtPath, FileKind, SegmentError, encode_whole};
 
+/// How often scheduled backups look for missing pieces. That costs a request for each 1,000.
+const LISTING_INTERVAL_MS: u64 = 10 * 60 * 1000;
+
 #[derive(Clone, Debug)]
 pub(crate) struct BackupOrigin {
     pub(crate) cluster: String,
@@ -63,8 +66,10 @@ impl BackupStore {
             whole_files::copy_all(self, &mut source, &mut new, check_cancelled).await?;
             new.lacking.extend(self.options.attached.iter().map(|(name, _)| name.clone()));
         } else {
+            let period = |at: Timestamp| at.as_millis() / LISTING_INTERVAL_MS;
+            let is_listing_due = base.as_ref().is_some_and(|it| period(it.at) != period(origin.at));
             let mut upload = Upload::new(self, new.number, base, check_cancelled);
-            upload.check_base(is_thorough)?;
+            upload.check_base(is_thorough || is_listing_due)?;
             upload.run(&mut source, &mut new).await?;
         }
         drop(source);
@@ -140,6 +145,12 @@ impl BackupStore {
             return Err(BackupError::OfAnotherCluster { dir: self.dir.clone(), found, own });
         }
         if newest.manifest.incarnation != manifest.incarnation {
+            tracing::warn!(
+                dir = %self.dir.display(),
+                "this backup replaces that of a different journal as the newest. If the nodes have lost their data, \
+                 stop them, and run `restore` with `--which {}`",
+                newest.number
+            );
             let own = catalog.newest_first().filter(|it| it.incarnation == manifest.incarnation);
             return Ok(self.first_intact(&mut own.map(|it| it.number))?.or(Some(newest)));
         }

@@ -1,6 +1,7 @@
 //! Stores the files of a backup as lists of pieces, and sends only those that the backup before it lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::ops::Range;
 use std::path::Path;
 
@@ -90,6 +91,12 @@ impl<'a> Upload<'a> {
     fn is_lost(&self, piece: &StoredPiece) -> Result<bool, BackupError> {
         (self.check_cancelled)()?;
         match self.store.check_bytes(piece) {
+            // The manifest was readable, so the bucket refuses only this piece, as after a move to cold storage.
+            Err(SegmentError::Io { source, .. })
+                if source.kind() == ErrorKind::PermissionDenied && !self.store.is_directory() =>
+            {
+                Ok(true)
+            }
             Err(error) if !error.is_loss() => Err(error.into()),
             checked => Ok(checked.is_err()),
         }
