@@ -1,5 +1,5 @@
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::process::Command;
 
@@ -127,9 +127,8 @@ impl Drop for Seaweed {
 }
 
 fn forward(port: u16, head: &str, body: &[u8]) -> io::Result<Vec<u8>> {
-    let (mut server, mut response) = (TcpStream::connect((Ipv4Addr::LOCALHOST, port))?, Vec::new());
+    let mut server = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
     let head = head.replacen("\r\n", "\r\nconnection: close\r\n", 1);
     server.write_all(&[head.as_bytes(), body].concat())?;
-    server.read_to_end(&mut response)?;
-    Ok(response)
+    http::read_response(server, &head)
 }
