@@ -83,7 +83,7 @@ fn code_of_backup(error: &BackupError) -> Option<&'static str> {
         | BackupError::Damaged { .. }
         | BackupError::ErasuresMissing { .. } => "damaged",
         BackupError::File(_) => "unreadable",
-        BackupError::NoSuchBackup { .. } => "not-found",
+        BackupError::NoSuchBackup { .. } | BackupError::NoBackupBefore { .. } => "not-found",
         BackupError::NotBackups { .. } | BackupError::OfAnotherCluster { .. } => "not-backups",
         BackupError::InUse { .. } => "in-use",
         _ => return None,

@@ -109,7 +109,8 @@ pub(crate) fn path() -> Kind<PathBuf> {
 pub(crate) fn location() -> Kind<PathBuf> {
     Kind::new(ValueKind::Path, |from, name| {
         let written = from.text(name).unwrap_or_else(|wrong| Some(wrong.value)).unwrap_or_default();
-        if !written.contains("://") && !written.starts_with("s3:") {
+        let is_bucket = ["s3:", "S3:", "s3//"].iter().any(|start| written.starts_with(*start));
+        if !written.contains("://") && !is_bucket {
             return from.path(name);
         }
         if written.contains(['@', '?']) {

@@ -220,7 +220,16 @@ fn backups_go_to_a_path_or_to_a_bucket() {
     let read =
         |value| SETTINGS.backup.read(&crate::kind::one_variable("BACKUP_DIR", value)).dir.get();
     assert_eq!(read(" s3://backups/shop\n"), Ok(Some("s3://backups/shop".into())));
-    for wrong in ["gs://a", "s3:/a", "s3:///a", "'s3://a'", "s3://a/$APP", "s3://id:hunter2@a"] {
+    for wrong in [
+        "gs://a",
+        "s3:/a",
+        "s3//a",
+        "S3://a",
+        "s3:///a",
+        "'s3://a'",
+        "s3://a/$APP",
+        "s3://id:hunter2@a",
+    ] {
         assert!(read(wrong).is_err_and(|why| !why.to_string().contains("hunter2")), "{wrong}");
     }
 }

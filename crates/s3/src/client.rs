@@ -119,7 +119,10 @@ impl Client {
     }
 
     pub(crate) async fn list(&self, dir: Path) -> Result<Vec<String>, ObjectError> {
-        let found = self.send(self.store.list_with_delimiter(Some(&dir)), false).await?;
+        let found = match self.send(self.store.list_with_delimiter(Some(&dir)), false).await {
+            Err(ObjectError::NotFound) => return Err(self.explainer.bucket_taken_for_object()),
+            found => found?,
+        };
         let paths = found.objects.into_iter().map(|it| it.location).chain(found.common_prefixes);
         // A web console stores a folder as an empty object.
         let paths = paths.filter(|path| *path != dir);

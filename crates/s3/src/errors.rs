@@ -9,8 +9,8 @@ use object_store::RetryError;
 use object_store::aws::AwsCredential;
 use object_store::client::{HttpError, HttpErrorKind};
 
-/// Longer parts of a response are left out of a message.
-const TEXT_BYTES_MAX: usize = 300;
+/// Longer parts of a response are cut.
+const TEXT_CHARS_MAX: usize = 500;
 
 /// What the messages about one bucket name.
 #[derive(Debug)]
@@ -24,7 +24,9 @@ pub(crate) struct Explainer {
 impl Explainer {
     pub(crate) fn no_credentials(&self, error: &object_store::Error) -> ObjectError {
         let why = match response(error) {
-            Some((status, body)) => format!("status {status} {}", element(body, "Code")),
+            Some((status, body)) => {
+                format!("status {status} {:.TEXT_CHARS_MAX$}", element(body, "Code"))
+            }
             None if kind(error) == Some(HttpErrorKind::Decode) => {
                 "the response is invalid".to_owned()
             }
@@ -37,6 +39,13 @@ impl Explainer {
         ))
     }
 
+    pub(crate) fn bucket_taken_for_object(&self) -> ObjectError {
+        ObjectError::NoBucket(format!(
+            "{} cannot list the bucket `{}`: AWS_ENDPOINT_URL must name the server without the bucket",
+            self.server, self.bucket
+        ))
+    }
+
     pub(crate) fn failure(
         &self,
         error: &object_store::Error,
@@ -44,6 +53,11 @@ impl Explainer {
         is_conditional: bool,
     ) -> ObjectError {
         let Self { server, bucket, source } = self;
+        if let object_store::Error::InvalidPath { source: key } = error {
+            return other(format!(
+                "the bucket `{bucket}` has a key that cannot be listed ({key}): delete or rename the objects there"
+            ));
+        }
         let Some((status, body)) = response(error) else {
             return match kind(error) {
                 Some(HttpErrorKind::Request) => {
@@ -62,6 +76,10 @@ impl Explainer {
             (_, "RequestTimeTooSkewed") => {
                 other(format!("{server} rejects the time of this machine ({said}): set its clock"))
             }
+            (_, "InvalidObjectState") => ObjectError::Denied(format!(
+                "the object is in an archive storage class ({said}): restore it there, and remove the lifecycle \
+                 rule that has moved it"
+            )),
             (_, "AccessDenied") => ObjectError::Denied(format!(
                 "{server} denies access to the bucket `{bucket}` ({said}): check that it exists, and that the \
                  credentials from {source} may list, get, put and delete its objects"
@@ -102,7 +120,7 @@ pub(crate) fn summary(status: u16, body: &str, used: &AwsCredential) -> String {
     let mut text = format!("status {status}");
     for part in [element(body, "Code"), element(body, "Message")] {
         if !part.is_empty() && !secrets.iter().flatten().any(|it| part.contains(it.as_str())) {
-            text = format!("{text}, {}", part.trim_end_matches('.'));
+            text = format!("{text}, {:.TEXT_CHARS_MAX$}", part.trim_end_matches('.'));
         }
     }
     text
@@ -114,11 +132,11 @@ fn rejects_condition(status: u16, body: &str) -> bool {
     status == 501 || (status == 400 && hints.iter().any(|hint| body.contains(hint)))
 }
 
-/// The text of an XML element; empty unless it is one short line.
+/// The text of an XML element; empty unless it is one line.
 fn element<'a>(body: &'a str, name: &str) -> &'a str {
     let rest = body.split_once(&format!("<{name}>")).map_or("", |(_, rest)| rest);
     let text = rest.split_once('<').map_or("", |(text, _)| text.trim());
-    if text.len() > TEXT_BYTES_MAX || text.contains(char::is_control) { "" } else { text }
+    if text.contains(char::is_control) { "" } else { text }
 }
 
 fn kind(error: &object_store::Error) -> Option<HttpErrorKind> {

@@ -66,7 +66,8 @@ impl S3 {
         Self { access_key: Some((key_id.into(), secret.into())), ..self }
     }
 
-    /// Limits the time of one request. An upload gets a further second for each 128 KiB. The default is 30 s.
+    /// Limits the time of one request. An upload gets a further second for each 128 KiB, and a download four times the
+    /// limit. The default is 30 s.
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
     }

@@ -84,6 +84,7 @@ async fn rejections_are_explained_without_secrets() {
         ("400 Bad Request", "NotImplemented", "rejects conditional writes"),
         ("400 Bad Request", "ExpiredToken", "rejects the credentials"),
         ("403 Forbidden", "RequestTimeTooSkewed", "set its clock"),
+        ("403 Forbidden", "InvalidObjectState", "archive storage class"),
         ("404 Not Found", "", "check AWS_ENDPOINT_URL"),
         ("301 Moved\r\nx-amz-bucket-region: eu-west-1", "", "set AWS_REGION to \"eu-west-1\""),
     ] {
@@ -106,6 +107,17 @@ async fn throttled_and_broken_requests_are_repeated() {
     let bucket = bucket_at(&stub.expect("a port"), URL, &KEY);
     bucket.create("a", Bytes::new()).await.expect("the third attempt succeeds");
     assert!(left.lock().is_empty());
+}
+
+#[test]
+fn failed_lists_name_their_cause() {
+    let body = "<R><CommonPrefixes><Prefix>shop//</Prefix></CommonPrefixes></R>";
+    let stray = HttpStub::start(move |_, _| HttpStub::response("200 OK", body)).expect("a port");
+    let nested = answering("404 Not Found", "NoSuchKey");
+    for (stub, expected) in [(stray, "delete or rename"), (nested, "without the bucket")] {
+        let why = bucket_at(&stub, URL, &KEY).list("").expect_err(expected).to_string();
+        assert!(why.contains(expected), "{why}");
+    }
 }
 
 /// Serves the credentials of each kind of role, and an object to their holder.

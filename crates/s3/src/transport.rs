@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_client::http::Request;
+use catga_client::http::{Method, Request};
 use catga_client::{Client, Connector, Error, Proxies};
 use catga_host::TokioHost;
 use catga_host::tls_client::TlsClient;
@@ -20,6 +20,9 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// The slowest upload that does not time out.
 const UPLOAD_BYTES_PER_SECOND: u64 = 128 << 10;
+
+/// How many timeouts a download may take, since its size is not known before.
+const DOWNLOAD_TIMEOUTS: u32 = 4;
 
 /// How the addresses of the credential services of AWS begin. Through a proxy, they would be those of its machine.
 const LINK_LOCAL: [&str; 2] = ["169.254.", "[fd00:ec2:"];
@@ -59,8 +62,11 @@ impl HttpService for Transport {
         let is_direct = LINK_LOCAL.iter().any(|start| host.starts_with(start));
         let client = if is_direct { self.direct.clone() } else { self.proxied.clone() };
         let upload = Duration::from_secs(body.len() as u64 / UPLOAD_BYTES_PER_SECOND);
-        let client =
-            client.timeout(self.timeout.saturating_add(upload)).body_bytes_max(RESPONSE_BYTES_MAX);
+        let timeout = match head.method == Method::GET && head.uri.query().is_none() {
+            true => self.timeout.saturating_mul(DOWNLOAD_TIMEOUTS),
+            false => self.timeout.saturating_add(upload),
+        };
+        let client = client.timeout(timeout).body_bytes_max(RESPONSE_BYTES_MAX);
         let response = client.send(Request::from_parts(head, body)).await.map_err(classify)?;
         // The errors of `object_store` have no headers.
         if let Some(region) = response.headers().get("x-amz-bucket-region")

@@ -69,7 +69,7 @@ async fn the_bucket_brings_the_orders_back_after_all_disks_are_lost() {
         )
     };
     let (code, why) = restore("1 year ago");
-    assert!(code == 1 && why.contains("no backup"), "{why}");
+    assert!(code == 1 && why.contains("the oldest is of"), "{why}");
     let (code, progress) =
         restore(&catga::Timestamp::from_millis(wanted.at.as_millis() + 1).to_string());
     assert!(code == 0 && progress.contains("(100%)"), "{progress}");
@@ -131,7 +131,7 @@ async fn a_failing_bucket_is_explained_and_harms_nothing() {
 
 #[test]
 fn other_urls_are_never_directories() {
-    for url in ["gs://backups/shop", "s3:/backups/shop"] {
+    for url in ["gs://backups/shop", "s3:/backups/shop", "s3//backups/shop"] {
         for (code, why) in [
             run_to_end(&["--nodes", "1"], &[("BACKUP_DIR", url)]),
             run_to_end(&["backups", url], &[]),

@@ -110,8 +110,8 @@ pub enum DataDirError {
     /// A restore into it is incomplete.
     #[error(
         "a restore into {} was interrupted, and its files cannot be used: remove `identity`, \
-         `journal`, `log`, `snapshots`, `views` and then `restoring` there, and restore the backup \
-         again",
+         `journal`, `log`, `snapshots`, `views`, `restored-views` and then `restoring` there, and \
+         restore the backup again",
         dir.display()
     )]
     IncompleteRestore {

@@ -177,9 +177,12 @@ impl Backups {
     /// True if `dir` is an address such as `s3://bucket`, which must not become a local directory.
     #[doc(hidden)]
     pub fn is_url(dir: &Path) -> bool {
-        dir.to_string_lossy().split_once(':').is_some_and(|(scheme, rest)| {
-            scheme.eq_ignore_ascii_case("s3") || (rest.starts_with("//") && !scheme.contains('/'))
-        })
+        let dir = dir.to_string_lossy();
+        dir.starts_with("s3//")
+            || dir.split_once(':').is_some_and(|(scheme, rest)| {
+                scheme.eq_ignore_ascii_case("s3")
+                    || (rest.starts_with("//") && !scheme.contains('/'))
+            })
     }
 
     /// The directory, or the address of the bucket.

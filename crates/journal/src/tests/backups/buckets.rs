@@ -96,7 +96,7 @@ fn backups_are_thinned_and_selected_with_few_requests() {
             assert!(requests() <= 15);
         }
         let early = manual.whole(&files, Which::Before(made[0].at));
-        assert!(matches!(early, Err(BackupError::NoSuchBackup { .. })));
+        assert!(matches!(early, Err(BackupError::NoBackupBefore { .. })));
         bucket.put("catalog", "corrupt".into()).await.expect("stored");
         check_restored_from(&manual, &files, Which::Before(made[50].at), &fixture.entries).await;
         let expected: Vec<u64> = [1, 23, 47].into_iter().chain(57..=80).collect();

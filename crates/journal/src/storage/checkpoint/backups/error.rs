@@ -1,6 +1,6 @@
 use std::path::PathBuf;
 
-use catga_core::Fault;
+use catga_core::{Fault, Timestamp};
 
 use super::Which;
 use crate::FileReport;
@@ -66,6 +66,16 @@ pub enum BackupError {
         which: Which,
         /// The existing backups.
         numbers: Vec<u64>,
+    },
+    /// All backups are later than the requested time.
+    #[error("there is no backup before {time} in {}: the oldest is of {oldest}", dir.display())]
+    NoBackupBefore {
+        /// The directory.
+        dir: PathBuf,
+        /// The requested time.
+        time: Timestamp,
+        /// The time of the oldest backup.
+        oldest: Timestamp,
     },
     /// The backup is corrupt.
     #[error(

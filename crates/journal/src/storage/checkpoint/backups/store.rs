@@ -209,7 +209,18 @@ impl BackupStore {
             Which::Latest => numbers.last().copied(),
             Which::Number(number) => Some(number).filter(|number| numbers.contains(number)),
             Which::Before(time) => {
-                Catalog::read(self, &numbers)?.find(0, &|it| it.at_ms < time.as_millis())?
+                let catalog = Catalog::read(self, &numbers)?;
+                let oldest_ms = catalog.newest_first().map(|it| it.at_ms).min();
+                let found = catalog.find(0, &|it| it.at_ms < time.as_millis())?;
+                if let (None, Some(oldest_ms)) = (found, oldest_ms) {
+                    let oldest = catga_core::Timestamp::from_millis(oldest_ms);
+                    return Err(BackupError::NoBackupBefore {
+                        dir: self.dir.clone(),
+                        time,
+                        oldest,
+                    });
+                }
+                found
             }
         };
         number.ok_or_else(|| BackupError::NoSuchBackup { dir: self.dir.clone(), which, numbers })

@@ -86,7 +86,7 @@ impl<'a> Verifier<'a> {
 /// Verifies every byte of every backup. Reports each file once. Fails only for an outage.
 #[inline]
 pub(super) fn verify(store: &BackupStore) -> Result<Vec<FileReport>, SegmentError> {
-    let names = match store.names() {
+    let names = match unless_outage(store, store.names())? {
         Ok(names) => names,
         Err(error) => return Ok(vec![FileReport::new(store.dir.clone(), Err(error))]),
     };
@@ -101,7 +101,7 @@ pub(super) fn verify(store: &BackupStore) -> Result<Vec<FileReport>, SegmentErro
                 verifier.check(&backup)?;
                 // An error in a piece is reported for that piece.
                 let found = match backup.files.last().is_some_and(|it| verifier.are_intact(it)) {
-                    true => engine(store, &backup).map(drop),
+                    true => unless_outage(store, engine(store, &backup))?.map(drop),
                     false => Ok(()),
                 };
                 reports.push(FileReport::new(path, found.map(|()| described(&backup))));
@@ -111,13 +111,13 @@ pub(super) fn verify(store: &BackupStore) -> Result<Vec<FileReport>, SegmentErro
         }
     }
     let is_listed = names.iter().any(|name| name == ERASED_PEOPLE || name == ERASED);
-    reports.extend(erased_people(store, is_listed, most_erased));
+    reports.extend(erased_people(store, is_listed, most_erased)?);
     for name in names.iter().filter(|name| is_of_node(name)) {
-        let found = erased_lists::read_one(store, name);
+        let found = unless_outage(store, erased_lists::read_one(store, name))?;
         let found = found.map(|it| counted_noun(it.unwrap_or_default().count(), "erased person"));
         reports.push(FileReport::new(store.dir.join(name), found));
     }
-    reports.extend(pieces(store, &verifier.pieces));
+    reports.extend(pieces(store, &verifier.pieces)?);
     Ok(reports)
 }
 
@@ -128,11 +128,11 @@ fn erased_people(
     store: &BackupStore,
     is_listed: bool,
     (expected, number): (u64, u64),
-) -> Option<FileReport> {
+) -> Result<Option<FileReport>, SegmentError> {
     if !is_listed && expected == 0 {
-        return None;
+        return Ok(None);
     }
-    let found = match erased_lists::read(store).map(|list| list.count()) {
+    let found = match unless_outage(store, erased_lists::read(store))?.map(|list| list.count()) {
         Ok(count) if count >= expected => Ok(counted_noun(count, "erased person")),
         Ok(_) => Err(format!(
             "is {}; it had {} at backup {number}, and earlier backups need it",
@@ -141,7 +141,7 @@ fn erased_people(
         )),
         Err(error) => Err(error.to_string()),
     };
-    Some(FileReport::new(erased_lists::path(store), found))
+    Ok(Some(FileReport::new(erased_lists::path(store), found)))
 }
 
 /// The missing and corrupt pieces of one backup. For a bucket only the missing ones: the restore finds the others, so
@@ -187,7 +187,7 @@ pub(super) fn engine(
 fn pieces(
     store: &BackupStore,
     references: &BTreeMap<StoredPiece, CheckedPiece>,
-) -> Vec<FileReport> {
+) -> Result<Vec<FileReport>, SegmentError> {
     let mut reports = Vec::new();
     for (stored, CheckedPiece { fault, numbers, last }) in references {
         let of = match numbers[..] {
@@ -201,7 +201,7 @@ fn pieces(
         reports.push(FileReport::new(store.piece_path(stored), found));
     }
     let dir = store.pieces_dir();
-    match store.list(PIECES) {
+    match unless_outage(store, store.list(PIECES))? {
         Ok(names) => {
             let is_referenced = |name: &String| {
                 StoredPiece::of_name(name).is_some_and(|stored| references.contains_key(&stored))
@@ -211,7 +211,18 @@ fn pieces(
         }
         Err(error) => reports.push(FileReport::new(dir, Err(error))),
     }
-    reports
+    Ok(reports)
+}
+
+/// Fails for an outage, which says nothing about the file.
+fn unless_outage<T>(
+    store: &BackupStore,
+    read: Result<T, SegmentError>,
+) -> Result<Result<T, SegmentError>, SegmentError> {
+    match read {
+        Err(error) if store.is_outage(&error) => Err(error),
+        read => Ok(read),
+    }
 }
 
 #[inline]
