@@ -25,6 +25,8 @@ pub(super) struct State {
     pub(super) read_bytes: u64,
     /// Requests fail if their name begins with this.
     pub(super) failing: Option<&'static str>,
+    /// How many of the next requests fail.
+    pub(super) failures_left: u32,
     pub(super) ignores_conditions: bool,
     /// Each creation is sent twice, and the first answer is lost.
     pub(super) loses_answers: bool,
@@ -56,6 +58,10 @@ impl Bucket {
     fn request(&self, name: &str) -> Result<parking_lot::MutexGuard<'_, State>, ObjectError> {
         let mut state = self.state.lock();
         state.requests += 1;
+        if state.failures_left > 0 {
+            state.failures_left -= 1;
+            return Err(ObjectError::Unavailable("down".into()));
+        }
         match state.failing {
             Some(start) if name.starts_with(start) => Err(ObjectError::Unavailable("down".into())),
             _ => Ok(state),

@@ -64,6 +64,10 @@ fn restore_downloads_once_reports_progress_and_finds_corruption() {
         assert_eq!(reports.lock().len() as u64, backup.pieces);
         assert_eq!(reports.lock().last(), Some(&(backup.bytes, backup.bytes)));
 
+        let whole = backups.whole(&files, Which::Latest).expect("all pieces exist");
+        bucket.state.lock().failures_left = 10;
+        whole.restore(&files, "/patient".as_ref(), NEXT_LIFE).await.expect("it outlasts an outage");
+
         let names = bucket.list("pieces").expect("listed");
         let name = names.iter().find(|name| name.ends_with(".history")).expect("a segment");
         bucket.put(&format!("pieces/{name}"), "other".into()).await.expect("stored");
