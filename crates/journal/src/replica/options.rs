@@ -88,8 +88,8 @@ pub struct CheckpointPace {
 impl Default for CheckpointPace {
     fn default() -> Self {
         Self {
-            // A restart replays at most about twice as much, which takes a second or two.
-            bytes: 32 << 20,
+            // A busy node holds several times as much in memory. A restart replays at most about twice as much.
+            bytes: 12 << 20,
             // Each checkpoint costs several syncs, beside those of the log.
             interval: Duration::from_secs(1),
             log_kept_bytes: 64 << 20,
