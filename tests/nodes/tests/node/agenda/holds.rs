@@ -287,6 +287,7 @@ fn a_failing_checkpoint_is_not_forced_again_each_minute() {
         FAILED_SAVES.set(0);
         change(app.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
         app.pass(5 * MINUTE).await;
-        assert_eq!((FAILED_SAVES.get(), versions(app.node(), 1).await), (2, vec![1, 2, 3]));
+        // Each of two attempts measures the state, and then encodes it.
+        assert_eq!((FAILED_SAVES.get(), versions(app.node(), 1).await), (4, vec![1, 2, 3]));
     });
 }
