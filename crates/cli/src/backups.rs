@@ -9,12 +9,26 @@ use hyper::StatusCode;
 use serde_json::{Value, json};
 
 use crate::client::Call;
+use crate::moment::moment;
 use crate::operator::Target;
 use crate::output::{add_row, quoted, table, text};
 use crate::{Done, Output, OutputFormat, Program, progress};
 
 /// How long a backup may take. The first one copies everything.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+
+/// Parses `--which` and `--before`. They share a field, since programs construct and match `Command::Restore`.
+pub(crate) fn which(text: &str) -> Result<Which, String> {
+    // clap does not tell which name was used, and `--before 1430` must not select backup 1430.
+    let is_time = std::env::args_os()
+        .any(|word| word.to_string_lossy().split('=').next() == Some("--before"));
+    match text.parse::<Which>() {
+        Ok(Which::Latest) => Ok(Which::Latest),
+        _ if is_time => moment(text).map(Which::Before),
+        Ok(which) => Ok(which),
+        Err(error) => moment(text).map(Which::Before).map_err(|_| error.to_string()),
+    }
+}
 
 /// Makes a backup with the node of `target`.
 pub(crate) async fn make(target: &Target) -> Done {

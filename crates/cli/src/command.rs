@@ -18,7 +18,6 @@ use crate::join_token::TokenCommand;
 use crate::keys::KeysCommand;
 use crate::letters::LettersCommand;
 use crate::members::MembersCommand;
-use crate::moment::moment;
 use crate::node_name::node_name;
 use crate::operator::{Paging, Target};
 use crate::passes::{Link, PassesCommand};
@@ -228,12 +227,10 @@ pub enum Command {
         /// The name of the new node, its NODE_ID.
         #[arg(long, value_parser = node_name)]
         name: String,
-        /// The backup to restore: `latest`, or a number that `backups` shows.
-        #[arg(long, default_value = "latest")]
+        /// The backup to restore: `latest`, or a number that `backups` shows. `--before TIME` takes the newest one
+        /// from before a time, such as '2027-03-01 14:30 UTC' or '10m ago'.
+        #[arg(long, visible_alias = "before", default_value = "latest", value_parser = crate::backups::which)]
         which: Which,
-        /// Restore the newest backup from before this time, such as '2027-03-01 14:30 UTC' or '10m ago'.
-        #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "which")]
-        before: Option<catga::Timestamp>,
         /// Restore the journal to the servers that the nodes' variables name, such as Nats__Url or
         /// Postgres__Connection, and Catga__App. This ends the current journal on those servers and stops its nodes.
         /// With `nats`, Journal__In chooses the store, such as redis or mongodb.

@@ -118,8 +118,7 @@ impl Command {
                 let dir = dir?.ok_or("name the directory of the backups, or set BACKUP_DIR")?;
                 backups::list(&dir, output)
             }
-            Self::Restore { from, into, name, which, before, to, output } => {
-                let which = before.map_or(which, catga::tools::Which::Before);
+            Self::Restore { from, into, name, which, to, output } => {
                 backups::restore(program, (&from, which), (&into, &name), to.as_deref(), output)
                     .await
             }
