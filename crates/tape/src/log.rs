@@ -212,8 +212,11 @@ impl Log for TapeLog {
     }
 
     fn note_backup(&self, dir: &Path, bookmark: Bytes) {
-        // A start would not look for a backup in another directory.
-        if self.shared.options.backups.as_ref().is_some_and(|it| it.dir() == dir)
+        // A start would not look for a backup in another place. A directory does not count: while its volume is not
+        // mounted, it is on the disk of the node.
+        if let Some(backups) = &self.shared.options.backups
+            && backups.dir() == dir
+            && backups.objects().is_some()
             && let Some(bookmark) = Bookmark::decode(bookmark)
         {
             self.shared.backed_up.fetch_max(bookmark.compare_from.place, Ordering::AcqRel);

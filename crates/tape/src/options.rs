@@ -33,7 +33,7 @@ pub struct Options {
     /// True if the leader may remove the records that the checkpoints of all members cover. It does so only if all
     /// members allow it. False by default.
     pub cuts_tape: bool,
-    /// Backups that count as a second disk, so that a single node cuts the tape. A node with an empty data directory
+    /// In a bucket, these count as a second disk, so a single node cuts the tape. A node with an empty data directory
     /// starts from them, if neither the tape nor a peer has the whole history.
     pub backups: Option<Backups>,
     /// The size of a history segment, for simulations. It applies only to a new or a restored journal.

@@ -133,7 +133,7 @@ impl Servers {
     /// is then only in the data directories and in backups.
     ///
     /// Trimming needs this option and a data directory on all members, and a second running node or
-    /// [scheduled backups](Builder::backup_every). The setting `journal.cut_log` overrides it.
+    /// [scheduled backups](Builder::backup_every) in a bucket. The setting `journal.cut_log` overrides it.
     #[must_use]
     pub fn cut_log(mut self) -> Self {
         self.cuts_log = true;

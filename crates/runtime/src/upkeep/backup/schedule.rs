@@ -174,8 +174,7 @@ impl BackupTimer {
             self.has_diverged |= head.map_err(|fault| fault.to_string())?.offset < backed_up;
         }
         let why = "its backups have effects that this journal lacks, so this node runs on an older copy of its data. \
-                   Restore the newest backup, or run `backup` on this node to go on without them. If this is a trial, \
-                   remove `backup.every` (BACKUP_EVERY)";
+                   Stop it, and restore a backup. If this is a trial, remove `backup.every` (BACKUP_EVERY)";
         if self.has_diverged { Err(why.to_owned()) } else { Ok(()) }
     }
 

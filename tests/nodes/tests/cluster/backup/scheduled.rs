@@ -200,3 +200,24 @@ fn a_single_node_that_cuts_its_log_loses_nothing_with_its_disk() {
         assert_eq!(node.health().degraded, [""; 0]);
     });
 }
+
+#[test]
+fn backups_in_a_directory_allow_no_cut() {
+    run(1, async |test| {
+        let mut cluster = TestCluster::on_server(&test, 1, 1);
+        let directory = Bucket(test.clone(), Backups::new("/backups"));
+        let node = start_cutting(&cluster, &directory).await.expect("it starts");
+        let first = cluster.server().ends().first;
+        for _ in 0..50 {
+            order(&node, "alice").await;
+        }
+        directory.pass(2).await;
+        let newest = directory.1.newest(&cluster.host(0).files()).expect("readable");
+        assert!(newest.expect("a backup").position.offset.0 >= 50);
+        assert_eq!(cluster.server().ends().first, first);
+
+        cluster.wipe(0).await;
+        let node = start_cutting(&cluster, &directory).await.expect("it starts");
+        assert_eq!(count(&node, "alice").await, 50);
+    });
+}
