@@ -2,7 +2,6 @@
 
 use catga_core::Timestamp;
 use catga_host::BoxFuture;
-use catga_testkit::disk;
 use parking_lot::Mutex;
 
 use super::bucket::Bucket;
@@ -124,7 +123,7 @@ fn scheduled_backups_store_missing_and_refused_pieces_again() {
             fixture.back_up_after(1, &backups).await;
             backups.whole(&files, Which::Latest).expect("all pieces exist");
         }
-        let refusal = disk::Fault::of(disk::Call::Read).every().os_error(13);
+        let refusal = Fault::of(Call::Read).every().os_error(13);
         host.disk().fail(refusal.on(|path| path.starts_with("/bucket/pieces")));
         let backup = fixture.back_up_after(0, &backups).await;
         assert_eq!(backup.new_pieces, backup.pieces);
