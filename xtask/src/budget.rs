@@ -65,6 +65,8 @@ struct Cost {
 pub(crate) fn build() -> Command {
     let mut build = cargo();
     build.args(["build", "--quiet", "--locked", "--profile", "budget", "--package", PACKAGE]);
+    // The C code of zstd is counted, so it must be optimized alike everywhere.
+    build.env_remove("CFLAGS");
     build
 }
 
