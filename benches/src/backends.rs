@@ -19,6 +19,6 @@ pub(crate) use self::plan::run;
 
 /// Says how to build it.
 #[cfg(not(feature = "backends"))]
-pub(crate) fn run(_options: &crate::harness::Options) -> anyhow::Result<()> {
+pub(crate) fn run(_options: &harness::Options) -> anyhow::Result<()> {
     anyhow::bail!("this program has no clients of servers: run `cargo xtask bench backends`")
 }

@@ -12,9 +12,9 @@ mod over_http;
 mod rivals;
 
 use anyhow::Result;
+use harness::{Options, Report, busy, take_turns_by};
 
 use self::measurements::Deployment;
-use crate::harness::{Options, Report, busy, take_turns_by};
 use crate::orders::PAYLOAD_BYTES;
 
 /// Numbers of writers in the processes of the nodes.

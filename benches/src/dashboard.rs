@@ -10,9 +10,9 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::Result;
+use harness::{Figures, Goal, Measurement, Options, Report, busy, take_turns_by};
 
 use self::operator::Operator;
-use crate::harness::{Figures, Goal, Measurement, Options, Report, busy, take_turns_by};
 use crate::orders::PAYLOAD_BYTES;
 use crate::process_cluster::{Backend, Load, NODES, ProcessCluster, Workload};
 

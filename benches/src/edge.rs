@@ -7,7 +7,6 @@
 mod axum_server;
 mod catga_server;
 mod child;
-pub(crate) mod connection;
 mod live;
 pub(crate) mod load;
 pub(crate) mod requests;
@@ -15,11 +14,11 @@ pub(crate) mod requests;
 use std::time::Duration;
 
 use anyhow::Result;
+use harness::{Goal, Measurement, Options, Report, Row, take_turns};
 use tokio::runtime::{Builder, Runtime};
 
 use self::child::ServerProcess;
 use self::requests::Requests;
-use crate::harness::{Goal, Measurement, Options, Report, Row, take_turns};
 use crate::orders::{CreateOrder, PAYLOAD_BYTES};
 
 /// The servers.

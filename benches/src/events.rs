@@ -23,10 +23,9 @@ use std::ops::Range;
 
 use anyhow::Result;
 use catga::Node;
+use harness::{Figures, Goal, Options, Report, Row, folder};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
-
-use crate::harness::{Figures, Goal, Options, Report, Row, folder};
 
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];
 

@@ -16,10 +16,10 @@ pub(crate) mod phase;
 mod writers;
 
 use anyhow::Result;
+use harness::{Options, Report, busy, progress};
 
 use self::incident::Incident;
 use self::phase::{SETTLED, WRITERS, run_phase};
-use crate::harness::{Options, Report, busy, progress};
 use crate::process_cluster::{Backend, ProcessCluster, Timing};
 
 /// Runs the benchmark.

@@ -1,15 +1,10 @@
-//! What grows with the data: in the order service over HTTP, and in a journal within this process.
+//! What grows with the data in a journal within this process. `benches/outside` measures the order service.
 
 mod counter;
-mod customers;
 mod journal;
-mod order_service;
-mod process;
 
 use anyhow::{Result, ensure};
-
-use crate::harness::{Options, Report};
-use crate::start::build;
+use harness::{Options, Report};
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -23,11 +18,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     ];
     let mut report =
         Report { bench: "growth", payload_bytes: None, rows: Vec::new(), goals: Vec::new(), notes };
-    if options.wants(order_service::SUBJECT) {
-        order_service::run(&build::release()?, options, &mut report)?;
-    }
-    if options.wants("catga") {
-        journal::run(options, &mut report)?;
-    }
+    journal::run(options, &mut report)?;
     report.publish()
 }

@@ -6,8 +6,8 @@ pub(crate) mod load;
 mod memory;
 
 use anyhow::Result;
+use harness::{Options, Report, take_turns};
 
-use crate::harness::{Options, Report, take_turns};
 use crate::orders::PAYLOAD_BYTES;
 
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];

@@ -18,10 +18,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::Result;
+use harness::{Figures, Measurement, Options, Report, take_turns};
 use tokio::runtime::{Builder, Runtime};
 
 use self::cases::{Batch, CASES, batches};
-use crate::harness::{Figures, Measurement, Options, Report, take_turns};
 
 /// Minimum number of calls per batch, so that entering the runtime is negligible.
 const BATCH_CALLS: u64 = 1000;

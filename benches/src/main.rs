@@ -5,8 +5,7 @@
 
 #![allow(clippy::print_stdout, reason = "a table on standard output is what a benchmark is for")]
 
-mod harness;
-
+mod allocations;
 mod orders;
 mod process_cluster;
 
@@ -27,12 +26,13 @@ mod tables;
 
 use anyhow::Result;
 use clap::Parser;
+use harness::Options;
 use tracing::Subscriber;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::harness::{CountingAllocator, Options};
+use crate::allocations::CountingAllocator;
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator::new();
@@ -48,7 +48,7 @@ enum Bench {
     Edge(Options),
     /// Appends compared with UmaDB and PostgreSQL; hot and long streams, the history, keys
     Events(Options),
-    /// Memory, disk, starts and reads of the order service and of a journal, up to ten million events
+    /// Memory, disk, starts and reads of a journal in this process, up to ten million events
     Growth(Options),
     /// Startup time, size and build time of a node
     Start(Options),
@@ -102,7 +102,7 @@ fn log() -> impl Subscriber + for<'a> LookupSpan<'a> + Send + Sync {
 }
 
 fn main() -> Result<()> {
-    start::build_time::wrap_compiler()?;
+    harness::build_time::wrap_compiler()?;
     log().init();
     match Bench::parse() {
         Bench::Local(options) => local::run(&options),

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use catga::{Catga, Command, Node, OnDisk};
+use harness::load::{self, Writer};
+use harness::{Figures, Goal, Options, Report, Row, folder};
 use tokio::runtime::Builder;
 
 use self::open_loop::Outcome;
 use self::service::{CONNECTIONS, PooledOrders};
-use crate::harness::load::{self, Writer};
-use crate::harness::{Figures, Goal, Options, Report, Row, folder};
 use crate::orders::{CreateOrder, PAYLOAD_BYTES, WaitOrder, slow};
 
 /// The offered load, in peaks.

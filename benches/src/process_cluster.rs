@@ -15,6 +15,7 @@ use std::{array, fs, thread};
 
 use anyhow::{Context, Result, bail};
 use catga_cli::certificates;
+use harness::{Figures, folder};
 use tempfile::TempDir;
 
 pub(crate) use self::backend::Backend;
@@ -22,7 +23,6 @@ pub(crate) use self::control::{Audit, ControlRequest, Load, Workload};
 pub(crate) use self::node::NodeArgs;
 pub(crate) use self::node::run as run_node;
 pub(crate) use self::process::NodeProcess;
-use crate::harness::{Figures, folder};
 
 pub(crate) const NODES: usize = 3;
 

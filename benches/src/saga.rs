@@ -10,8 +10,8 @@ mod steps;
 mod timers;
 
 use anyhow::{Result, ensure};
+use harness::{Options, Report, busy};
 
-use crate::harness::{Options, Report, busy};
 use crate::orders::PAYLOAD_BYTES;
 
 const IN_PROCESS: &str = "steps/in-process";

@@ -1,7 +1,5 @@
 //! Startup time, idle resources, program size and build time of a single-process node.
 
-pub(crate) mod build;
-pub(crate) mod build_time;
 #[path = "../../xtask/src/budget/code_size.rs"]
 mod code_size;
 #[cfg(feature = "backends")]
@@ -10,9 +8,9 @@ mod new_program;
 mod program;
 
 use anyhow::Result;
+use harness::{Figures, Goal, Measurement, Options, Report, Row, build, take_turns};
 
 use self::program::ServiceProcess;
-use crate::harness::{Figures, Goal, Measurement, Options, Report, Row, take_turns};
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {

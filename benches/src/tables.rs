@@ -6,8 +6,7 @@ mod databases;
 mod lag;
 
 use anyhow::Result;
-
-use crate::harness::Options;
+use harness::Options;
 
 /// Runs the benchmark.
 #[cfg(feature = "tables")]

@@ -1,7 +1,7 @@
 //! `cargo xtask bench`: builds the benchmarks as for production and runs one of them.
 //!
-//! The `catga-benches` program parses the options, prints the table and writes the results; this
-//! command only builds it and passes the commit.
+//! The programs in `benches` parse the options, print the table and write the results; this
+//! command only builds them and passes the commit.
 
 use std::process::Command;
 
@@ -30,6 +30,15 @@ const OF_STARTS: &str = "start";
 
 /// The benchmark of calls between applications, over NATS.
 const OF_SERVICES: &str = "services";
+
+/// The benchmark that includes the shipped order service.
+const OF_GROWTH: &str = "growth";
+
+/// The program that calls Catga as a library.
+const INSIDE: &str = "catga-benches";
+
+/// The program that measures the shipped order service. It builds in a minute, since it does not contain Catga.
+const OUTSIDE: &str = "catga-bench-outside";
 
 /// Checked here, so that a wrong name fails before the build.
 const NAMES: [&str; 14] = [
@@ -75,6 +84,17 @@ impl Args {
         let is_build = |case: &str| case.starts_with("new/") || ["build", "size"].contains(&case);
         self.name == OF_STARTS && self.cases.as_ref().is_some_and(|it| it.split(',').all(is_build))
     }
+
+    /// The programs that have the selected subjects.
+    fn programs(&self) -> &'static [&'static str] {
+        let wants =
+            |subject| self.only.as_ref().is_none_or(|it| it.split(',').any(|it| it == subject));
+        match (self.name == OF_GROWTH && wants("order-cluster"), wants("catga")) {
+            (true, true) => &[OUTSIDE, INSIDE],
+            (true, false) => &[OUTSIDE],
+            (false, _) => &[INSIDE],
+        }
+    }
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
@@ -89,13 +109,17 @@ pub(crate) fn run(args: &Args) -> Result<()> {
             eprintln!("warning: {error:#}");
         }
     }
-    step::run(&mut command(args, &commit()))
+    args.programs().iter().try_for_each(|program| step::run(&mut command(args, program, &commit())))
 }
 
-fn command(args: &Args, commit: &str) -> Command {
+fn command(args: &Args, program: &str, commit: &str) -> Command {
     let mut command = cargo();
-    let profile = if args.measures_only_builds() { "dev" } else { "dist" };
-    command.args(["run", "--profile", profile, "--package", "catga-benches"]);
+    let profile = match program {
+        OUTSIDE => "release",
+        _ if args.measures_only_builds() => "dev",
+        _ => "dist",
+    };
+    command.args(["run", "--profile", profile, "--package", program]);
     if [WITH_DATABASES, OF_EVENTS].contains(&&*args.name) {
         command.args(["--features", "rivals"]);
     }
@@ -144,7 +168,7 @@ mod tests {
             cases: Some("create".to_owned()),
             clients: Some("1,64".to_owned()),
         };
-        let command = command(&args, "abc123-dirty");
+        let command = command(&args, INSIDE, "abc123-dirty");
         let arguments: Vec<_> = command.get_args().map(|arg| arg.to_string_lossy()).collect();
         assert_eq!(
             arguments.join(" "),
@@ -160,9 +184,20 @@ mod tests {
         let is_optimized = |cases: &str| {
             let (name, cases) = (OF_STARTS.to_owned(), Some(cases.to_owned()));
             let args = Args { name, quick: false, only: None, cases, clients: None };
-            command(&args, "abc123").get_args().any(|arg| arg == "dist")
+            command(&args, INSIDE, "abc123").get_args().any(|arg| arg == "dist")
         };
         assert!(!is_optimized("size,new/edit") && is_optimized("size,function/new"));
+    }
+
+    #[test]
+    fn the_shipped_service_is_measured_without_a_build_of_the_other_benchmarks() {
+        let programs = |only: Option<&str>| {
+            let (name, only) = (OF_GROWTH.to_owned(), only.map(str::to_owned));
+            Args { name, quick: false, only, cases: None, clients: None }.programs()
+        };
+        assert_eq!(programs(Some("order-cluster")), [OUTSIDE]);
+        assert_eq!(programs(Some("catga")), [INSIDE]);
+        assert_eq!(programs(None), [OUTSIDE, INSIDE]);
     }
 
     #[test]
@@ -178,7 +213,7 @@ mod tests {
         let builds_them = |name: &str| {
             let name = name.to_owned();
             let args = Args { name, quick: false, only: None, cases: None, clients: None };
-            command(&args, "abc123").get_args().any(|arg| arg == "rivals")
+            command(&args, INSIDE, "abc123").get_args().any(|arg| arg == "rivals")
         };
         assert!(builds_them("cluster") && builds_them("events"));
         assert!(!builds_them("local"));

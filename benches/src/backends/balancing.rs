@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 
 use anyhow::Result;
+use harness::{Figures, Measurement, Options, Report, take_turns};
 
-use crate::harness::{Figures, Measurement, Options, Report, take_turns};
 use crate::process_cluster::{Backend, Load, NODES, ProcessCluster, Workload};
 
 const CASES: [(&str, Workload); 2] =

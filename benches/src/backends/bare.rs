@@ -8,13 +8,13 @@ use async_nats::jetstream::stream::{Config, StorageType};
 use catga::mongodb::bson::spec::BinarySubtype;
 use catga::mongodb::bson::{Binary, Document, doc};
 use catga::mongodb::{self, Collection};
+use harness::load::Writer;
+use harness::server::wait_until;
 use redis::AsyncConnectionConfig;
 use redis::aio::MultiplexedConnection;
 use tokio_postgres::{Client, NoTls, Statement};
 
 use super::servers::StoreServers;
-use crate::harness::load::Writer;
-use crate::harness::server::wait_until;
 use crate::orders::PAYLOAD_BYTES;
 
 static PAYLOAD: &[u8] = &[b'x'; PAYLOAD_BYTES];

@@ -1,9 +1,9 @@
 use anyhow::Result;
+use harness::{Options, Report, busy, fsync};
 
 use super::servers::Store;
 use super::{balancing, takeover, writes};
 use crate::failover::lease;
-use crate::harness::{Options, Report, busy, fsync};
 use crate::orders::PAYLOAD_BYTES;
 use crate::orders::slow::{MULTIPLICATIONS, WAIT};
 

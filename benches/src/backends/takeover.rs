@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use harness::{Goal, Options, Report, Row, progress};
 
 use super::servers::Store;
 use crate::failover::incident::Incident;
 use crate::failover::phase::{SETTLED, WRITERS, run_phase};
-use crate::harness::{Goal, Options, Report, Row, progress};
 use crate::process_cluster::ProcessCluster;
 
 /// A second election after a silence within 10 s would double the election timeout.

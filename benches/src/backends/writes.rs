@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use harness::{Goal, Measurement, Options, Report, load, take_turns};
 use tokio::runtime::Runtime;
 
 use super::bare::BareClient;
 use super::servers::Store;
-use crate::harness::{Goal, Measurement, Options, Report, load, take_turns};
 use crate::process_cluster::{Load, ProcessCluster, Workload};
 
 const CLIENTS: [usize; 3] = [1, 64, 256];

@@ -1,8 +1,9 @@
+use harness::{Figures, Goal, Report};
+
 use super::{
     BY_TLS, CLIENTS, READ_LINEARIZABLE, READ_LOCAL, READERS, WITH_TELEMETRY, WRITE_FOLLOWER,
     WRITE_HTTP, WRITE_LEADER, WRITE_LEADER_TELEMETRY, WRITE_LEADER_TLS,
 };
-use crate::harness::{Figures, Goal, Report};
 
 /// Required ratio to etcd, by number of clients.
 const OVER_ETCD: [(usize, f64); 4] = [(1, 2.0), (16, 5.0), (64, 8.0), (256, 10.0)];

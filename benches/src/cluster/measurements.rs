@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use harness::{Figures, Measurement, Options};
 use tokio::runtime::{Builder, Runtime};
 
 use super::collector::Collector;
@@ -16,7 +17,6 @@ use super::{
     SUSTAINED_MS, WITH_TELEMETRY, WRITE_FOLLOWER, WRITE_HTTP, WRITE_LEADER, WRITE_LEADER_TELEMETRY,
     WRITE_LEADER_TLS, WRITE_SUSTAINED,
 };
-use crate::harness::{Figures, Measurement, Options};
 use crate::process_cluster::{Load, NODES, ProcessCluster, Timing, Workload};
 
 /// Everything that runs during the measurement.

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use harness::Figures;
+use harness::connection::Connection;
 use tokio::runtime::Runtime;
 
-use crate::edge::connection::Connection;
 use crate::edge::{load, requests};
-use crate::harness::Figures;
 use crate::orders::CreateOrder;
 
 /// Creates orders, with one request in flight per connection.

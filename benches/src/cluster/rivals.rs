@@ -8,13 +8,13 @@ mod jetstream;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use harness::server::program;
+use harness::{Measurement, Options};
 use tokio::runtime::Runtime;
 
 use self::etcd::Etcd;
 use self::jetstream::JetStream;
 use super::WRITE_LEADER;
-use crate::harness::server::program;
-use crate::harness::{Measurement, Options};
 
 /// The installed databases.
 pub(super) struct OtherDatabases {

@@ -7,10 +7,10 @@ use std::time::Instant;
 
 use anyhow::Result;
 use catga::CallOptions;
+use harness::{Figures, Measurement, Options, Row, take_turns};
 use tokio::runtime::Runtime;
 
 use super::{Operator, VIEWS};
-use crate::harness::{Figures, Measurement, Options, Row, take_turns};
 use crate::process_cluster::{NodeProcess, directory};
 use crate::saga::service::Repeat;
 use crate::saga::{size, sleepers};

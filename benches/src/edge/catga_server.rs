@@ -15,7 +15,7 @@ pub(super) async fn serve() -> Result<()> {
 
 /// The same, for callers with the [`token`].
 pub(super) async fn serve_with_tokens() -> Result<()> {
-    let keys = crate::harness::folder()?.join("edge-keys.json");
+    let keys = harness::folder()?.join("edge-keys.json");
     std::fs::write(&keys, serde_json::from_str::<Value>(SIGNED)?["jwks"].to_string())?;
     let tokens = Tokens::of("https://login.example", "shop").keys_in(keys);
     Ok(catga::serve(orders::start().await?, orders::routes().callers(tokens)).await?)

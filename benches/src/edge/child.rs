@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use anyhow::{Context, Result, ensure};
+use harness::{OwnedChild, resident_mb};
 
 use super::Subject;
-use crate::harness::{OwnedChild, resident_mb};
 
 /// A server in a child process, which is killed when dropped.
 pub(super) struct ServerProcess {

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use harness::Figures;
+use harness::connection::Connection;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::child::ServerProcess;
-use super::connection::Connection;
 use super::{Subject, requests};
-use crate::harness::Figures;
 use crate::orders::CreateOrder;
 
 pub(super) const STREAMS: usize = 1000;

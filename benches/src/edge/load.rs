@@ -2,9 +2,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-
-use super::connection::Connection;
-use crate::harness::{Figures, Recorder, SharedLatency};
+use harness::connection::Connection;
+use harness::{Figures, Recorder, SharedLatency};
 
 /// Repeats the request for `time` on each connection.
 pub(crate) async fn run(

@@ -1,11 +1,11 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
+use harness::connection::{Answer, Connection};
 use serde::Serialize;
 
 use super::Subject;
 use super::child::ServerProcess;
-use super::connection::{Answer, Connection};
 use crate::orders::CreateOrder;
 
 /// Prepared requests, with the expected form of their answers.

@@ -16,12 +16,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use harness::load::{self, Writer};
+use harness::{Goal, Measurement, Options, Row, take_turns};
 use tokio::runtime::Runtime;
 use tokio::sync::Mutex;
 
 use super::{CLIENTS, Results};
-use crate::harness::load::{self, Writer};
-use crate::harness::{Goal, Measurement, Options, Row, take_turns};
 use crate::journal::load::runtime;
 use crate::orders::PAYLOAD_BYTES;
 

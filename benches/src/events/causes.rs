@@ -9,9 +9,9 @@ use catga::prelude::*;
 use catga::{Position, StartError};
 use catga_core::{Context, MessageId, Offset, SessionId};
 use catga_monitor::{CauseTrees, Scans};
+use harness::{Figures, Goal, Options};
 
 use super::{Results, for_each, fresh_dir, single_row};
-use crate::harness::{Figures, Goal, Options};
 use crate::journal::load::runtime;
 
 const CASE: &str = "history/causes";

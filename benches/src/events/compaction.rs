@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use catga::Node;
+use harness::{Figures, Goal, Options, SharedLatency};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::accounts::Deposit;
 use super::carts::{ITEM_BYTES, Shop, run_within};
 use super::{Results, fresh_dir, single_row};
-use crate::harness::{Figures, Goal, Options, SharedLatency};
 
 const CASE: &str = "compaction";
 

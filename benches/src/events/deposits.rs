@@ -4,12 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use catga::Node;
+use harness::{Figures, Goal, Measurement, Options, Recorder, Row, SharedLatency, take_turns};
 
 use super::accounts::{self, Deposit};
 use super::{CLIENTS, Results, fresh_dir};
-use crate::harness::{
-    Figures, Goal, Measurement, Options, Recorder, Row, SharedLatency, take_turns,
-};
 use crate::journal::load::runtime;
 
 const ONE_STREAM: &str = "one-stream";

@@ -7,13 +7,13 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use harness::{Figures, Goal, Options, bytes_in, resident_mb};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::accounts::Deposit;
 use super::carts::{ITEM_BYTES, Shop, run_within};
 use super::{FILLERS, Results, fresh_dir, single_row};
-use crate::harness::{Figures, Goal, Options, bytes_in, resident_mb};
 
 const CASE: &str = "ended";
 

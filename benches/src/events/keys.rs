@@ -10,11 +10,11 @@ use std::time::Instant;
 use anyhow::{Context, Result};
 use catga::prelude::{CallOptions, Uuid};
 use catga::{DataDir, Limits};
+use harness::{Figures, Goal, Options, OwnedChild, Row, bytes_in, resident_mb};
 use tempfile::TempDir;
 
 use super::accounts::{self, Deposit};
 use super::{FILLERS, Results, for_each, fresh_dir};
-use crate::harness::{Figures, Goal, Options, OwnedChild, Row, bytes_in, resident_mb};
 use crate::journal::load::runtime;
 
 const CASE: &str = "keys";

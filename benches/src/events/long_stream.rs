@@ -4,10 +4,10 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use catga::Node;
+use harness::{Figures, Goal, Latency, Options};
 
 use super::accounts::{self, Deposit};
 use super::{Results, for_each, fresh_dir, single_row};
-use crate::harness::{Figures, Goal, Latency, Options};
 use crate::journal::load::runtime;
 
 pub(super) const CASE: &str = "deposit/long-stream";

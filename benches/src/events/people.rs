@@ -6,9 +6,9 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use catga::prelude::*;
 use catga::{Personal, RootKeys};
+use harness::{Figures, Goal, Options};
 
 use super::{Results, for_each, fresh_dir, single_row};
-use crate::harness::{Figures, Goal, Options};
 use crate::journal::load::runtime;
 
 const CASE: &str = "people/rotate";

@@ -6,9 +6,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use catga::MessagePack;
 use catga_core::{ReadBackError, read_back, read_back_encoded};
+use harness::{Figures, Goal, Options, SharedLatency, cpu_time};
 
 use super::{Results, fresh_dir, single_row};
-use crate::harness::{Figures, Goal, Options, SharedLatency, cpu_time};
 use crate::journal::load::{Load, runtime};
 use crate::orders::{self, CreateOrder, Order, OrderCreated};
 

@@ -5,10 +5,10 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use catga::prelude::*;
+use harness::{Figures, Goal, Options};
 
 use super::long_stream::{CASE, EVENTS};
 use super::{Results, for_each, fresh_dir, single_row};
-use crate::harness::{Figures, Goal, Options};
 use crate::journal::load::runtime;
 
 const SUBJECT: &str = "first command, snapshot";

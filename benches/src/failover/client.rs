@@ -2,12 +2,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use harness::connection::Connection;
 use parking_lot::Mutex;
 use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 
 use super::ledger::Ledger;
-use crate::edge::connection::Connection;
 use crate::edge::requests;
 use crate::orders::{CreateOrder, Order};
 

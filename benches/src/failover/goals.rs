@@ -1,6 +1,7 @@
+use harness::Goal;
+
 use super::incident::Incident;
 use super::phase::{Phase, WRITERS};
-use crate::harness::Goal;
 
 /// Limits for the results of a phase.
 pub(super) fn of(phase: &Phase) -> Vec<Goal> {

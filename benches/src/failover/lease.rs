@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use catga::Limits;
+use harness::{Figures, Goal, Options, Report, Row, progress};
 use rustix::process::Signal;
 
 use super::phase::SETTLED;
-use crate::harness::{Figures, Goal, Options, Report, Row, progress};
 use crate::process_cluster::{Backend, ControlRequest, NODES, ProcessCluster};
 
 /// The explanation of the rows.

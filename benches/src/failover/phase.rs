@@ -2,11 +2,11 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use harness::{Figures, Latency, Row};
 
 use super::incident::Incident;
 use super::ledger::Failures;
 use super::writers::Writers;
-use crate::harness::{Figures, Latency, Row};
 use crate::process_cluster::{Audit, NODES, ProcessCluster};
 
 /// Number of writers.

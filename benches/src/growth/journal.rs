@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use catga::journal::{Filter, Journal};
 use catga::{Node, Offset, StreamName};
+use harness::{
+    Figures, Goal, Latency, Options, Report, Row, SharedLatency, folder, process_count, resident_mb,
+};
 use tokio::runtime::Runtime;
 
 use super::counter::{Add, EVENTS_PER_STREAM, start_on, stream_of};
-use crate::harness::{
-    Figures, Goal, Latency, Options, Report, Row, SharedLatency, folder, process_count, resident_mb,
-};
 use crate::journal::load::runtime;
 
 const CLIENTS: u64 = 64;
@@ -28,7 +28,7 @@ pub(super) fn run(options: &Options, report: &mut Report) -> Result<()> {
     let dir = tempfile::Builder::new().prefix("growth-").tempdir_in(folder()?)?;
     let mut rows = Vec::new();
     let mut grown = GrownJournal::start(dir.path())?;
-    let progress_bar = crate::harness::progress(*sizes.last().unwrap_or(&0));
+    let progress_bar = harness::progress(*sizes.last().unwrap_or(&0));
     for events in sizes {
         progress_bar.set_message(format!("growing to {events} events"));
         grown.grow_to(*events, |now| progress_bar.set_position(now))?;

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use harness::{Figures, Goal, Latency, Measurement, Options, Row, SharedLatency, folder};
 use tempfile::TempDir;
 
 use super::CLIENTS;
 use super::load::{Load, runtime};
-use crate::harness::{Figures, Goal, Latency, Measurement, Options, Row, SharedLatency, folder};
 use crate::orders;
 
 const CASE: &str = "order/durable";

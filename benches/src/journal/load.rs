@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use catga::Node;
+use harness::{Recorder, SharedLatency};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::harness::{Recorder, SharedLatency};
 use crate::orders::CreateOrder;
 
 /// Creates a runtime with this number of workers.

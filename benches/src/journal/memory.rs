@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use harness::{Figures, Goal, Measurement, Options, Row, SharedLatency, cpu_time};
 
 use super::CLIENTS;
 use super::load::{Load, runtime};
-use crate::harness::{Figures, Goal, Measurement, Options, Row, SharedLatency, cpu_time, measured};
+use crate::allocations::measured;
 use crate::orders;
 
 const CASE: &str = "order/memory";

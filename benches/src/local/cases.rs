@@ -5,7 +5,7 @@ use tokio::runtime::Runtime;
 
 use super::mediator::Mediator;
 use super::work;
-use crate::harness::{Cost, measured};
+use crate::allocations::{Cost, measured};
 
 /// Runs a number of operations and measures them, with allocations on request.
 pub(super) type Batch = Box<dyn FnMut(u64, bool) -> Cost>;

@@ -1,5 +1,6 @@
+use harness::{Goal, Row};
+
 use super::wrapped::{LAYERS, OUTSIDE};
-use crate::harness::{Goal, Row};
 
 /// Published results of Catga .NET in nanoseconds; the limit is a fifth of them.
 const PUBLISHED: &[(&str, f64)] = &[

@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use catga::{Command, Fault, FaultCode, Node};
+use harness::{Figures, Latency, resident_mb};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-
-use crate::harness::{Figures, Latency, resident_mb};
 
 /// The most calls whose tasks have not run yet. Further calls are not offered: their tasks would fill the memory
 /// before the node sees them.

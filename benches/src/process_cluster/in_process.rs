@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use catga::{Command, Failure, Node, Outcome, ReadLevel};
+use harness::{Figures, MachineTime, Recorder, SharedLatency};
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::sleep;
 
 use super::control::{Load, Workload};
-use crate::harness::{Figures, MachineTime, Recorder, SharedLatency};
 use crate::orders::{ComputeOrder, CreateOrder, GetOrder, OrderId, WaitOrder};
 use crate::saga::service::RunSteps;
 

@@ -9,13 +9,13 @@ use std::time::Duration;
 use std::{env, process, thread};
 
 use anyhow::{Context, Result, ensure};
+use harness::{OwnedChild, resident_mb};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::de::DeserializeOwned;
 
 use super::Backend;
 use super::control::ControlRequest;
 use super::node::NodeArgs;
-use crate::harness::{OwnedChild, resident_mb};
 
 /// A node in a child process, which is killed when dropped.
 #[derive(Debug)]

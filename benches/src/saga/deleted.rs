@@ -12,11 +12,11 @@ use catga::journal::Journal;
 use catga::{Backend, Catga, DataDir, OnDisk};
 use catga_core::{AttemptId, MessageId, NodeName, SessionId, StreamName};
 use catga_engine::{Directive, Effect, RecordWrite, Verdict};
+use harness::{Figures, Options, Row, bytes_in};
 use tokio::runtime::Runtime;
 
 use super::service::{Sagas, begin_sleepers};
 use super::{DELETED, size, sleepers, timers};
-use crate::harness::{Figures, Options, Row, bytes_in};
 use crate::orders::with_service;
 use crate::process_cluster::directory;
 

@@ -6,10 +6,10 @@ use std::time::Instant;
 use anyhow::{Context as _, Result, anyhow};
 use catga::{Context, Saga, StreamName, Timestamp};
 use catga_core::saga::{CATEGORY, Driver, SagaInfo, StepResult};
+use harness::{Figures, Measurement, Options, Row, take_turns};
 
 use super::service::{STEPS, run_steps};
 use super::{DRIVER, size};
-use crate::harness::{Figures, Measurement, Options, Row, take_turns};
 
 pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
     let (sagas, stream) =

@@ -1,7 +1,8 @@
 //! The requirements for the results.
 
+use harness::{Figures, Goal, Report};
+
 use super::{CLIENTS, CLUSTER, DELETED, DRIVER, HTTP, IN_PROCESS, SLEEP, TIMER_BUSY, TIMER_IDLE};
-use crate::harness::{Figures, Goal, Report};
 
 type Figure = fn(&Figures) -> Option<f64>;
 

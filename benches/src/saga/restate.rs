@@ -7,14 +7,14 @@ use std::time::Duration;
 use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
+use harness::connection::Connection;
+use harness::folder;
+use harness::server::{ExternalServer, program, wait_until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::service::{PATH, STEPS};
-use crate::edge::connection::Connection;
 use crate::edge::requests;
-use crate::harness::folder;
-use crate::harness::server::{ExternalServer, program, wait_until};
 use crate::process_cluster::{directory, free_ports};
 
 pub(super) const VERSION: &str = "1.7.12";

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use catga::{Catga, Node, OnDisk, SagaState};
+use harness::{Figures, Measurement, Options, Row, bytes_in, take_turns};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
 use super::service::{Sagas, begin_sleepers};
 use super::{SLEEP, size};
-use crate::harness::{Figures, Measurement, Options, Row, bytes_in, take_turns};
 use crate::orders::with_service;
 use crate::process_cluster::{NodeProcess, directory};
 

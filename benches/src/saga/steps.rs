@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::Result;
+use harness::{Figures, Measurement, Options, Row, take_turns};
 use tokio::runtime::{Builder, Runtime};
 
 use super::restate::{self, Restate};
 use super::service::{PATH, RunSteps, STEPS};
 use super::{CLIENTS, CLUSTER, HTTP, IN_PROCESS, size};
 use crate::edge::{load, requests};
-use crate::harness::{Figures, Measurement, Options, Row, take_turns};
 use crate::orders::CreateOrder;
 use crate::process_cluster::{
     ControlRequest, Load, NodeProcess, ProcessCluster, Workload, directory,

@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 use catga::{Catga, OnDisk};
+use harness::{Figures, Latency, Measurement, Options, Row, take_turns};
 use tokio::runtime::Runtime;
 
 use super::service::{Sagas, begin_sleepers};
 use super::{TIMER_BUSY, TIMER_IDLE, size};
-use crate::harness::{Figures, Latency, Measurement, Options, Row, take_turns};
 use crate::process_cluster::directory;
 
 pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {

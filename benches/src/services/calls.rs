@@ -8,15 +8,15 @@ use std::time::Duration;
 use anyhow::Result;
 use catga::http::Server;
 use catga::prelude::*;
+use harness::connection::Connection;
+use harness::load::{self, Writer};
+use harness::server::wait_until;
+use harness::{Figures, Measurement, Row, take_turns};
 use tokio::sync::Mutex;
 
 use super::callee::{Callee, start_client};
 use super::plan::{CLIENTS, Plan};
-use crate::edge::connection::Connection;
 use crate::edge::requests;
-use crate::harness::load::{self, Writer};
-use crate::harness::server::wait_until;
-use crate::harness::{Figures, Measurement, Row, take_turns};
 use crate::orders::{self, CreateOrder};
 
 pub(super) const CASE: &str = "call/keyed";

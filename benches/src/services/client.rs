@@ -6,11 +6,11 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use harness::{Figures, Measurement, OwnedChild, Row, take_turns_by};
 use tokio::runtime::Runtime;
 
 use super::callee::{Callee, start_client};
 use super::plan::Plan;
-use crate::harness::{Figures, Measurement, OwnedChild, Row, take_turns_by};
 use crate::orders::CreateOrder;
 
 pub(super) const CASES: [&str; 2] = ["client/small", "client/large"];

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use catga::prelude::*;
+use harness::{Figures, Latency, Measurement, Row, take_turns};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{sleep, timeout};
 
 use super::callee::{Callee, import};
 use super::plan::Plan;
-use crate::harness::{Figures, Latency, Measurement, Row, take_turns};
 use crate::orders::{CreateOrder, OrderCreated};
 use crate::process_cluster::directory;
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use harness::{Figures, Goal, Options, Report};
 use tokio::runtime::Runtime;
 
 use super::{calls, client, copies, steps};
-use crate::harness::{Figures, Goal, Options, Report};
 
 /// The callers of direct calls and of sagas.
 pub(super) const CLIENTS: usize = 64;

@@ -9,10 +9,10 @@ use anyhow::Result;
 use catga::applications::{Export, Import, NatsCalls};
 use catga::prelude::*;
 use catga_servers::Nats;
+use harness::load::{self, Writer};
+use harness::{Figures, Measurement, Row, take_turns};
 
 use super::plan::{CLIENTS, Plan};
-use crate::harness::load::{self, Writer};
-use crate::harness::{Figures, Measurement, Row, take_turns};
 use crate::process_cluster::directory;
 
 pub(super) const CASE: &str = "saga/three-steps";

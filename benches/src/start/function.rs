@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use catga::host::{Host, TokioHost};
 use catga::{Catga, Nats, OnServers};
+use harness::connection::Connection;
+use harness::{Figures, Measurement, Options, Row, take_turns};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::runtime::Runtime;
 
 use super::measurement;
-use crate::edge::connection::Connection;
 use crate::edge::{load, requests};
-use crate::harness::{Figures, Measurement, Options, Row, take_turns};
 use crate::orders::{self, CreateOrder};
 use crate::services::callee::{Callee, start_client};
 

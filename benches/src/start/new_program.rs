@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
+use harness::{Figures, Options, Row, build, build_time, take_turns};
 
-use super::{build, build_time, code_size, measurement, single_round};
-use crate::harness::{Figures, Options, Row, take_turns};
+use super::{code_size, measurement, single_round};
 
 const NAME: &str = "shop";
 

@@ -6,8 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-
-use crate::harness::{OwnedChild, resident_mb};
+use harness::{OwnedChild, resident_mb};
 
 /// A process of the order service, which is killed when dropped.
 pub(super) struct ServiceProcess {

@@ -6,12 +6,10 @@ use catga::{Offset, Rows, TableBackend, TablePlace, TableStore, ToSqlValue, rows
 use catga_core::{Cancelled, TableQuery};
 use catga_postgres::Postgres;
 use catga_sqlite::Sqlite;
+use harness::{Figures, Goal, Latency, Measurement, Options, Report, Row, folder, take_turns};
 use tokio::runtime::Runtime;
 
 use super::lag;
-use crate::harness::{
-    Figures, Goal, Latency, Measurement, Options, Report, Row, folder, take_turns,
-};
 use crate::journal::load::runtime;
 
 const SCHEMA: &str =

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use catga::prelude::*;
 use catga::{Rows, Table, TableBackend, rows, table};
+use harness::load::{self, Writer};
+use harness::{Figures, Latency};
 use tokio::task::JoinSet;
 
-use crate::harness::load::{self, Writer};
-use crate::harness::{Figures, Latency};
 use crate::process_cluster::directory;
 
 pub(super) const CLIENTS: usize = 64;

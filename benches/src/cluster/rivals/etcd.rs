@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use harness::load::{self, Writer};
+use harness::server::{ExternalServer, wait_until};
+use harness::{Figures, folder};
 use tempfile::TempDir;
 use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
 
 use super::etcd_api::{self, PutRequest};
-use crate::harness::load::{self, Writer};
-use crate::harness::server::{ExternalServer, wait_until};
-use crate::harness::{Figures, folder};
 use crate::orders::PAYLOAD_BYTES;
 use crate::process_cluster::{NODES, free_ports};
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use async_nats::jetstream;
 use async_nats::jetstream::stream::{Config, StorageType};
+use harness::load::{self, Writer};
+use harness::server::{ExternalServer, wait_until};
+use harness::{Figures, folder};
 use prost::bytes::Bytes;
 use tempfile::TempDir;
 
-use crate::harness::load::{self, Writer};
-use crate::harness::server::{ExternalServer, wait_until};
-use crate::harness::{Figures, folder};
 use crate::orders::PAYLOAD_BYTES;
 use crate::process_cluster::{NODES, free_ports};
 

@@ -7,15 +7,15 @@ use std::path::PathBuf;
 use anyhow::{Result, bail};
 use catga::Routes;
 use catga::prelude::*;
+use harness::connection::Connection;
+use harness::server::{ExternalServer, wait_until};
 use tempfile::TempDir;
 use tokio::runtime::Builder;
 use utoipa::ToSchema;
 
 use super::{Client, DATA, Store};
-use crate::edge::connection::Connection;
 use crate::edge::requests::post;
 use crate::events::fresh_dir;
-use crate::harness::server::{ExternalServer, wait_until};
 
 const PATH: &str = "/events";
 

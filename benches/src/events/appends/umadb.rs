@@ -5,6 +5,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use axum::http::uri::PathAndQuery;
+use harness::folder;
+use harness::server::{ExternalServer, program, wait_until};
 use tempfile::TempDir;
 use tonic::Code;
 use tonic::client::Grpc;
@@ -13,8 +15,6 @@ use tonic_prost::ProstCodec;
 
 use super::{Client, DATA, Store};
 use crate::events::fresh_dir;
-use crate::harness::folder;
-use crate::harness::server::{ExternalServer, program, wait_until};
 
 pub(super) const VERSION: &str = "0.7.8";
 

@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 
-use super::build::run;
-use crate::harness::Figures;
+use crate::Figures;
+use crate::build::run;
 
 /// The variable with the file that gets a line of ticks for each of our own crates.
 const OWN_TICKS: &str = "CATGA_BENCH_OWN_TICKS";
@@ -19,7 +19,7 @@ const OWN_TICKS: &str = "CATGA_BENCH_OWN_TICKS";
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Runs `cargo`. No other child of this process may end meanwhile.
-pub(super) fn measure(cargo: &mut Command) -> Result<Figures> {
+pub fn measure(cargo: &mut Command) -> Result<Figures> {
     let file = tempfile::NamedTempFile::new()?;
     cargo.env("RUSTC_WRAPPER", env::current_exe()?).env(OWN_TICKS, file.path());
     let (start, before) = (Instant::now(), ticks_of_children()?);
@@ -35,7 +35,7 @@ pub(super) fn measure(cargo: &mut Command) -> Result<Figures> {
 }
 
 /// If a measured build has started this process, runs the compiler in its arguments and exits.
-pub(crate) fn wrap_compiler() -> Result<()> {
+pub fn wrap_compiler() -> Result<()> {
     let Some(file) = env::var_os(OWN_TICKS) else { return Ok(()) };
     let mut arguments = env::args_os().skip(1);
     let compiler = arguments.next().context("cargo has named no compiler")?;

@@ -8,17 +8,17 @@ use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
 
-use super::OwnedChild;
+use crate::OwnedChild;
 
 /// A server in a child process, which is killed when dropped.
 #[derive(Debug)]
-pub(crate) struct ExternalServer {
+pub struct ExternalServer {
     _process: OwnedChild,
     log: PathBuf,
 }
 
 /// Returns the path of the program, if it is installed.
-pub(crate) fn program(name: &str) -> Option<PathBuf> {
+pub fn program(name: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     // Servers may be outside the path.
     let folders = env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]);
@@ -27,7 +27,7 @@ pub(crate) fn program(name: &str) -> Option<PathBuf> {
 
 impl ExternalServer {
     /// Starts the server with its output in `log`.
-    pub(crate) fn start(command: &mut Command, log: &Path) -> Result<Self> {
+    pub fn start(command: &mut Command, log: &Path) -> Result<Self> {
         let output = File::create(log)?;
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let process = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
@@ -41,7 +41,7 @@ impl ExternalServer {
 }
 
 /// Retries until there is an answer.
-pub(crate) async fn wait_until<T>(
+pub async fn wait_until<T>(
     servers: &[ExternalServer],
     what: &str,
     mut ask: impl AsyncFnMut() -> Result<T>,

@@ -6,11 +6,10 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use harness::connection::Connection;
+use harness::{OwnedChild, process_count};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::sleep;
-
-use crate::edge::connection::Connection;
-use crate::harness::{OwnedChild, process_count};
 
 const TOKEN: &str = "the-token-of-the-growth-benchmark";
 
@@ -18,14 +17,14 @@ const TOKEN: &str = "the-token-of-the-growth-benchmark";
 const PATIENCE: Duration = Duration::from_secs(900);
 
 /// A running node, which is killed when dropped.
-pub(super) struct NodeProcess {
+pub(crate) struct NodeProcess {
     process: OwnedChild,
-    pub(super) address: SocketAddr,
+    pub(crate) address: SocketAddr,
 }
 
 impl NodeProcess {
     /// Starts a node without peers, with its data and its backups in `dir`.
-    pub(super) async fn single(program: &Path, dir: &Path) -> Result<Self> {
+    pub(crate) async fn single(program: &Path, dir: &Path) -> Result<Self> {
         let mut command = Command::new(program);
         command.args(["--nodes", "1"]).env("BACKUP_DIR", dir.join("backups"));
         let [address] = free_addresses()?;
@@ -33,7 +32,7 @@ impl NodeProcess {
     }
 
     /// Starts the member with this number, counted from 1.
-    pub(super) async fn member(
+    pub(crate) async fn member(
         program: &Path,
         dir: &Path,
         number: usize,
@@ -63,7 +62,7 @@ impl NodeProcess {
     }
 
     /// Waits until its view has all acknowledged orders, as each query does.
-    pub(super) async fn wait_for_view(&mut self) -> Result<()> {
+    pub(crate) async fn wait_for_view(&mut self) -> Result<()> {
         self.wait_for("/orders/customer/nobody", "404").await
     }
 
@@ -78,7 +77,7 @@ impl NodeProcess {
     }
 
     /// Sends a request without a body, as an operator. The status of the answer must begin with `status`.
-    pub(super) async fn call(&self, method: &str, path: &str, status: &str) -> Result<()> {
+    pub(crate) async fn call(&self, method: &str, path: &str, status: &str) -> Result<()> {
         let request = format!(
             "{method} {path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {TOKEN}\r\n\r\n"
         );
@@ -89,12 +88,12 @@ impl NodeProcess {
     }
 
     /// The bytes that it has read from the disk, and not from the page cache.
-    pub(super) fn read_bytes(&self) -> Result<u64> {
+    pub(crate) fn read_bytes(&self) -> Result<u64> {
         process_count(self.process.0.id(), "io", "read_bytes")
     }
 
     /// Shuts it down, and returns the peak of its resident memory in megabytes.
-    pub(super) async fn stop(mut self) -> Result<f64> {
+    pub(crate) async fn stop(mut self) -> Result<f64> {
         let id = self.process.0.id();
         let peak = || process_count(id, "status", "VmHWM");
         let mut kib = peak()?;
@@ -110,7 +109,7 @@ impl NodeProcess {
     }
 }
 
-pub(super) fn free_addresses<const N: usize>() -> Result<[SocketAddr; N]> {
+pub(crate) fn free_addresses<const N: usize>() -> Result<[SocketAddr; N]> {
     let mut addresses = [SocketAddr::from((Ipv4Addr::LOCALHOST, 0)); N];
     let mut held = Vec::new();
     for address in &mut addresses {

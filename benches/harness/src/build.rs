@@ -7,8 +7,7 @@ use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
 
-use super::build_time;
-use crate::harness::Figures;
+use crate::{Figures, build_time};
 
 const PACKAGE: &str = "order-cluster";
 
@@ -16,21 +15,21 @@ const PACKAGE: &str = "order-cluster";
 const CLONE: &str = "CATGA_BENCH_CLONE";
 
 /// The clone of Catga whose programs are built.
-pub(super) fn clone() -> Result<PathBuf> {
-    let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+pub fn clone() -> Result<PathBuf> {
+    let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let clone = env::var_os(CLONE).map_or(own, PathBuf::from);
     clone.canonicalize().with_context(|| format!("there is no clone in {}", clone.display()))
 }
 
 /// Builds the order service in release mode in the `target` of its clone, and returns its path.
-pub(crate) fn release() -> Result<PathBuf> {
+pub fn release() -> Result<PathBuf> {
     let target = clone()?.join("target");
     run(&mut release_in(&target)?)?;
     Ok(target.join("release").join(PACKAGE))
 }
 
 /// As [`release`], in the empty directory `target`. Also returns what that took.
-pub(super) fn cold(target: &Path) -> Result<(PathBuf, Figures)> {
+pub fn cold(target: &Path) -> Result<(PathBuf, Figures)> {
     let crates = Some(crates(&clone()?, PACKAGE)?);
     let took = build_time::measure(&mut release_in(target)?)?;
     Ok((target.join("release").join(PACKAGE), Figures { crates, ..took }))
@@ -43,7 +42,7 @@ fn release_in(target: &Path) -> Result<Command> {
 }
 
 /// The size of `program` without its symbols.
-pub(super) fn stripped_size(program: &Path) -> Result<Figures> {
+pub fn stripped_size(program: &Path) -> Result<Figures> {
     let dir = tempfile::tempdir()?;
     let stripped = dir.path().join(PACKAGE);
     run(Command::new("strip").arg("-o").arg(&stripped).arg(program))?;
@@ -51,7 +50,7 @@ pub(super) fn stripped_size(program: &Path) -> Result<Figures> {
 }
 
 /// Downloads the crates that `package` needs, and returns their number, including those of the workspace.
-pub(super) fn crates(dir: &Path, package: &str) -> Result<usize> {
+pub fn crates(dir: &Path, package: &str) -> Result<usize> {
     let mut cargo = cargo(dir);
     cargo.args(["tree", "--package", package, "--edges", "normal,build", "--prefix", "none"]);
     let output = cargo.output().context("cannot run cargo tree")?;
@@ -62,7 +61,7 @@ pub(super) fn crates(dir: &Path, package: &str) -> Result<usize> {
 }
 
 /// Cargo in `dir`, without the variables that would change its profiles or reuse another build.
-pub(super) fn cargo(dir: &Path) -> Command {
+pub fn cargo(dir: &Path) -> Command {
     const IGNORED: [&str; 4] =
         ["CARGO_INCREMENTAL", "CARGO_PKG_", "CARGO_PROFILE_", "CARGO_TARGET_DIR"];
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
@@ -75,7 +74,8 @@ pub(super) fn cargo(dir: &Path) -> Command {
     cargo
 }
 
-pub(super) fn run(command: &mut Command) -> Result<()> {
+/// Runs `command`, which must succeed.
+pub fn run(command: &mut Command) -> Result<()> {
     let name = command.get_program().display().to_string();
     let status = command.status().with_context(|| format!("cannot run {name}"))?;
     ensure!(status.success(), "{name} failed: {status}");

@@ -1,23 +1,24 @@
 use anyhow::{Context, Result};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use super::{Figures, Options, Row};
+use crate::{Figures, Options, Row};
 
 /// A subject in a case, with the function that measures a round.
-pub(crate) struct Measurement<'a> {
-    pub(crate) case: String,
-    pub(crate) subject: &'static str,
+#[expect(missing_debug_implementations, reason = "its round is a closure")]
+pub struct Measurement<'a> {
+    pub case: String,
+    pub subject: &'static str,
     /// Version or settings of the subject.
-    pub(crate) settings: &'static str,
-    pub(crate) clients: Option<usize>,
-    pub(crate) round: Box<dyn FnMut() -> Result<Figures> + 'a>,
+    pub settings: &'static str,
+    pub clients: Option<usize>,
+    pub round: Box<dyn FnMut() -> Result<Figures> + 'a>,
 }
 
 /// Runs all selected measurements.
 ///
 /// The subjects of a case alternate (A B A B …, at least three times), so that other load on the
 /// machine affects all of them. A row is the median round.
-pub(crate) fn take_turns(
+pub fn take_turns(
     options: &Options,
     rounds: usize,
     measurements: Vec<Measurement<'_>>,
@@ -27,7 +28,7 @@ pub(crate) fn take_turns(
 }
 
 /// Like [`take_turns`], but alternates between adjacent measurements that are `together`.
-pub(crate) fn take_turns_by<'a>(
+pub fn take_turns_by<'a>(
     options: &Options,
     rounds: usize,
     mut measurements: Vec<Measurement<'a>>,
@@ -77,7 +78,7 @@ fn row(measurement: &Measurement<'_>, mut measured: Vec<Figures>) -> Row {
 }
 
 /// Shows a progress bar if standard error is a terminal.
-pub(crate) fn progress(steps: u64) -> ProgressBar {
+pub fn progress(steps: u64) -> ProgressBar {
     let progress_bar = ProgressBar::with_draw_target(Some(steps), ProgressDrawTarget::stderr());
     let style =
         ProgressStyle::with_template("{bar:30} {pos}/{len} {msg}").expect("the template is valid");

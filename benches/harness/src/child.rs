@@ -2,11 +2,11 @@ use std::process::Child;
 
 /// A child process that is killed when dropped.
 #[derive(Debug)]
-pub(crate) struct OwnedChild(pub(crate) Child);
+pub struct OwnedChild(pub Child);
 
 impl OwnedChild {
     /// Kills the process if it runs.
-    pub(crate) fn end(&mut self) {
+    pub fn end(&mut self) {
         // The process may have exited.
         let _ = self.0.kill();
         let _ = self.0.wait();

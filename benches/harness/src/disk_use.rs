@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::Result;
 
 /// Returns the space that the files below `path` take. Hard links share that of their file.
-pub(crate) fn bytes_in(path: &Path) -> Result<u64> {
+pub fn bytes_in(path: &Path) -> Result<u64> {
     let metadata = match fs::metadata(path) {
         // A running node has removed it.
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(0),

@@ -6,13 +6,13 @@ use std::time::Instant;
 use anyhow::{Context, Result};
 use serde::Serialize;
 
-use super::Latency;
+use crate::Latency;
 
 /// Measures how long the disk takes to append and sync a page.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Fsync {
-    pub(crate) p50: f64,
-    pub(crate) p99: f64,
+pub struct Fsync {
+    pub p50: f64,
+    pub p99: f64,
 }
 
 const APPENDS: usize = 200;
@@ -20,7 +20,7 @@ const APPENDS: usize = 200;
 const BYTES: usize = 4096;
 
 /// Repeatedly appends to a file in `dir` and syncs it.
-pub(crate) fn measure(dir: &Path) -> Result<Fsync> {
+pub fn measure(dir: &Path) -> Result<Fsync> {
     let path = dir.join("fsync.tmp");
     let mut file = File::create(&path).with_context(|| format!("cannot write {path:?}"))?;
     let mut latency = Latency::new();

@@ -1,9 +1,9 @@
 /// A requirement for a result, and whether it is met.
 #[derive(Clone, Debug)]
-pub(crate) struct Goal {
-    pub(crate) case: String,
-    pub(crate) subject: &'static str,
-    pub(crate) clients: Option<usize>,
+pub struct Goal {
+    pub case: String,
+    pub subject: &'static str,
+    pub clients: Option<usize>,
     /// Such as `≤ 30 ns over direct: 12`.
     what: String,
     reached: bool,
@@ -11,13 +11,7 @@ pub(crate) struct Goal {
 
 impl Goal {
     /// `value` must be at most `limit`.
-    pub(crate) fn at_most(
-        case: &str,
-        subject: &'static str,
-        what: &str,
-        value: f64,
-        limit: f64,
-    ) -> Self {
+    pub fn at_most(case: &str, subject: &'static str, what: &str, value: f64, limit: f64) -> Self {
         Self {
             case: case.to_owned(),
             subject,
@@ -28,13 +22,7 @@ impl Goal {
     }
 
     /// `value` must be at least `limit`.
-    pub(crate) fn at_least(
-        case: &str,
-        subject: &'static str,
-        what: &str,
-        value: f64,
-        limit: f64,
-    ) -> Self {
+    pub fn at_least(case: &str, subject: &'static str, what: &str, value: f64, limit: f64) -> Self {
         Self {
             case: case.to_owned(),
             subject,
@@ -45,19 +33,19 @@ impl Goal {
     }
 
     /// Restricts the requirement to a number of clients.
-    pub(crate) fn clients(mut self, clients: usize) -> Self {
+    pub fn clients(mut self, clients: usize) -> Self {
         self.clients = Some(clients);
         self
     }
 
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let verdict = if self.reached { "ok" } else { "missed" };
         format!("{verdict}: {}", self.what)
     }
 }
 
 /// Formats a number with a precision that fits its size.
-pub(super) fn short(value: f64) -> String {
+pub(crate) fn short(value: f64) -> String {
     match value.abs() {
         size if size < 10.0 && value.fract() != 0.0 => format!("{value:.2}"),
         size if size < 100.0 && value.fract() != 0.0 => format!("{value:.1}"),

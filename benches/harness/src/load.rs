@@ -3,15 +3,15 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use tokio::task::JoinSet;
 
-use super::{Figures, Recorder, SharedLatency};
+use crate::{Figures, Recorder, SharedLatency};
 
 /// Writes as many bytes as a Catga command, and waits for the acknowledgement.
-pub(crate) trait Writer: Clone + Send + 'static {
+pub trait Writer: Clone + Send + 'static {
     fn write(&mut self) -> impl Future<Output = Result<()>> + Send;
 }
 
 /// Runs the writers for `time`, after a warm-up of a fifth of that.
-pub(crate) async fn run<W: Writer>(writers: &[W], time: Duration) -> Result<Figures> {
+pub async fn run<W: Writer>(writers: &[W], time: Duration) -> Result<Figures> {
     let latency = SharedLatency::new();
     work(writers, time / 5, &latency).await?;
     latency.take();

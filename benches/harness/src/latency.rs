@@ -7,36 +7,36 @@ use parking_lot::Mutex;
 
 /// A histogram of latencies with three significant digits.
 #[derive(Clone, Debug)]
-pub(crate) struct Latency(Histogram<u64>);
+pub struct Latency(Histogram<u64>);
 
 impl Latency {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         // Longer latencies count as a minute.
         let histogram = Histogram::new_with_bounds(1, 60_000_000_000, 3);
         Self(histogram.expect("the bounds are valid"))
     }
 
-    pub(crate) fn record(&mut self, took: Duration) {
+    pub fn record(&mut self, took: Duration) {
         self.0.saturating_record(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX));
     }
 
-    pub(crate) fn len(&self) -> u64 {
+    pub fn len(&self) -> u64 {
         self.0.len()
     }
 
     /// Returns a quantile in microseconds.
-    pub(crate) fn us(&self, quantile: f64) -> f64 {
+    pub fn us(&self, quantile: f64) -> f64 {
         self.0.value_at_quantile(quantile) as f64 / 1e3
     }
 }
 
 /// A histogram shared by all clients, because one per client would use too much memory.
 #[derive(Clone, Debug)]
-pub(crate) struct SharedLatency(Arc<Mutex<Latency>>);
+pub struct SharedLatency(Arc<Mutex<Latency>>);
 
 /// Buffer of one client.
 #[derive(Debug)]
-pub(crate) struct Recorder {
+pub struct Recorder {
     shared: SharedLatency,
     noted: Vec<Duration>,
 }
@@ -45,22 +45,22 @@ pub(crate) struct Recorder {
 const NOTED_MAX: usize = 256;
 
 impl SharedLatency {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self(Arc::new(Mutex::new(Latency::new())))
     }
 
-    pub(crate) fn recorder(&self) -> Recorder {
+    pub fn recorder(&self) -> Recorder {
         Recorder { shared: self.clone(), noted: Vec::with_capacity(NOTED_MAX) }
     }
 
     /// Returns the histogram after all clients have ended.
-    pub(crate) fn take(&self) -> Latency {
+    pub fn take(&self) -> Latency {
         mem::replace(&mut self.0.lock(), Latency::new())
     }
 }
 
 impl Recorder {
-    pub(crate) fn record(&mut self, took: Duration) {
+    pub fn record(&mut self, took: Duration) {
         self.noted.push(took);
         if self.noted.len() == NOTED_MAX {
             self.flush();

@@ -1,34 +1,34 @@
 /// Options of every benchmark.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Options {
+pub struct Options {
     /// Run for a minute or two, with less precise results
     #[arg(long)]
-    pub(crate) quick: bool,
+    pub quick: bool,
     /// Only these subjects
     #[arg(long, value_name = "SUBJECT,…", value_delimiter = ',')]
-    pub(crate) only: Vec<String>,
+    pub only: Vec<String>,
     /// Only these cases
     #[arg(long, value_name = "CASE,…", value_delimiter = ',')]
-    pub(crate) cases: Vec<String>,
+    pub cases: Vec<String>,
     /// Only these numbers of clients
     #[arg(long, value_name = "N,…", value_delimiter = ',')]
-    pub(crate) clients: Vec<usize>,
+    pub clients: Vec<usize>,
 }
 
 impl Options {
     /// Returns true if the subject is selected.
-    pub(crate) fn wants(&self, subject: &str) -> bool {
+    pub fn wants(&self, subject: &str) -> bool {
         self.only.is_empty() || self.only.iter().any(|only| only == subject)
     }
 
     /// Returns true if the case is selected with this number of clients.
-    pub(crate) fn wants_case(&self, case: &str, clients: Option<usize>) -> bool {
+    pub fn wants_case(&self, case: &str, clients: Option<usize>) -> bool {
         let case = self.cases.is_empty() || self.cases.iter().any(|wanted| wanted == case);
         case && (self.clients.is_empty() || clients.is_some_and(|it| self.clients.contains(&it)))
     }
 
     /// Returns `quick` in a quick run, otherwise `full`.
-    pub(crate) fn pick<T>(&self, quick: T, full: T) -> T {
+    pub fn pick<T>(&self, quick: T, full: T) -> T {
         if self.quick { quick } else { full }
     }
 }

@@ -6,27 +6,28 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// A persistent connection with a minimal HTTP client, which uses little of the servers' CPU time.
-pub(crate) struct Connection {
+#[derive(Debug)]
+pub struct Connection {
     stream: TcpStream,
     buffer: Vec<u8>,
 }
 
 /// An answer.
 #[derive(Debug)]
-pub(crate) struct Answer<'a> {
-    pub(crate) head: &'a str,
-    pub(crate) body: &'a [u8],
+pub struct Answer<'a> {
+    pub head: &'a str,
+    pub body: &'a [u8],
 }
 
 impl Connection {
-    pub(crate) async fn open(address: SocketAddr) -> Result<Self> {
+    pub async fn open(address: SocketAddr) -> Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         Ok(Self { stream, buffer: Vec::with_capacity(4096) })
     }
 
     /// Sends a request and reads the answer, which must be a success.
-    pub(crate) async fn call(&mut self, request: &[u8]) -> Result<Answer<'_>> {
+    pub async fn call(&mut self, request: &[u8]) -> Result<Answer<'_>> {
         let answer = self.exchange(request).await?;
         if !answer.is_success() {
             let body = String::from_utf8_lossy(answer.body);
@@ -36,13 +37,13 @@ impl Connection {
     }
 
     /// Returns true unless the server has closed the connection.
-    pub(crate) fn is_open(&self) -> bool {
+    pub fn is_open(&self) -> bool {
         let read = self.stream.try_read(&mut [0]);
         read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 
     /// Sends a request and reads the answer.
-    pub(crate) async fn exchange(&mut self, request: &[u8]) -> Result<Answer<'_>> {
+    pub async fn exchange(&mut self, request: &[u8]) -> Result<Answer<'_>> {
         self.stream.write_all(request).await?;
         self.buffer.clear();
         let (head, length) = loop {
@@ -68,15 +69,15 @@ impl Connection {
 
 impl Answer<'_> {
     /// Status of the answer.
-    pub(crate) fn status(&self) -> &str {
+    pub fn status(&self) -> &str {
         self.head.split(' ').nth(1).unwrap_or_default()
     }
 
-    pub(crate) fn is_success(&self) -> bool {
+    pub fn is_success(&self) -> bool {
         self.status().starts_with('2')
     }
 
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+    pub fn header(&self, name: &str) -> Option<&str> {
         header(self.head, name)
     }
 }

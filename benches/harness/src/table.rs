@@ -1,7 +1,7 @@
 use comfy_table::{CellAlignment, Table, presets};
 
-use super::goal::short;
-use super::{Goal, Row};
+use crate::goal::short;
+use crate::{Goal, Row};
 
 type Figure = fn(&Row) -> Option<f64>;
 
@@ -33,7 +33,7 @@ const COLUMNS: &[(&str, Figure)] = &[
 ];
 
 /// Formats the rows as a table.
-pub(super) fn table(rows: &[Row], goals: &[Goal]) -> Table {
+pub(crate) fn table(rows: &[Row], goals: &[Goal]) -> Table {
     let columns: Vec<_> =
         COLUMNS.iter().filter(|(_, figure)| rows.iter().any(|row| figure(row).is_some())).collect();
     let has_clients = rows.iter().any(|row| row.clients.is_some());

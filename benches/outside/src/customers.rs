@@ -4,15 +4,15 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use harness::connection::Connection;
+use harness::{Figures, Latency, Recorder, SharedLatency};
 use tokio::task::JoinSet;
 
-use super::process::NodeProcess;
-use crate::edge::connection::Connection;
-use crate::harness::{Figures, Latency, Recorder, SharedLatency};
+use crate::process::NodeProcess;
 
-pub(super) const CLIENTS: u64 = 64;
-pub(super) const CUSTOMERS: u32 = 50_000;
-pub(super) const PRODUCTS: u32 = 5_000;
+pub(crate) const CLIENTS: u64 = 64;
+pub(crate) const CUSTOMERS: u32 = 50_000;
+pub(crate) const PRODUCTS: u32 = 5_000;
 
 /// One of so many orders is remembered for reads.
 const SAMPLE: u32 = 100;
@@ -22,21 +22,21 @@ const READS: usize = 2000;
 
 /// The orders that one service has acknowledged.
 #[derive(Default)]
-pub(super) struct Customers {
-    pub(super) placed: u64,
-    use_keys: bool,
+pub(crate) struct Customers {
+    pub(crate) placed: u64,
+    pub(crate) use_keys: bool,
     /// The paths of a sample, in random order.
     paths: Vec<String>,
 }
 
 impl Customers {
     /// Customers who send each order with an idempotency key.
-    pub(super) fn with_keys() -> Self {
+    pub(crate) fn with_keys() -> Self {
         Self { use_keys: true, ..Self::default() }
     }
 
     /// Places `orders`. The time ends when the view has them all.
-    pub(super) async fn place(&mut self, node: &mut NodeProcess, orders: u64) -> Result<Figures> {
+    pub(crate) async fn place(&mut self, node: &mut NodeProcess, orders: u64) -> Result<Figures> {
         let (latency, start) = (SharedLatency::new(), Instant::now());
         let mut clients = JoinSet::new();
         for number in 0..CLIENTS {
@@ -54,7 +54,7 @@ impl Customers {
     }
 
     /// Reads orders of all ages by their ids, one at a time. Until the next order they are the same ones.
-    pub(super) async fn read(&self, node: &NodeProcess) -> Result<Figures> {
+    pub(crate) async fn read(&self, node: &NodeProcess) -> Result<Figures> {
         let mut connection = Connection::open(node.address).await?;
         let (mut latency, before, start) = (Latency::new(), node.read_bytes()?, Instant::now());
         for path in self.paths.iter().take(READS) {

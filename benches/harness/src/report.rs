@@ -4,20 +4,20 @@ use std::{env, fs};
 use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 
-use super::fsync::{self, Fsync};
-use super::table::table;
-use super::{Goal, Row};
+use crate::fsync::{self, Fsync};
+use crate::table::table;
+use crate::{Goal, Row};
 
 /// Results of a benchmark.
 #[derive(Debug)]
-pub(crate) struct Report {
-    pub(crate) bench: &'static str,
+pub struct Report {
+    pub bench: &'static str,
     /// Size of a command, if all are equal.
-    pub(crate) payload_bytes: Option<usize>,
-    pub(crate) rows: Vec<Row>,
-    pub(crate) goals: Vec<Goal>,
+    pub payload_bytes: Option<usize>,
+    pub rows: Vec<Row>,
+    pub goals: Vec<Goal>,
     /// Notes below the table.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -33,7 +33,7 @@ struct Written<'a> {
 
 impl Report {
     /// Prints the table and writes the file.
-    pub(crate) fn publish(&self) -> Result<()> {
+    pub fn publish(&self) -> Result<()> {
         ensure!(!self.rows.is_empty(), "no case matches --only, --cases and --clients");
         let fsync_us = fsync::measure(&folder()?)?;
         let written = Written {
@@ -63,7 +63,7 @@ impl Report {
     }
 
     /// Returns the row of a subject in a case.
-    pub(crate) fn row(&self, case: &str, subject: &str, clients: Option<usize>) -> Option<&Row> {
+    pub fn row(&self, case: &str, subject: &str, clients: Option<usize>) -> Option<&Row> {
         self.rows
             .iter()
             .find(|row| row.case == case && row.subject == subject && row.clients == clients)
@@ -71,9 +71,9 @@ impl Report {
 }
 
 /// Returns `target/bench`, and creates it if it is missing.
-pub(crate) fn folder() -> Result<PathBuf> {
+pub fn folder() -> Result<PathBuf> {
     let target = env::var_os("CARGO_TARGET_DIR").map_or_else(
-        || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target")),
+        || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../target")),
         PathBuf::from,
     );
     let folder = target.join("bench");

@@ -5,25 +5,36 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
+use harness::{Figures, Goal, Options, Report, Row, bytes_in, folder};
 use tempfile::TempDir;
 
-use super::customers::{CLIENTS, CUSTOMERS, Customers, PRODUCTS};
-use super::process::{NodeProcess, free_addresses};
-use crate::harness::{Figures, Goal, Options, Report, Row, bytes_in, folder};
+use crate::customers::{CLIENTS, CUSTOMERS, Customers, PRODUCTS};
+use crate::process::{NodeProcess, free_addresses};
 
-pub(super) const SUBJECT: &str = "order-cluster";
+const SUBJECT: &str = "order-cluster";
 
 /// The rounds in which a small and a large service take turns.
 const ROUNDS: usize = 5;
 
-/// Adds its cases to `report`.
-pub(super) fn run(program: &Path, options: &Options, report: &mut Report) -> Result<()> {
-    report.notes.push(format!(
-        "{SUBJECT}: one node, {CLIENTS} clients, {PRODUCTS} products and {CUSTOMERS} customers; \
-         rss is the peak, and an event is an order."
-    ));
+/// Runs the benchmark on `program`.
+pub(crate) fn run(program: &Path, options: &Options) -> Result<()> {
+    ensure!(
+        options.cases.is_empty() && options.clients.is_empty(),
+        "each case of this benchmark needs those before it: run it without --cases and --clients"
+    );
+    let notes = vec![
+        format!(
+            "One node, {CLIENTS} clients, {PRODUCTS} products and {CUSTOMERS} customers; rss is the \
+             peak, and an event is an order. All but the `middle` service get idempotency keys."
+        ),
+        "The bytes of a read are those from the disk; read-again repeats the same reads."
+            .to_owned(),
+    ];
+    let (rows, goals) = (Vec::new(), Vec::new());
+    let mut report = Report { bench: "growth-orders", payload_bytes: None, rows, goals, notes };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(Cases { program, report }.all(options.pick(20_000, 200_000)))
+    runtime.block_on(Cases { program, report: &mut report }.all(options.pick(20_000, 200_000)))?;
+    report.publish()
 }
 
 /// A stopped service, and the orders that it has.
@@ -51,21 +62,22 @@ struct Cases<'a> {
 
 impl Cases<'_> {
     async fn all(&mut self, least: u64) -> Result<()> {
-        let mut small = Shop::new(Customers::default())?;
-        let mut large = Shop::new(Customers::default())?;
+        let mut small = Shop::new(Customers::with_keys())?;
         self.fill("small/fill", &mut small, least).await?;
         self.reads("small", &small).await?;
 
-        self.fill("middle/fill", &mut large, 10 * least).await?;
-        self.starts("middle/start", [&small, &large]).await?;
-        let without_keys = self.disk("middle", &large)?;
-        self.backup(&mut large).await?;
-        self.restore_and_join(&large).await?;
+        // The goals for the disk leave out the keys, which expire after a day.
+        let mut middle = Shop::new(Customers::default())?;
+        self.fill("middle/fill", &mut middle, 10 * least).await?;
+        self.starts("middle/start", [&small, &middle]).await?;
+        let without_keys = self.disk("middle", &middle)?;
+        self.backup(&mut middle).await?;
+        self.restore_and_join(&middle).await?;
 
-        let mut keyed = Shop::new(Customers::with_keys())?;
-        self.fill("keys/fill", &mut keyed, 5 * least).await?;
-        let bytes_per_op = Some(keyed.bytes_per_order("journal")? - without_keys);
-        self.row("keys/disk", &keyed, Figures { bytes_per_op, ..Figures::default() });
+        let mut large = Shop::new(Customers::with_keys())?;
+        self.fill("keys/fill", &mut large, 10 * least).await?;
+        let bytes_per_op = Some(large.bytes_per_order("journal")? - without_keys);
+        self.row("keys/disk", &large, Figures { bytes_per_op, ..Figures::default() });
 
         self.fill("large/fill", &mut large, 50 * least).await?;
         self.reads("large", &large).await?;
@@ -126,7 +138,7 @@ impl Cases<'_> {
             ("directory", shop.bytes_per_order("")?, None),
         ] {
             let case = format!("{size}/disk/{part}");
-            if let Some(limit) = limit {
+            if let Some(limit) = limit.filter(|_| !shop.customers.use_keys) {
                 self.at_most(&case, "bytes", bytes, limit);
             }
             self.row(&case, shop, Figures { bytes_per_op: Some(bytes), ..Figures::default() });

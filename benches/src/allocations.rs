@@ -1,3 +1,5 @@
+//! Counts the allocations and the time of some work.
+
 #![allow(
     unsafe_code,
     reason = "an allocator is an unsafe trait; this one only counts and hands on"
@@ -5,6 +7,7 @@
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use mimalloc::MiMalloc;
 
@@ -31,14 +34,14 @@ impl CountingAllocator {
     }
 
     /// Starts counting.
-    pub(super) fn start() {
+    fn start() {
         COUNT.store(0, Ordering::Relaxed);
         BYTES.store(0, Ordering::Relaxed);
         ON.store(true, Ordering::SeqCst);
     }
 
     /// Stops counting and returns the result.
-    pub(super) fn stop() -> Allocated {
+    fn stop() -> Allocated {
         ON.store(false, Ordering::SeqCst);
         Allocated { count: COUNT.load(Ordering::Relaxed), bytes: BYTES.load(Ordering::Relaxed) }
     }
@@ -76,4 +79,28 @@ unsafe impl GlobalAlloc for CountingAllocator {
         // SAFETY: as above; the pointer is from the underlying allocator.
         unsafe { self.inner.dealloc(place, layout) }
     }
+}
+
+/// Cost of some work.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Cost {
+    pub(crate) took: Duration,
+    /// Zero unless counted.
+    pub(crate) allocated: Allocated,
+}
+
+/// Runs `work` and measures it. With `count` it counts allocations, which makes the time less
+/// precise.
+pub(crate) fn measured(count: bool, work: impl FnOnce()) -> Cost {
+    if count {
+        CountingAllocator::start();
+        let start = Instant::now();
+        work();
+        let took = start.elapsed();
+        let allocated = CountingAllocator::stop();
+        return Cost { took, allocated };
+    }
+    let start = Instant::now();
+    work();
+    Cost { took: start.elapsed(), allocated: Allocated::default() }
 }
