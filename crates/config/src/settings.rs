@@ -52,7 +52,7 @@ sections! {
         engine_version_max: u32 = count().variable("ENGINE_VERSION_MAX"), "The newest engine version to activate";
     }
     StorageSettings {
-        checkpoint_bytes: usize = bytes().default("12MiB"), "The applied log before the next checkpoint";
+        checkpoint_bytes: usize = bytes().default("8MiB"), "The applied log before the next checkpoint";
         checkpoint_interval: Duration = time().default("1s"), "The time before the next checkpoint";
         log_kept_bytes: usize = bytes().default("64MiB"), "The Raft log that a trim leaves for lagging followers";
         segment_bytes: usize = bytes().default("16MiB"), "The length of a segment of the Raft log";

@@ -76,7 +76,7 @@ impl DataDir {
         }
     }
 
-    /// Sets how many bytes of the log are applied before a checkpoint begins (12 MiB). A restart replays about twice
+    /// Sets how many bytes of the log are applied before a checkpoint begins (8 MiB). A restart replays about twice
     /// this amount, and the node keeps about as much in memory.
     #[must_use]
     pub fn checkpoint_bytes(mut self, bytes: usize) -> Self {

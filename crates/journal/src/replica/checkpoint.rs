@@ -59,7 +59,8 @@ pub(super) fn begin(shared: &Arc<ReplicaShared>) -> Result<PendingSnapshot, Faul
         // The receiver is gone if the log dropped the snapshot.
         let _ = done.send(result);
     };
-    drop(host.spawn_behind("checkpoint", Box::pin(write)));
+    // Not behind other threads: memory grows with each entry that is applied before the checkpoint ends.
+    drop(host.spawn_thread("checkpoint", Box::pin(write)));
     Ok(PendingSnapshot::new(Some(index), async {
         let gone = || Fault::internal("the checkpoint was cancelled");
         written.await.unwrap_or_else(|_| Err(gone()))

@@ -89,7 +89,7 @@ impl Default for CheckpointPace {
     fn default() -> Self {
         Self {
             // A busy node holds several times as much in memory. A restart replays at most about twice as much.
-            bytes: 12 << 20,
+            bytes: 8 << 20,
             // Each checkpoint costs several syncs, beside those of the log.
             interval: Duration::from_secs(1),
             log_kept_bytes: 64 << 20,

@@ -91,7 +91,7 @@ impl Default for Options {
         // of a usual batch.
         //
         // Each third checkpoint rewrites the lowest tier, and a backup then stores it again. So that tier is small.
-        Self { merge_bytes_min: 64 << 20, merge_factor: 8, tier_bytes: 256 << 10 }
+        Self { merge_bytes_min: 32 << 20, merge_factor: 8, tier_bytes: 256 << 10 }
     }
 }
 

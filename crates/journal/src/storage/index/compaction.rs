@@ -1,7 +1,7 @@
 //! Adds changes to an index, with a bounded amount of compaction.
 //!
 //! Compaction delays the checkpoint, and the memtable grows meanwhile. So each change writes its own table, and then
-//! merges due tables that fit into its [`budget`], eight times its own size or 64 MiB. The rest of the budget, at
+//! merges due tables that fit into its [`budget`], eight times its own size or 32 MiB. The rest of the budget, at
 //! least four times the change, goes into one large merge, which continues with the next change. Each change is
 //! rewritten about once per tier, and a usual one passes six tiers, so the compaction keeps up with the changes. A large
 //! merge that a crash interrupts starts over.
