@@ -14,6 +14,10 @@ use order_cluster::routes::{routes, routes_of_callers};
 use order_cluster::service::{self, readers};
 use order_cluster::{CLUSTER, feed};
 
+/// The allocator of glibc keeps the free memory of each thread, so a busy node would grow by tens of megabytes.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The order service.
 ///
 /// By default it runs a cluster of three processes: acknowledged orders are on the disks of at least two

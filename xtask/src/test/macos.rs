@@ -16,8 +16,9 @@ pub(super) fn check() -> Result<()> {
     check.env("RUSTC", rustc_for_macos()?);
     check.arg("--target-dir").arg(Workspace::load()?.target.join("macos"));
     // Cargo does not run the build script of a library that is configured.
-    check.arg("--config").arg(format!("target.{MACOS}.{}.rustc-link-lib=[]", library_of_ring()?));
-    check.arg("--config").arg(format!("target.{MACOS}.zstd.rustc-link-lib=[]"));
+    for library in [&library_of_ring()?, "mimalloc", "zstd"] {
+        check.arg("--config").arg(format!("target.{MACOS}.{library}.rustc-link-lib=[]"));
+    }
     check.env("LIBSQLITE3_SYS_USE_PKG_CONFIG", "1");
     Step::program("macos", check).run()
 }
