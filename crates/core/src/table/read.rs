@@ -76,10 +76,18 @@ impl RowSet {
     pub fn read<R: DeserializeOwned>(&self) -> Result<Vec<R>, ReadRowError> {
         let rows = self.values.chunks(self.columns.len().max(1)).zip(1..);
         let rows = rows.map(|(values, number)| {
-            let row = Row { columns: &self.columns, values, is_first: number == 1 };
-            R::deserialize(row).map_err(|error: ReadRowError| {
-                ReadRowError::custom(format_args!("row {number}: {error}"))
-            })
+            let mut row =
+                Row { columns: &self.columns, values, is_first: number == 1, is_one_value: false };
+            loop {
+                match R::deserialize(row) {
+                    Ok(read) => return Ok(read),
+                    // A type such as `Personal` does not say whether it wants the row or its only value.
+                    Err(_) if values.len() == 1 && !row.is_one_value => row.is_one_value = true,
+                    Err(error) => {
+                        return Err(ReadRowError::custom(format_args!("row {number}: {error}")));
+                    }
+                }
+            }
         });
         crate::Decryption::allow_stored_in(|| rows.collect())
     }

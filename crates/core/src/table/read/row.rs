@@ -14,6 +14,8 @@ pub(super) struct Row<'a> {
     pub(super) values: &'a [SqlValue],
     /// All rows have the same columns, so only the first one checks their names.
     pub(super) is_first: bool,
+    /// True if a type that accepts several forms gets the only column in place of a map.
+    pub(super) is_one_value: bool,
 }
 
 impl<'a> Row<'a> {
@@ -66,7 +68,10 @@ impl<'de> Deserializer<'de> for Row<'_> {
     type Error = ReadRowError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadRowError> {
-        self.deserialize_map(visitor)
+        match self.is_one_value {
+            true => self.only_column()?.deserialize_any(visitor),
+            false => self.deserialize_map(visitor),
+        }
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadRowError> {

@@ -29,9 +29,7 @@ struct Archive(Table<Receipts>);
 #[service]
 impl Archive {
     async fn receipts(&self, _query: GetReceipts) -> Answer<Vec<Personal<String>>> {
-        let rows: Vec<(u32, Personal<String>)> =
-            self.0.rows("select cart, buyer from receipts order by cart", ()).await?;
-        Ok(rows.into_iter().map(|(_, buyer)| buyer).collect())
+        Ok(self.0.rows("select buyer from receipts order by cart", ()).await?)
     }
 }
 
