@@ -20,6 +20,9 @@ const WAIT: Duration = Duration::from_secs(10);
 /// The pauses after failures, such as on a full disk.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_mins(10));
 
+/// The number of failures in a row that degrade the replica.
+const LASTING: u32 = 3;
+
 /// The pause after a segment, as a multiple of its time. All nodes begin with their old data at the same moment.
 const PAUSE_FACTOR: u32 = 2;
 
@@ -38,10 +41,12 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
         match pass(&shared, disk, done).await {
             Ok(upto) => {
                 (done, failures) = (upto, 0);
+                *disk.compressor_fault.lock() = None;
                 disk.segments_changed.notified().await;
             }
             Err(fault) => {
                 tracing::warn!(node = %shared.node, %fault, "cannot compress the history; retrying");
+                *disk.compressor_fault.lock() = (failures >= LASTING - 1).then_some(fault);
                 disk.host.sleep(RETRY.delay(failures, disk.host.random())).await;
                 failures = failures.saturating_add(1);
             }
@@ -99,6 +104,8 @@ async fn compress(
         archive.discard(&compressed);
         return replaced;
     }
+    // The rest of the pass may take hours.
+    *disk.compressor_fault.lock() = None;
     let SealedSegment { first, last, length: former_bytes, .. } = source;
     let bytes = compressed.sealed.length;
     tracing::info!(node = %shared.node, first, last, former_bytes, bytes, "compressed a history segment");

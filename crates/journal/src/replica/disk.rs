@@ -59,6 +59,8 @@ pub(super) struct ReplicaDisk {
     pub(super) compacted: AtomicU64,
     /// Why the last round of the compactor failed.
     pub(super) compactor_fault: Mutex<Option<Fault>>,
+    /// Why the compressor keeps failing.
+    pub(super) compressor_fault: Mutex<Option<Fault>>,
     pub(super) restore_point_dir: Option<std::path::PathBuf>,
     pub(super) scrub: HistoryScrub,
     pub(super) leftover_callers: LeftoverCallers,
@@ -156,6 +158,7 @@ pub(super) fn open<'a>(
             is_closing: AtomicBool::new(false),
             compacted: AtomicU64::new(0),
             compactor_fault: Mutex::default(),
+            compressor_fault: Mutex::default(),
             restore_point_dir: options.restore_point_dir.clone(),
             scrub: HistoryScrub::default(),
             leftover_callers: LeftoverCallers::default(),

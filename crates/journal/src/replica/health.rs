@@ -12,7 +12,13 @@ pub(super) fn degraded(shared: &ReplicaShared, of_log: Option<String>) -> Option
     };
     let removals =
         shared.disk.as_ref().and_then(|disk| disk.checkpoints.removals.degraded(&*disk.host));
-    let reasons = [first, of_checkpoints(shared), history_scrub::degraded(shared), removals];
+    let reasons = [
+        first,
+        of_checkpoints(shared),
+        history_scrub::degraded(shared),
+        of_compressor(shared),
+        removals,
+    ];
     let reasons = reasons.iter().filter_map(Option::as_deref).gather();
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }
@@ -20,6 +26,11 @@ pub(super) fn degraded(shared: &ReplicaShared, of_log: Option<String>) -> Option
 fn of_compactor(shared: &ReplicaShared) -> Option<String> {
     let fault = shared.disk.as_ref()?.compactor_fault.lock().clone()?;
     Some(format!("cannot compact the history: {fault}"))
+}
+
+fn of_compressor(shared: &ReplicaShared) -> Option<String> {
+    let fault = shared.disk.as_ref()?.compressor_fault.lock().clone()?;
+    Some(format!("cannot compress the history: {fault}"))
 }
 
 fn of_checkpoints(shared: &ReplicaShared) -> Option<String> {

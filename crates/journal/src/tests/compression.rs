@@ -91,6 +91,23 @@ fn a_full_disk_delays_the_compression_and_a_corrupt_segment_only_its_own() {
 }
 
 #[test]
+fn a_lasting_failure_degrades_the_replica_until_the_compression_succeeds() {
+    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        let (mut model, _) = former(&host).await;
+        let writes = Fault::of(Call::Write).every().os_error(13);
+        host.disk().fail(writes.on(|path| path.starts_with("/data/history")));
+        upgrade(&host, &mut model).await;
+        host.advance(10 * MINUTE).await;
+        let why = model.journal.degraded().unwrap_or_default();
+        assert!(why.contains("cannot compress the history") && why.contains("error 13"), "{why}");
+        host.disk().heal();
+        host.advance(11 * MINUTE).await;
+        assert!(!compressed(&host).contains(&false));
+        assert_eq!(model.journal.degraded(), None);
+    });
+}
+
+#[test]
 fn snapshots_pass_between_nodes_with_different_forms() {
     catga_testkit::run(1, async |host: Arc<VirtualHost>| {
         let ((mut model, older), hosts) = (former(&host).await, [machine(2), machine(3)]);

@@ -24,9 +24,9 @@ findings! {
     }
 
     NeedsOperator, "critical" {
-        /// A disk is full, slow or corrupt, the archive has lost its segments, old checkpoints, segments or backups
-        /// cannot be removed (backups: for two days after the last attempt), the store is nearly full, or a node of the
-        /// application runs on another journal.
+        /// A disk is full, slow or corrupt, the archive has lost its segments, the history cannot be compressed, old
+        /// checkpoints, segments or backups cannot be removed (backups: for two days after the last attempt), the store
+        /// is nearly full, or a node of the application runs on another journal.
         JournalDegraded = "journal-degraded" (), Cause, "The journal needs care on {node}";
         /// A fold of the projection [has failed](../reference/view-rules.md#projections-that-fail).
         ProjectionStopped = "projection-stopped" (pub projection), Cause,
