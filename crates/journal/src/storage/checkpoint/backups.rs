@@ -27,6 +27,7 @@ mod manifest;
 mod reading;
 mod restore;
 mod restore_point;
+mod retrying;
 mod store;
 mod stored_piece;
 mod sweep;
@@ -46,6 +47,7 @@ use std::sync::Arc;
 use catga_host::{File, Files};
 
 use self::catalog::Catalog;
+use self::retrying::Retrying;
 use crate::{FileReport, Objects};
 
 pub(crate) use self::add::{AddedBackup, BackupOrigin};
@@ -286,14 +288,18 @@ impl Backups {
     }
 
     /// Verifies every byte of one backup. In a bucket it checks only that the files exist, and the restore verifies
-    /// them while it downloads them.
+    /// them while it downloads them. Both repeat their reads while the bucket is unavailable.
     ///
     /// # Errors
     /// When the backup does not exist, or any of its files is missing or corrupt; the error lists them all. Also when
     /// the list of erased people lacks people who were erased after the backup.
     #[inline]
     pub fn whole(&self, files: &Arc<dyn Files>, which: Which) -> Result<WholeBackup, BackupError> {
-        WholeBackup::read(BackupStore::open(files, self)?, which)
+        let mut backups = self.clone();
+        if let Some(objects) = self.objects() {
+            backups = backups.in_objects(Arc::new(Retrying::new(Arc::clone(objects))));
+        }
+        WholeBackup::read(BackupStore::open(files, &backups)?, which)
     }
 }
 

@@ -27,6 +27,8 @@ pub(super) struct State {
     pub(super) failing: Option<&'static str>,
     /// How many of the next requests fail.
     pub(super) failures_left: u32,
+    /// The number of the request at which the next 3 fail.
+    pub(super) outage_at: Option<usize>,
     pub(super) ignores_conditions: bool,
     /// Each creation is sent twice, and the first answer is lost.
     pub(super) loses_answers: bool,
@@ -58,6 +60,9 @@ impl Bucket {
     fn request(&self, name: &str) -> Result<parking_lot::MutexGuard<'_, State>, ObjectError> {
         let mut state = self.state.lock();
         state.requests += 1;
+        if state.outage_at == Some(state.requests) {
+            state.failures_left = 3;
+        }
         if state.failures_left > 0 {
             state.failures_left -= 1;
             return Err(ObjectError::Unavailable("down".into()));

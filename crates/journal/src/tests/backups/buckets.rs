@@ -77,6 +77,33 @@ fn restore_downloads_once_reports_progress_and_finds_corruption() {
 }
 
 #[test]
+fn restore_outlasts_an_outage_at_each_of_its_first_reads() {
+    catga_testkit::run(1, async |host| {
+        let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        fixture.back_up_after(0, &backups).await;
+        let last = fixture.back_up_after(1, &backups.clone().with_erased(list_of(&["ann"]))).await;
+        let requests_with = |outage_at| {
+            let mut state = bucket.state.lock();
+            (state.requests, state.outage_at) = (0, outage_at);
+            drop(state);
+            let whole = backups.whole(&host.files(), Which::Before(last.at)).expect("it is whole");
+            assert!(whole.erased_people().expect("the list").ids().eq(["ann"]));
+            bucket.state.lock().requests
+        };
+        let all = requests_with(None);
+        for request in 1..=all {
+            assert_eq!(requests_with(Some(request)), all + 3);
+        }
+
+        // A store that has never answered may have a wrong address.
+        let (absent, backups) = Bucket::with_backups();
+        absent.state.lock().failing = Some("");
+        backups.whole(&host.files(), Which::Latest).expect_err("it is unavailable");
+        assert_eq!(absent.state.lock().requests, 5);
+    });
+}
+
+#[test]
 fn backups_are_thinned_and_selected_with_few_requests() {
     catga_testkit::run(1, async |_| {
         let (mut fixture, (bucket, manual)) = (Fixture::new(1).await, Bucket::with_backups());

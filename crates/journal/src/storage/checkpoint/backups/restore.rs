@@ -1,4 +1,3 @@
-use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,9 +17,6 @@ use crate::storage::checkpoint::{CheckpointStore, DurableState};
 use crate::storage::index::{Index, TableName, table_path};
 use crate::storage::segment::{AtPath, SegmentError, replace_first};
 use crate::{FileReport, LogSnapshot};
-
-/// How often a restore asks an unavailable bucket for one piece. Each attempt backs off for some seconds.
-const ATTEMPTS_MAX: u32 = 40;
 
 /// A verified backup. In a directory, its lock keeps other backups from being added and pieces from being removed. A
 /// bucket keeps its pieces for at least a day.
@@ -212,20 +208,11 @@ impl WholeBackup {
     ) -> Result<(), SegmentError> {
         let (file, mut at) = (files.open(path, Open::Create).at(path)?, 0_u64);
         for stored in pieces {
-            for attempt in 1..=ATTEMPTS_MAX {
-                let mut end = at;
-                let read = self.store.read_piece(stored, &mut |bytes| {
-                    file.write_at(bytes, end).at(path)?;
-                    end += bytes.len() as u64;
-                    Ok(())
-                });
-                let is_unavailable = matches!(&read, Err(SegmentError::Io { source, .. }) if source.kind() == ErrorKind::NotConnected);
-                if !is_unavailable || attempt == ATTEMPTS_MAX {
-                    read?;
-                    break;
-                }
-            }
-            at += stored.length;
+            self.store.read_piece(stored, &mut |bytes| {
+                file.write_at(bytes, at).at(path)?;
+                at += bytes.len() as u64;
+                Ok(())
+            })?;
             self.advance(stored.length);
         }
         if let Some(name) = table {
