@@ -66,6 +66,9 @@ impl ViewCopies {
                                 into = into.attach(name.clone(), file.clone());
                             }
                             head = head.max(self.node.journal.applied().get());
+                            if !is_complete {
+                                into = into.keeping_complete(provenance.to_string());
+                            }
                         }
                         // An older backup may be the last one that has the view.
                         None => (into, is_complete) = (into.keep(usize::MAX), false),

@@ -77,6 +77,8 @@ pub struct Backups {
     is_thinned: bool,
     attached: Vec<(String, Shared<dyn File>)>,
     lacking: Vec<String>,
+    /// The views whose last complete backup is not removed.
+    incomplete: Vec<String>,
     progress: Option<Shared<Progress>>,
 }
 
@@ -97,6 +99,7 @@ impl Backups {
             is_thinned: false,
             attached: Vec::new(),
             lacking: Vec::new(),
+            incomplete: Vec::new(),
             progress: None,
         }
     }
@@ -132,6 +135,14 @@ impl Backups {
     #[must_use]
     pub fn lacking(mut self, views: Vec<String>) -> Self {
         self.lacking.extend(views);
+        self
+    }
+
+    /// Lets the next backup spare the newest old one that does not name `view` in [`Backup::lacking`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keeping_complete(mut self, view: String) -> Self {
+        self.incomplete.push(view);
         self
     }
 

@@ -116,6 +116,35 @@ fn a_backup_that_cannot_copy_a_view_names_it_and_removes_no_older_one() {
 }
 
 #[test]
+fn backups_of_an_incomplete_view_spare_the_last_complete_one() {
+    for into in [Backups::new("/backups").keep(1), Backups::new("/backups").thinned()] {
+        run(1, async |host| {
+            host.set_wall(Timestamp::from_millis(30_000 * 86_400_000));
+            let node = start(&host, shop(), "/data").await;
+            pay_and_forget(&node, 0..3).await;
+            node.backup(into.clone()).await.expect("a backup");
+            let complete = node.backup(into.clone()).await.expect("a backup").number;
+            node.shutdown().await;
+            host.power_cut().await;
+            host.disk().flip_bit("/data/views/sales.view", 100).expect("a checkpoint");
+            let node = start(&host, shop(), "/data").await;
+            assert_eq!(sales(&node).await, (0, vec!["view-incomplete"]));
+            for hours in [0, 0, 48] {
+                host.step_wall(Duration::from_hours(hours));
+                let backup = node.backup(into.clone()).await.expect("a backup");
+                assert_eq!(backup.lacking, ["projection `sales`"]);
+            }
+            let mut left: Vec<_> = into.list(&host.files()).expect("backups").into_keys().collect();
+            // The last one of its day, if they are thinned.
+            left.retain(|number| *number != 4);
+            assert_eq!(left, [complete, 5]);
+            restore(&host, Which::Number(complete), "/restored").await;
+            assert_eq!(sales(&start(&host, shop(), "/restored").await).await, (3, vec![]));
+        });
+    }
+}
+
+#[test]
 fn a_backup_names_a_table_that_has_no_file_on_the_node() {
     run(1, async |host| {
         // The tables of a simulated machine are in memory.

@@ -9,11 +9,17 @@ pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 impl AddedBackup {
     /// Removes the manifests of old backups of the same journal, durably.
     pub(crate) async fn remove_old(&self, store: &BackupStore) -> Result<(), BackupError> {
-        let old = match store.options.keep {
+        let candidates = match store.options.keep {
             Some(keep) => self.beyond(keep),
             None if store.options.is_thinned => self.thinned_out(),
             None => Vec::new(),
         };
+        let mut old = candidates.clone();
+        for view in &store.options.incomplete {
+            if let Some(number) = last_complete(store, &candidates, view)? {
+                old.retain(|it| *it != number);
+            }
+        }
         for number in old.into_iter().rev() {
             store.delete(&file_name(number)).await?;
         }
@@ -65,4 +71,19 @@ impl AddedBackup {
         }
         old
     }
+}
+
+/// The first of the backups `numbers` from which a restore gets all of `view`.
+fn last_complete(
+    store: &BackupStore,
+    numbers: &[u64],
+    view: &String,
+) -> Result<Option<u64>, BackupError> {
+    let mut numbers = numbers.iter().copied();
+    while let Some(backup) = store.first_intact(&mut numbers)? {
+        if !backup.lacking.contains(view) {
+            return Ok(Some(backup.number));
+        }
+    }
+    Ok(None)
 }
