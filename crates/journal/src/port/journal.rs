@@ -114,6 +114,17 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         Box::pin(async { Ok(outcome.await?.message_id) })
     }
 
+    /// A hash of the id and the time of the effect at `offset`, which no compaction changes. Two copies of a data
+    /// directory have one incarnation, but other stamps once they have run apart. None if this journal has no stamps.
+    ///
+    /// # Errors
+    /// When there is no record at `offset`, or it cannot be read.
+    #[doc(hidden)]
+    fn stamp(&self, offset: Offset) -> Result<Option<u64>, Fault> {
+        let _ = offset;
+        Ok(None)
+    }
+
     /// Returns the position that a read at `level` must have reached; for [`ReadLevel::Local`] this
     /// is the applied position.
     ///

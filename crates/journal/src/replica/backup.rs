@@ -12,7 +12,7 @@ use super::checkpoint::RETRY_INTERVAL;
 use super::checkpointer::LOG_DELAY;
 use super::dyn_log::DynLog;
 use super::shared::ReplicaShared;
-use super::{compressor, faults, index_repair};
+use super::{compressor, faults, index_repair, reads};
 use crate::storage::checkpoint::backups::{AddedBackup, BackupOrigin, BackupStore};
 use crate::storage::checkpoint::{Manifest, OutgoingPieces};
 use crate::{Backup, BackupError, Backups};
@@ -200,6 +200,8 @@ impl BackupSource {
                         at: Timestamp::from_millis(self.host.wall_ms()),
                         engine_version: shared.engine_version(),
                         bookmark: log.bookmark(newest.index)?,
+                        // The copy of a corrupt record fails, and is repeated after its repair.
+                        stamp: reads::stamp(&shared, newest.offset()).unwrap_or_default(),
                     };
                     return Ok((newest, opened, origin));
                 }

@@ -91,6 +91,10 @@ impl<L: Log> Journal for Replica<L> {
         Box::pin(ready(reads::message_id(&self.shared, offset)))
     }
 
+    fn stamp(&self, offset: Offset) -> Result<Option<u64>, Fault> {
+        reads::stamp(&self.shared, offset)
+    }
+
     fn head(&self, level: ReadLevel) -> BoxFuture<'_, Result<Position, Fault>> {
         if level != ReadLevel::Linearizable {
             return Box::pin(ready(Ok(self.position())));

@@ -1,12 +1,15 @@
 //! Reads: from memory under the lock, from disk without it.
 
-use catga_core::{Fault, FaultCode, MessageId, Offset, RecordedEvent, StreamName, StreamSlice};
-use catga_engine::RecordHead;
+use catga_core::{
+    Fault, FaultCode, MessageId, Offset, RecordedEvent, StreamName, StreamSlice, payload_hash,
+};
+use catga_engine::{Effect, RecordHead};
 
 use super::shared::ReplicaShared;
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::heads::{MarkLookups, RecordLookup, record_head};
 use crate::storage::history::History;
+use crate::storage::numbers;
 use crate::{Annotation, EventScan, Filter, Page, RecordPage, RecordedOutcome};
 
 pub(super) fn outcome(shared: &ReplicaShared, offset: Offset) -> Result<RecordedOutcome, Fault> {
@@ -25,6 +28,16 @@ pub(super) fn annotated_outcome(
 pub(super) fn message_id(shared: &ReplicaShared, offset: Offset) -> Result<MessageId, Fault> {
     let recent = |history: &History, offset| Some(history.ids(offset)?.0);
     effect(shared, offset, recent, |older, offset| Ok(older.record(offset)?.effect.id))
+}
+
+/// See [`Journal::stamp`](crate::Journal::stamp). Backups store it, so it must never change.
+pub(super) fn stamp(shared: &ReplicaShared, offset: Offset) -> Result<Option<u64>, Fault> {
+    if offset == Offset::ZERO {
+        return Ok(None);
+    }
+    let durable = |older: &DurableState, offset| Ok(older.record(offset)?.effect);
+    let Effect { id, at, .. } = effect(shared, offset, History::effect, durable)?;
+    Ok(Some(payload_hash(&numbers::encode(&[id.session.0, id.sequence, at.as_millis()]))))
 }
 
 /// The digest of the command whose effect is at `offset`.

@@ -1,5 +1,7 @@
 //! Personal data is encrypted wherever it is stored, and cannot be decrypted once the person is erased.
 
+mod copies;
+
 use std::error::Error;
 use std::fs;
 use std::path::Path;

@@ -44,3 +44,26 @@ fn golden_bucket_restores_also_as_a_directory() {
         }
     });
 }
+
+/// `GOLDEN_STAMPS=DIR` writes the directory.
+#[test]
+fn golden_stamps_match_their_journal() {
+    catga_testkit::run(1, async |host| {
+        let mut dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/stamps");
+        let disk: Arc<dyn Files> = Arc::new(Disk);
+        if let Some(new) = std::env::var_os("GOLDEN_STAMPS") {
+            dir = new.into();
+            let fixture = Fixture::new(1).await;
+            let list = bucket_in(&dir).erased_updated(&disk, &*fixture.replica).await;
+            let into = bucket_in(&dir).with_erased(list.expect("a list"));
+            fixture.try_back_up(into).await.expect("a backup");
+        }
+        let whole = bucket_in(&dir).whole(&disk, Which::Latest).expect("it is whole");
+        whole.restore(&host.files(), "/data".as_ref(), 7).await.expect("restored");
+        let (journal, backup) = (open(&host, 7).await.expect("it opens"), whole.backup());
+        assert!(backup.stamp.is_some());
+        assert_eq!(journal.stamp(backup.position.offset), Ok(backup.stamp));
+        let list = whole.erased_people().expect("read").checked(&*journal).await.expect("read");
+        assert_eq!(list.upto(7), backup.position.offset);
+    });
+}

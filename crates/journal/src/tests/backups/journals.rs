@@ -1,6 +1,7 @@
 //! A directory with the backups of several journals.
 
 use super::*;
+use crate::tests::model::{self, Model};
 
 #[test]
 fn backups_of_another_journal_are_kept_and_reported() {
@@ -31,5 +32,25 @@ fn backups_of_another_journal_are_kept_and_reported() {
         }
         let last = other.backup(Backups::new(DIR).keep(1), Offset::ZERO).await.expect("a backup");
         assert_eq!(fixture.pieces().len() as u64, last.pieces);
+    });
+}
+
+#[test]
+fn stamps_differ_between_effects_and_outlast_checkpoints_and_compactions() {
+    catga_testkit::run(1, async |host| {
+        let mut model = Model::new(model::open(&host, model::on_disk(&host)).await, 1).await;
+        model.append(60).await;
+        let (journal, last) = (model.journal.clone(), model.journal.applied().get());
+        let stamps = || -> Vec<_> {
+            (1..=last.0).map(|it| journal.stamp(Offset(it)).expect("readable")).collect()
+        };
+        let before = stamps();
+        assert_eq!(before.iter().flatten().collect::<BTreeSet<_>>().len(), before.len());
+        model.forget_all().await;
+        model.checkpoint().await;
+        model.request_compactions().await;
+        host.advance(Duration::from_secs(60)).await;
+        assert!(journal.checkpoint().compacted > 0);
+        assert_eq!(stamps(), before);
     });
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_config::BackupSettings;
-use catga_core::Offset;
+use catga_core::{Fault, Offset};
 use catga_engine::COMPACT_STORAGE;
 use catga_host::{Backoff, timeout};
 use prometheus_client::metrics::gauge::Gauge;
@@ -73,15 +73,13 @@ pub(super) struct BackupTimer {
     schedule: BackupSchedule,
     current: Gauge,
     had_backups: bool,
-    /// True once a backup had effects that this journal lacks. Its later effects are then not those of the original.
-    has_diverged: bool,
 }
 
 impl BackupTimer {
     pub(super) fn new(maker: Arc<BackupMaker>, schedule: BackupSchedule) -> Self {
         let help = "Time up to which the scheduled backups are known to have everything";
         let current = maker.metrics.add("backup_current_timestamp", help, Some(Unit::Seconds));
-        Self { maker, schedule, current, had_backups: false, has_diverged: false }
+        Self { maker, schedule, current, had_backups: false }
     }
 
     pub(super) async fn run(mut self) {
@@ -123,9 +121,7 @@ impl BackupTimer {
             let election = leadership_changed(&*node.journal, changes);
             let waiting = unless(election, node.host.sleep(pause));
             drop(round);
-            if unless(maker.made_on_request.notified(), waiting).await.is_none() {
-                self.has_diverged = false;
-            }
+            unless(maker.made_on_request.notified(), waiting).await;
         }
     }
 
@@ -146,8 +142,10 @@ impl BackupTimer {
             let age_ms = node.host.wall_ms().abs_diff(backup.at.as_millis());
             every.saturating_sub(Duration::from_millis(age_ms))
         };
+        if let Some(newest) = &newest {
+            self.check_continues(newest).await.inspect_err(|_| maker.count(false))?;
+        }
         let backed_up = newest.as_ref().map_or(Offset::ZERO, |it| it.position.offset);
-        self.check_not_diverged(backed_up).await.inspect_err(|_| maker.count(false))?;
         let is_current = node.journal.applied().get() <= backed_up;
         if is_current {
             self.note_current(node.host.wall_ms());
@@ -165,17 +163,26 @@ impl BackupTimer {
         Ok(time_left(&made).max(every / 10))
     }
 
-    /// Fails in a copy of a data directory, which has the incarnation of its original.
-    async fn check_not_diverged(&mut self, backed_up: Offset) -> Result<(), String> {
-        let node = &self.maker.commands.node;
-        if node.journal.applied().get() < backed_up {
-            // Another node may lead by now.
-            let head = node.confirmed_head(node.limits.deadline).await;
-            self.has_diverged |= head.map_err(|fault| fault.to_string())?.offset < backed_up;
+    /// Fails unless the journal has the last effect of `backup`. The incarnation does not show that, since a copy of a
+    /// data directory has that of its original.
+    async fn check_continues(&self, backup: &Backup) -> Result<(), String> {
+        let (node, end) = (&self.maker.commands.node, backup.position.offset);
+        let failed = |fault: Fault| fault.to_string();
+        // Another node may lead by now.
+        let is_long_enough = node.journal.applied().get() >= end
+            || node.confirmed_head(node.limits.deadline).await.map_err(failed)?.offset >= end;
+        if is_long_enough
+            && (backup.stamp.is_none()
+                || backup.stamp == node.journal.stamp(end).map_err(failed)?)
+        {
+            return Ok(());
         }
-        let why = "its backups have effects that this journal lacks, so this node runs on an older copy of its data. \
-                   Stop it, and restore a backup. If this is a trial, remove `backup.every` (BACKUP_EVERY)";
-        if self.has_diverged { Err(why.to_owned()) } else { Ok(()) }
+        Err(format!(
+            "its newest backup, {} of {}, has effects that this journal lacks, so this node runs on an older copy of \
+             its data, or a copy has made that backup. Stop this node, and restore a backup. If its data is the right \
+             one, run `backup` once. If this is a trial, remove `backup.every` (BACKUP_EVERY)",
+            backup.number, backup.at
+        ))
     }
 
     fn interval(&self) -> Duration {

@@ -26,6 +26,7 @@ pub(crate) struct BackupOrigin {
     pub(crate) at: Timestamp,
     pub(crate) engine_version: u32,
     pub(crate) bookmark: Option<Bytes>,
+    pub(crate) stamp: Option<u64>,
 }
 
 /// Returns an error once the backup is cancelled.
@@ -110,6 +111,7 @@ impl BackupStore {
             erased: 0,
             is_thinned: self.options.is_thinned,
             bookmark: origin.bookmark.clone(),
+            stamp: origin.stamp,
         }
     }
 

@@ -29,6 +29,9 @@ pub struct Backup {
     pub attached: Vec<String>,
     /// The views that it neither has nor can rebuild.
     pub lacking: Vec<String>,
+    /// The [stamp](crate::Journal::stamp) of its last effect, if it has recorded one.
+    #[doc(hidden)]
+    pub stamp: Option<u64>,
 }
 
 /// Selects a backup in a directory.

@@ -48,8 +48,11 @@ impl Backups {
         }
         let list = read(&store)?;
         let incarnation = (!list.is_empty()).then_some(list.position.0);
-        if incarnation == Some(journal.incarnation()) && list.position.1 < last {
-            merge(&store, list.with_later(journal).await?).await?;
+        if incarnation == Some(journal.incarnation()) {
+            let list = list.checked(journal).await?;
+            if list.position.1 < last {
+                merge(&store, list.with_later(journal).await?).await?;
+            }
         }
         Ok(incarnation)
     }
@@ -101,7 +104,10 @@ impl Lists {
     fn add(&mut self, store: &BackupStore, name: String) -> Result<bool, SegmentError> {
         match read_one(store, &name) {
             Ok(None) => return Ok(false),
-            Ok(Some(list)) => self.people.extend(list.ids, list.position),
+            Ok(Some(list)) => {
+                self.people.extend(list.ids, list.position);
+                self.people.stamp = list.stamp;
+            }
             Err(error) if error.is_corruption() => self.corrupt = Some(error),
             Err(error) => return Err(error),
         }

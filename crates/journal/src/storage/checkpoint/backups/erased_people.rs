@@ -2,7 +2,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use catga_core::sorted::VecSet;
-use catga_core::{Offset, payload_hash, person_record};
+use catga_core::{Offset, ReadLevel, payload_hash, person_record};
 use catga_host::Files;
 use prost::Message;
 
@@ -30,6 +30,8 @@ pub(super) const OF_NODE: &str = "erased-since-";
 pub struct ErasedPeople {
     /// The incarnation of the journal, and the offset up to which the list has its erasures.
     pub(super) position: (u64, Offset),
+    /// The [stamp](Journal::stamp) of the effect at that offset.
+    pub(super) stamp: Option<u64>,
     pub(super) ids: VecSet<String>,
 }
 
@@ -41,6 +43,8 @@ struct ListMessage {
     offset: u64,
     #[prost(string, repeated, tag = "3")]
     ids: Vec<String>,
+    #[prost(fixed64, optional, tag = "4")]
+    stamp: Option<u64>,
 }
 
 impl ErasedPeople {
@@ -76,23 +80,41 @@ impl ErasedPeople {
     ) -> Result<Option<u64>, BackupError> {
         let path = dir.join(format!("{OF_NODE}{:016x}", payload_hash(node.as_bytes())));
         let list = Self::read(files, dir)?;
-        let (incarnation, backed_up) = list.position;
+        let (incarnation, _) = list.position;
         if list.is_empty() || incarnation != journal.incarnation() {
             return Ok((!list.is_empty()).then_some(incarnation));
         }
         let own = Self::read_file(files, &path);
-        let (is_corrupt, mut own) = (own.is_err(), Self::rebuilt_if_corrupt(own)?);
-        own.position = (incarnation, own.upto(incarnation).max(backed_up));
+        let (is_corrupt, own) = (own.is_err(), Self::rebuilt_if_corrupt(own)?);
+        let (list, mut own) = (list.checked(journal).await?, own.checked(journal).await?);
+        if own.position < list.position {
+            (own.position, own.stamp) = (list.position, list.stamp);
+        }
         if is_corrupt || own.position.1 < last {
             own.with_later(journal).await?.write_file(files, &path).await?;
         }
         Ok(Some(incarnation))
     }
 
+    /// Keeps the position only if `journal` has the same effect there. Otherwise another copy of its data directory may
+    /// have written the list, which then covers no part of this journal.
+    pub(crate) async fn checked(mut self, journal: &dyn Journal) -> Result<Self, BackupError> {
+        let upto = self.upto(journal.incarnation());
+        if journal.applied().get() < upto {
+            // A follower may only lag. If it cannot catch up, it reads more of its history than needed.
+            _ = journal.head(ReadLevel::Linearizable).await;
+        }
+        let is_applied = upto > Offset::ZERO && upto <= journal.applied().get();
+        if !is_applied || journal.stamp(upto)? != self.stamp {
+            (self.position, self.stamp) = ((journal.incarnation(), Offset::ZERO), None);
+        }
+        Ok(self)
+    }
+
     pub(super) async fn with_later(self, journal: &dyn Journal) -> Result<Self, BackupError> {
         const PAGE: usize = 500;
-        let (mut list, incarnation, mut later) = (self, journal.incarnation(), Vec::new());
-        let (category, mut after) = (person_record(""), list.upto(incarnation));
+        let (mut list, mut later) = (self.checked(journal).await?, Vec::new());
+        let (category, (incarnation, mut after)) = (person_record(""), list.position);
         while after < journal.applied().get() {
             let page = journal
                 .page(after, &Filter::Names(&[Self::EVENT, Self::MESSAGE_EVENT]), PAGE)
@@ -103,6 +125,7 @@ impl ErasedPeople {
             after = page.upto;
         }
         list.extend(later, (incarnation, after));
+        list.stamp = journal.stamp(after)?;
         Ok(list)
     }
 
@@ -140,6 +163,7 @@ impl ErasedPeople {
             .map_err(|_| SegmentError::Foreign { path, what: "cannot decode the list" })?;
         let mut people = Self::default();
         people.extend(list.ids, (list.incarnation, Offset(list.offset)));
+        people.stamp = list.stamp;
         Ok(people)
     }
 
@@ -179,7 +203,8 @@ impl ErasedPeople {
 
     pub(super) fn encode(&self) -> Vec<u8> {
         let (incarnation, offset) = self.position;
-        ListMessage { incarnation, offset: offset.0, ids: self.ids.to_vec() }.encode_to_vec()
+        ListMessage { incarnation, offset: offset.0, ids: self.ids.to_vec(), stamp: self.stamp }
+            .encode_to_vec()
     }
 
     /// Removes the list from `dir`.
@@ -218,7 +243,9 @@ impl ErasedPeople {
         (incarnation, upto): (u64, Offset),
     ) {
         self.add(ids.into_iter().gather());
-        self.position = (incarnation, upto);
+        if self.position != (incarnation, upto) {
+            (self.position, self.stamp) = ((incarnation, upto), None);
+        }
     }
 
     /// Sorts all at once, since each single insertion would move the later ids.

@@ -27,6 +27,7 @@ fn backup(choices: &mut Choices<'_>) -> BackupManifest {
         erased: choices.number(),
         is_thinned: choices.flip(),
         bookmark: choices.flip().then(|| "bookmark".into()),
+        stamp: choices.flip().then(|| choices.number()),
     }
 }
 

@@ -33,6 +33,8 @@ pub(crate) struct BackupManifest {
     pub(super) is_thinned: bool,
     /// Where a log on a server continues after the checkpoint.
     pub(super) bookmark: Option<Bytes>,
+    /// The [stamp](crate::Journal::stamp) of the last effect; none in the backups of builds that did not record it.
+    pub(super) stamp: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +73,8 @@ struct BackupMessage {
     is_thinned: bool,
     #[prost(bytes = "bytes", optional, tag = "13")]
     bookmark: Option<Bytes>,
+    #[prost(fixed64, optional, tag = "14")]
+    stamp: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -110,6 +114,7 @@ impl BackupManifest {
             new_bytes: self.new.1,
             attached: self.attached.iter().map(|(name, _)| name.clone()).gather(),
             lacking: self.lacking.clone(),
+            stamp: self.stamp,
         }
     }
 
@@ -147,6 +152,7 @@ impl BackupManifest {
             lacking: self.lacking.clone(),
             is_thinned: self.is_thinned,
             bookmark: self.bookmark.clone(),
+            stamp: self.stamp,
         };
         message.encode_to_vec()
     }
@@ -168,6 +174,7 @@ impl BackupManifest {
             erased: message.erased,
             is_thinned: message.is_thinned,
             bookmark: message.bookmark,
+            stamp: message.stamp,
         };
         for file in message.files {
             backup.files.push(decode_pieces(&file.pieces)?);
