@@ -187,6 +187,10 @@ failpoints! {
     TokenIgnoresClock = "token-ignores-clock",
     /// A pass of the dashboard works after a restore.
     PassOutlivesRestore = "pass-outlives-restore",
+    /// The copy of a view is used again although events after it are forgotten.
+    OutdatedViewCopy = "outdated-view-copy",
+    /// A backup in a bucket lists no erased people.
+    BucketWithoutErasures = "bucket-without-erasures",
 }
 
 impl Failpoint {

@@ -21,6 +21,60 @@ pub trait Observer: Send + Sync {
 
     /// A leader has found that a follower lacks entries that it acknowledged.
     fn entries_lost(&self) {}
+
+    /// A node has reached `probe`.
+    #[doc(hidden)]
+    fn reached(&self, probe: Probe) {
+        let _ = probe;
+    }
+
+    /// The bytes that replace `threshold`, if the simulated data is too small for the real one.
+    #[doc(hidden)]
+    fn threshold(&self, threshold: Threshold) -> Option<usize> {
+        let _ = threshold;
+        None
+    }
+}
+
+/// Work that no answer of a node shows, and that a simulation must reach.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Probe {
+    CompressedSegment,
+    DroppedWrite,
+    MergedSegment,
+    WroteStreamedState,
+    ReadStreamedState,
+    ReadSeveralFrames,
+    RestoredView,
+    FetchedView,
+}
+
+impl Probe {
+    /// Tells the observer of this thread, if `is_reached`.
+    #[inline]
+    pub fn report_if(self, is_reached: bool) {
+        if is_reached {
+            show(|observer| observer.reached(self));
+        }
+    }
+}
+
+/// A size at which the checkpoint of a projection takes another form.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Threshold {
+    LargeState,
+    Frame,
+}
+
+impl Threshold {
+    /// Returns `bytes`, unless the observer of this thread replaces them.
+    #[inline]
+    pub fn or(self, mut bytes: usize) -> usize {
+        show(|observer| bytes = observer.threshold(self).unwrap_or(bytes));
+        bytes
+    }
 }
 
 #[cfg(feature = "failpoints")]

@@ -16,9 +16,10 @@ use super::disk::ReplicaDisk;
 use super::dyn_log::DynLog;
 use super::reads;
 use super::shared::ReplicaShared;
+use crate::observed::Probe;
 use crate::storage::archive::{Form, RewrittenSegment, SealedSegment, SegmentName};
 use crate::storage::checkpoint::{DurableState, storage_fault};
-use crate::storage::compaction::{CompactionRequest, PlanReader, REQUESTS};
+use crate::storage::compaction::{CompactionRequest, Fate, PlanReader, REQUESTS};
 use crate::storage::record::Record;
 use crate::storage::segment::{AtPath, SegmentError};
 
@@ -219,6 +220,7 @@ async fn compact(
             SegmentError::foreign(&path, "cannot decode one of its records")
         })?;
         let removal = plan.next(&record);
+        Probe::DroppedWrite.report_if(removal.writes.contains(&Fate::Removed));
         Ok(if record.remove(offset, &removal) { record.encode() } else { bytes })
     });
     let name = SegmentName { first: request.first, generation };
@@ -237,6 +239,7 @@ async fn compact(
         return replaced;
     }
     disk.compacted.fetch_add(1, Ordering::Relaxed);
+    Probe::MergedSegment.report_if(sources.len() > 1);
     let (CompactionRequest { first, last, .. }, bytes) = (request, rewritten.sealed.length);
     let former_bytes: u64 = sources.iter().map(|source| source.length).sum();
     tracing::info!(node = %shared.node, first, last, former_bytes, bytes, "compacted a history segment");

@@ -10,6 +10,7 @@ use catga_host::{Backoff, timeout};
 use super::background::behind;
 use super::disk::ReplicaDisk;
 use super::shared::ReplicaShared;
+use crate::observed::Probe;
 use crate::storage::archive::{Form, RewrittenSegment, SealedSegment};
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::segment::AtPath;
@@ -100,6 +101,7 @@ async fn compress(
     let compressed = archive.compress(&source, &|| disk.check_open().is_ok()).await;
     let compressed = compressed.map_err(storage_fault)?;
     let replaced = replace(shared, disk, &source, &compressed).await;
+    Probe::CompressedSegment.report_if(replaced == Ok(true));
     if replaced != Ok(true) {
         archive.discard(&compressed);
         return replaced;

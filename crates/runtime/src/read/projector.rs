@@ -24,6 +24,7 @@ use catga_core::{
     panic_message,
 };
 use catga_host::{BoxFuture, Host, Task, timeout};
+use catga_journal::observed::Threshold;
 use catga_journal::{Journal, Watermark};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
@@ -46,7 +47,9 @@ const CHUNK: usize = 64;
 
 /// A state of this size takes some milliseconds to encode. Folding, and all commands that wait for the
 /// view, would stop meanwhile. So it is saved from a copy, and streamed.
-const LARGE: u64 = 1 << 20;
+fn large_bytes() -> u64 {
+    Threshold::LargeState.or(1 << 20) as u64
+}
 
 /// The bytes of one read or write of a streamed state.
 const BUFFER_BYTES: usize = 64 << 10;

@@ -13,6 +13,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_core::{Offset, StreamName};
 use catga_host::BoxFuture;
+use catga_journal::ErasedPeople;
+use catga_journal::failpoints::Failpoint;
 use tokio::sync::{RwLock, RwLockWriteGuard};
 
 pub(crate) use self::recovery::Recovery;
@@ -77,6 +79,9 @@ impl ViewCopies {
                 if !is_complete {
                     lacking.push(provenance.to_string());
                 }
+            }
+            if Failpoint::BucketWithoutErasures.is_active() && into.objects().is_some() {
+                into = into.with_erased(ErasedPeople::default());
             }
             let backup = self.node.journal.backup(into.lacking(lacking), head);
             // A backup must not keep a dropped node open.

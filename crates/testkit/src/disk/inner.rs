@@ -29,6 +29,8 @@ pub(super) struct DiskInner {
     pub(super) capacity_bytes: u64,
     pub(super) copies_on_write: bool,
     pub(super) read_only: bool,
+    /// The directories in which files have a real path.
+    pub(super) real_dirs: &'static [&'static str],
     pub(super) sync_time: RangeInclusive<Duration>,
     pub(super) syncs_begun: u64,
     /// The running syncs by id.
@@ -50,6 +52,7 @@ impl DiskInner {
             capacity_bytes: 1 << 40,
             copies_on_write: false,
             read_only: false,
+            real_dirs: &[],
             sync_time: Duration::ZERO..=Duration::ZERO,
             syncs_begun: 0,
             syncs: BTreeMap::new(),

@@ -104,6 +104,13 @@ impl SimDisk {
         self.inner.lock().read_only = read_only;
     }
 
+    /// Makes each path in `dirs` its own [real path](catga_host::Files::real_path), for a simulated database that opens
+    /// its files on this disk. A real database would open them on the real one.
+    #[doc(hidden)]
+    pub fn set_real_dirs(&self, dirs: &'static [&'static str]) {
+        self.inner.lock().real_dirs = dirs;
+    }
+
     /// Sets the duration of syncs. At zero, a sync needs no runtime.
     pub fn set_sync_time(&self, range: RangeInclusive<Duration>) {
         self.inner.lock().sync_time = range;

@@ -1,5 +1,5 @@
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use catga_host::{BoxFuture, File, Files, Lock, Open};
@@ -136,6 +136,10 @@ impl Files for SimDisk {
             return Err(io_error(io::ErrorKind::WouldBlock, &path));
         }
         Ok(Lock::new(SimLock { disk: self.clone(), path, generation: inner.generation }))
+    }
+
+    fn real_path(&self, path: &Path) -> Option<PathBuf> {
+        self.inner.lock().real_dirs.iter().any(|dir| path.starts_with(dir)).then(|| path.to_owned())
     }
 
     fn space(&self, dir: &Path) -> io::Result<u64> {

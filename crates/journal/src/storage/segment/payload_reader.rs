@@ -9,6 +9,7 @@ use crc32c::crc32c_append;
 use super::frame::{FRAME_BYTES, FrameHead, checksum, frame_end};
 use super::payload_writer::CONTINUED;
 use super::{FileKind, Head, SegmentError, SegmentReader};
+use crate::observed::Probe;
 
 /// Reads the payload of a [`PayloadWriter`](super::PayloadWriter) or of [`write_whole`](super::write_whole) piece by
 /// piece. It has no buffer.
@@ -64,6 +65,7 @@ impl PayloadReader {
                 break;
             }
         }
+        Probe::ReadSeveralFrames.report_if(parts.len() > 1);
         match file.len()? {
             len if len == at => Ok(Some(Self { file, parts, error: None })),
             len => Err(file.corrupt(len, "the file does not end after its frame")),

@@ -11,6 +11,7 @@ use super::head::HEAD_BYTES;
 use super::{
     AtPath, FileKind, FrameKind, Head, PAYLOAD_MAX, SYNC_BYTES, SegmentError, remove_if_found,
 };
+use crate::observed::Threshold;
 
 /// The kind of each frame of a payload but the last, so that a file which ends after one is known to be truncated.
 pub(super) const CONTINUED: FrameKind = FrameKind(FrameKind::OWNER.0 + 1);
@@ -56,7 +57,7 @@ impl PayloadWriter {
             path: path.to_owned(),
             full: Vec::new(),
             last: Part { at: HEAD_BYTES as u64, len: 0, checksum: 0 },
-            frame_max: PAYLOAD_MAX,
+            frame_max: Threshold::Frame.or(PAYLOAD_MAX),
             unsynced: Some(0),
             syncing: None,
             error: None,

@@ -23,7 +23,7 @@ use super::erased::{Saved, unreadable};
 use super::forced_pace::ForcedPace;
 use super::restoring::{Stored, restore};
 use super::stored_state::StoredState;
-use super::{ErasedProjection, LARGE};
+use super::{ErasedProjection, large_bytes};
 use crate::read::panics::{caught, unless_panicked};
 use crate::read::provenance::{Doubt, Proof, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
@@ -134,7 +134,7 @@ impl Checkpointer {
     }
 
     fn has_large_copy(&self) -> bool {
-        self.has_copy.load(Ordering::Relaxed) && self.bytes() >= Some(LARGE)
+        self.has_copy.load(Ordering::Relaxed) && self.bytes() >= Some(large_bytes())
     }
 
     /// Why checkpoints keep failing, for the health of the node.
@@ -165,7 +165,7 @@ impl Checkpointer {
     /// Begins a checkpoint and returns once folding may continue.
     ///
     /// A small state is encoded before this returns, since a fold that waits for the lock would block a runtime thread
-    /// and all readers. A [large](LARGE) state is not locked: its last checkpoint is restored into a copy, which folds
+    /// and all readers. A [large](large_bytes) state is not locked: its last checkpoint is restored into a copy, which folds
     /// the events since. That takes longer and doubles the memory use.
     pub(super) async fn save(self: &Arc<Self>, host: &Arc<dyn Host>) {
         let len = self.schedule.lock().begin(host.now());
@@ -176,7 +176,7 @@ impl Checkpointer {
         let Ok(lock) = Arc::clone(&self.write_lock).try_lock_owned() else { return };
         // Set before the result is known, since a failure does not wake an idle projector.
         self.schedule.lock().set_retry(Some(retry_pause(len)));
-        if len >= LARGE {
+        if len >= large_bytes() {
             let (this, clock, began) = (Arc::clone(self), Arc::clone(host), host.now());
             let task = async move {
                 Arc::clone(&this).save_copy(lock).await;
@@ -272,7 +272,7 @@ impl Checkpointer {
     pub(super) async fn draft(&self, copy: Option<&dyn ErasedProjection>) -> Drafted {
         let cell = copy.unwrap_or(&*self.cell);
         if self.can_stream.load(Ordering::Relaxed)
-            && unless_panicked(|| Some(cell.streamed_len(LARGE))) >= Some(LARGE)
+            && unless_panicked(|| Some(cell.streamed_len(large_bytes()))) >= Some(large_bytes())
         {
             *self.save_error.lock() = None;
             let mut file = self.store.create(&self.key).await.map_err(|error| error.to_string())?;
@@ -388,5 +388,5 @@ impl Checkpointer {
 }
 
 fn retry_pause(state_bytes: u64) -> Duration {
-    if state_bytes >= LARGE { LARGE_RETRY_PAUSE } else { Duration::ZERO }
+    if state_bytes >= large_bytes() { LARGE_RETRY_PAUSE } else { Duration::ZERO }
 }

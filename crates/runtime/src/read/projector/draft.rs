@@ -4,6 +4,7 @@
 use std::io::{BufWriter, Write};
 
 use catga_core::Offset;
+use catga_journal::observed::Probe;
 use catga_journal::segment::{FileKind, PayloadWriter};
 
 use super::erased::{Hashes, Saved};
@@ -78,12 +79,12 @@ impl Draft {
             Self::Streamed(mut file, _, written) => {
                 file.finish(FileKind::View, place).await.map_err(|error| error.to_string())?;
                 let read = read_back(cell, store, key).map_err(|error| error.to_string())?;
-                Ok(read.filter(|(read, _)| read.value == written.value).map(
-                    |(read, has_unsaved)| {
-                        let is_lossy = was_lossy || read.debug != written.debug;
-                        Finished { file: *file, is_lossy, shows_loss: is_lossy && has_unsaved }
-                    },
-                ))
+                let read = read.filter(|(read, _)| read.value == written.value);
+                Probe::WroteStreamedState.report_if(read.is_some());
+                Ok(read.map(|(read, has_unsaved)| {
+                    let is_lossy = was_lossy || read.debug != written.debug;
+                    Finished { file: *file, is_lossy, shows_loss: is_lossy && has_unsaved }
+                }))
             }
         }
     }

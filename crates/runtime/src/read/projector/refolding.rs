@@ -12,7 +12,7 @@ use catga_host::{AbortOnDrop, timeout};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::draft::Draft;
-use super::{Checkpointer, ErasedProjection, LARGE, PAGE, Projector};
+use super::{Checkpointer, ErasedProjection, PAGE, Projector, large_bytes};
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
@@ -187,7 +187,7 @@ impl Projector {
     /// Checks that the checkpoint leads to the same state as the events that are left, if it must. Blocks.
     async fn compare(&self, checkpointer: &Checkpointer, commands: &Commands) -> Result<(), Fault> {
         let Some(digest) = self.provenance.digest_to_compare() else { return Ok(()) };
-        let is_large = checkpointer.bytes() >= Some(LARGE);
+        let is_large = checkpointer.bytes() >= Some(large_bytes());
         let digest_of = |copy: Box<dyn ErasedProjection>| {
             if is_large && let Some(hash) = unless_panicked(|| copy.hashes()?.value) {
                 return Ok(Some(hash));

@@ -4,10 +4,11 @@ use std::io::BufReader;
 
 use bytes::Bytes;
 use catga_core::Offset;
+use catga_journal::observed::Probe;
 use catga_journal::segment::{PayloadReader, SegmentError};
 
 use super::erased::{Decoded, unreadable};
-use super::{BUFFER_BYTES, ErasedProjection, LARGE};
+use super::{BUFFER_BYTES, ErasedProjection, large_bytes};
 use crate::base::named_files::ReadError;
 use crate::read::panics::{caught, unless_panicked};
 use crate::read::provenance::Doubt;
@@ -37,7 +38,7 @@ impl StoredState {
         let mut may_stream = true;
         while let Some(file) = store.open(key)? {
             let (head, len) = (file.head(), file.unread());
-            let form = if may_stream && len >= LARGE {
+            let form = if may_stream && len >= large_bytes() {
                 // A corrupt length could make the program allocate so much that the process ends.
                 store.open(key)?.map_or(Ok(()), PayloadReader::finish)?;
                 // A `Deserialize` that needs borrowed bytes may hide its failure behind a default.
@@ -48,6 +49,7 @@ impl StoredState {
                 Some(Form::Encoded(read_rest(file)?))
             };
             if let Some(form) = form {
+                Probe::ReadStreamedState.report_if(matches!(form, Form::Decoded(_)));
                 let stamp = Some(head.note).filter(|stamp| *stamp != 0);
                 return Ok(Some(Self { offset: Offset(head.first), stamp, len, form }));
             }

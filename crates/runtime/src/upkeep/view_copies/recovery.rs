@@ -10,6 +10,7 @@ use std::time::Duration;
 use catga_core::{Fault, FaultCode, TableBackend};
 use catga_host::BoxFuture;
 use catga_journal::WholeBackup;
+use catga_journal::observed::Probe;
 
 use super::need::Need;
 use crate::base::context::NodeContext;
@@ -191,7 +192,11 @@ impl Recovery {
     ) -> Result<(), Vec<StartFault>> {
         let name = view.provenance();
         match (adopted, supply) {
-            (Ok(true), _) => tracing::info!("adopted a copy of {name}"),
+            (Ok(true), _) => {
+                Probe::RestoredView.report_if(matches!(supply, Supply::Backup));
+                Probe::FetchedView.report_if(matches!(supply, Supply::Members { .. }));
+                tracing::info!("adopted a copy of {name}");
+            }
             (Ok(false), _) => {}
             // A running node would forget events that the copy needs.
             (Err(CopyError::Unavailable(why)), Supply::Backup) => {

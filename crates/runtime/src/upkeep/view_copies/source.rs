@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use catga_core::{Offset, StreamName};
 use catga_host::File;
+use catga_journal::failpoints::Failpoint;
 use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;
@@ -147,7 +148,8 @@ impl Source {
         let (mut state, now) = (self.state.lock(), self.node.host.now());
         let needed = state.released.min(forgotten_upto);
         let copy = state.copies.last_mut()?;
-        (copy.covers >= needed && now < copy.protected_until + AGE_MAX).then(|| {
+        let is_current = copy.covers >= needed || Failpoint::OutdatedViewCopy.is_active();
+        (is_current && now < copy.protected_until + AGE_MAX).then(|| {
             copy.used_at = now;
             copy.clone()
         })
