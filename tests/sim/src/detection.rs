@@ -27,7 +27,11 @@ struct DetectedFailpoint {
 
 /// The failpoints of all scenarios.
 pub(crate) fn all() -> impl Iterator<Item = Failpoint> {
-    let later = Failpoint::OF_LEASES.into_iter().chain([Failpoint::PassOutlivesRestore]);
+    let later = Failpoint::OF_LEASES.into_iter().chain([
+        Failpoint::PassOutlivesRestore,
+        Failpoint::OutdatedViewCopy,
+        Failpoint::BucketWithoutErasures,
+    ]);
     Failpoint::ALL.into_iter().chain(Failpoint::OF_CALLS).chain(later)
 }
 
@@ -151,6 +155,10 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
             "tokens ignore the wall clock, so they fall after a restore"
         }
         Failpoint::PassOutlivesRestore => "a pass of the dashboard works after a restore",
+        Failpoint::OutdatedViewCopy => {
+            "the copy of a view is used again although events after it are forgotten"
+        }
+        Failpoint::BucketWithoutErasures => "a backup in a bucket lists no erased people",
         _ => return None,
     })
 }

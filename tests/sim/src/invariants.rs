@@ -53,7 +53,9 @@ pub(crate) use self::model::{check_model, check_refusals, check_repeated, missin
 pub(crate) use self::reads::{check_read, missing_order};
 pub(crate) use self::replies::check_own_reply;
 pub(crate) use self::resources::{MeasuredNode, check_resources};
-pub(crate) use self::retention::{Forgettable, check_history_of, check_no_secret, check_people};
+pub(crate) use self::retention::{
+    Forgettable, check_history_of, check_no_secret, check_people, has_secret,
+};
 pub(crate) use self::sagas::{
     check_order, check_own_results, check_same_request, check_signals, check_steps, check_tickets,
 };

@@ -3,7 +3,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use catga_core::{NewEvent, NodeName, Offset};
 use catga_engine::{Engine, Limits, MemoryState};
-use catga_journal::observed::Observer;
+use catga_journal::observed::{Observer, Probe, Threshold};
 use catga_journal::{Delivered as Entry, LogIndex};
 use parking_lot::Mutex;
 
@@ -23,6 +23,8 @@ pub(crate) struct Monitor {
     seen: Mutex<MonitorState>,
     history: OnceLock<Arc<Mutex<History>>>,
     holdings: OnceLock<Arc<Holdings>>,
+    /// The bytes of a large state, and those of a frame of its checkpoint.
+    thresholds: OnceLock<(usize, usize)>,
 }
 
 #[derive(Debug, Default)]
@@ -40,7 +42,8 @@ impl Monitor {
     /// Violations are reported to `oracle`.
     pub(crate) fn new(oracle: &Arc<Oracle>, limits: Limits) -> Arc<Self> {
         let (oracle, seen, history) = (Arc::clone(oracle), Mutex::default(), OnceLock::new());
-        Arc::new(Self { oracle, limits, seen, history, holdings: OnceLock::new() })
+        let (holdings, thresholds) = Default::default();
+        Arc::new(Self { oracle, limits, seen, history, holdings, thresholds })
     }
 
     /// Adds each effect that counts to `history`.
@@ -51,6 +54,11 @@ impl Monitor {
     /// Shows each applied entry to `holdings`.
     pub(crate) fn follow_leases(&self, holdings: Arc<Holdings>) {
         self.holdings.get_or_init(|| holdings).follow(self.limits);
+    }
+
+    /// Makes the nodes stream the states of projections from `large_bytes` on, and write frames of `frame_bytes`.
+    pub(crate) fn lower_thresholds(&self, large_bytes: usize, frame_bytes: usize) {
+        self.thresholds.get_or_init(|| (large_bytes, frame_bytes));
     }
 
     /// Forgets the log, since a restored journal begins a new one.
@@ -125,6 +133,17 @@ impl Observer for Monitor {
     fn checkpoint(&self, node: &NodeName, index: LogIndex, engine: &Bytes) {
         let seen = &mut *self.seen.lock();
         self.check(seen.snapshots.written(node.as_str(), index, engine));
+    }
+
+    fn reached(&self, probe: Probe) {
+        if self.history.get().is_some() {
+            self.oracle.known.lock().coverage.workload.add(probe.into(), 1);
+        }
+    }
+
+    fn threshold(&self, threshold: Threshold) -> Option<usize> {
+        let (large_bytes, frame_bytes) = *self.thresholds.get()?;
+        Some(if threshold == Threshold::Frame { frame_bytes } else { large_bytes })
     }
 
     fn entries_lost(&self) {

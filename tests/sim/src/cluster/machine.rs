@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 
 use super::NODES;
 use super::endpoint::MachineEndpoint;
-use super::workload::Deployment;
+use super::workload::{Deployment, RESTORED};
 use crate::faulty_service::{NodeDeliveries, Observations};
 use crate::invariants::MeasuredNode;
 use crate::monitor::Monitor;
@@ -127,6 +127,8 @@ impl Machine {
 
     /// Makes the machine run the workload.
     pub(super) fn deploy(&self, deployment: &Arc<Deployment>) {
+        // The simulated database writes its copies there.
+        self.host.disk().set_real_dirs(&[DATA, RESTORED]);
         let database = Database::new(&deployment.world, &self.host);
         self.workload.get_or_init(|| (Arc::clone(deployment), database));
     }
@@ -266,7 +268,10 @@ impl Machine {
     pub(super) async fn wipe(&self) {
         self.end(false).await;
         self.host.disk().wipe();
-        self.workload.get().inspect(|(_, database)| database.wipe());
+        if let Some((deployment, database)) = self.workload.get() {
+            database.wipe();
+            deployment.view_excuses.lock().note_disturbed_join(self.number);
+        }
         self.observations.deliveries(&self.name(), |local| *local = NodeDeliveries::default());
         self.replaced.fetch_add(1, Ordering::Relaxed);
     }

@@ -9,6 +9,7 @@ mod disturbance;
 mod file_faults;
 mod inspection;
 mod load;
+mod view_excuses;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use fastrand::Rng;
 use futures_util::FutureExt;
 use futures_util::future::{Either, join_all, select};
 
-pub(super) use self::deployment::Deployment;
+pub(super) use self::deployment::{Deployment, RESTORED};
 use self::disturbance::Disturbance;
 use self::file_faults::FileFaults;
 use self::inspection::{Inspection, Phase};
@@ -68,6 +69,10 @@ impl ClusterSimulation {
         self.monitor.keep_history(Arc::clone(&world.history));
         if world.has(Feature::Leases) {
             self.monitor.follow_leases(Arc::clone(&world.holdings));
+        }
+        if world.has(Feature::Accounts) && rng.bool() {
+            // The state of the largest projection grows to about 100 bytes.
+            self.monitor.lower_thresholds(rng.usize(1..48), rng.usize(16..64));
         }
         let deployment = Arc::new(Deployment::new(log, world, 4096 << rng.u32(0..=3)));
         for machine in &*self.machines {
@@ -160,6 +165,7 @@ impl<'a> WorkloadRun<'a> {
 
     async fn check_phases(self, answers: &Answers, rng: &mut Rng) -> Result<(), Violation> {
         Box::pin(Inspection { run: self, answers, phase: Phase::Healed }.check()).await?;
+        self.complete_views(answers, Phase::Healed).await?;
         if self.deployment.log == Log::Server {
             self.world().count(Case::CutLog, usize::from(self.deployment.server.ends().first > 1));
         }
@@ -169,13 +175,14 @@ impl<'a> WorkloadRun<'a> {
             self.world().count(Case::Downtime, 1);
         }
         self.power_off().await;
+        self.deployment.bucket.as_ref().inspect(|bucket| bucket.note_restart());
         self.simulation.host.sleep(if has_timer { DOWNTIME } else { Duration::ZERO }).await;
         self.start_and_inspect(answers, Phase::Restarted, rng.fork()).await?;
         self.simulation.monitor.replay()?;
         self.simulation.monitor.check_cost()?;
         if self.world().has(Feature::Backups) {
-            let (at_ms, kept) = backups::restore_one(self, &answers.backups, rng).await?;
-            self.start_and_inspect(answers, Phase::Restored { at_ms, kept }, rng.fork()).await?;
+            let restored = backups::restore_one(self, &answers.backups, rng).await?;
+            self.start_and_inspect(answers, restored, rng.fork()).await?;
         }
         Ok(())
     }
@@ -187,6 +194,11 @@ impl<'a> WorkloadRun<'a> {
         rng: Rng,
     ) -> Result<(), Violation> {
         let was_disturbed = FileFaults::new(self, rng).disturb_starts().await;
+        if let (Phase::Restored { machine: restored, .. }, true) = (phase, was_disturbed) {
+            let mut excuses = self.deployment.view_excuses.lock();
+            let numbers = self.simulation.machines_in_use().iter().map(|machine| machine.number);
+            numbers.filter(|it| *it != restored).for_each(|it| excuses.note_disturbed_join(it));
+        }
         self.start_all().await?;
         let inspect = || Box::pin(Inspection { run: self, answers, phase }.check());
         match inspect().await {
@@ -196,6 +208,28 @@ impl<'a> WorkloadRun<'a> {
                 inspect().await
             }
             inspected => inspected,
+        }?;
+        self.complete_views(answers, phase).await
+    }
+
+    /// Restarts each node that has failed to fetch a view, as the manual says. Its views must then be complete.
+    async fn complete_views(self, answers: &Answers, phase: Phase) -> Result<(), Violation> {
+        let curable = self.deployment.view_excuses.lock().curable();
+        let mut has_restarted = false;
+        for number in curable {
+            let machine = &self.simulation.machines[number];
+            let findings = machine.node().map(|node| node.health().findings).unwrap_or_default();
+            if findings.iter().any(|finding| finding.code == "view-incomplete") {
+                machine.host.trace().note("restarts to fetch its views");
+                machine.drain().await;
+                self.start_all().await?;
+                has_restarted = true;
+            }
+            self.deployment.view_excuses.lock().note_cured(number);
         }
+        if has_restarted {
+            Box::pin(Inspection { run: self, answers, phase }.check()).await?;
+        }
+        Ok(())
     }
 }

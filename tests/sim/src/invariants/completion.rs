@@ -38,6 +38,8 @@ pub(crate) struct Excuses {
     pub(crate) features: Features,
     /// The node has begun without data, by a replacement, a restore or as a new member.
     pub(crate) began_empty: bool,
+    /// A new release, the restored backup or a fault may have left the node without a complete copy of a view.
+    pub(crate) may_lack_views: bool,
     /// A node has reported the downtime as not counted, after a fault during the starts.
     pub(crate) has_lost_downtime: bool,
     /// The operator has retried a dead letter of a table, whose rows are then stored after newer ones.
@@ -45,7 +47,7 @@ pub(crate) struct Excuses {
 }
 
 impl Excuses {
-    /// True if a reader may have begun after events were forgotten.
+    /// True if a subscriber may have begun after events were forgotten.
     pub(crate) fn may_miss_events(self) -> bool {
         self.features.has(Feature::Ending)
             && (self.began_empty || self.features.has(Feature::Releases))
@@ -56,7 +58,8 @@ impl Excuses {
 pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<String> {
     let has = |feature| excuses.features.has(feature);
     let is_explained = |finding: &Finding| match finding.code {
-        "view-incomplete" | "subscriber-missed-events" => excuses.may_miss_events(),
+        "view-incomplete" => has(Feature::Ending) && excuses.may_lack_views,
+        "subscriber-missed-events" => excuses.may_miss_events(),
         "view-unproven" => {
             excuses.has_retried_rows
                 && finding.parameters.get("table").is_some_and(|it| it == TABLE)

@@ -111,12 +111,13 @@ pub(crate) async fn check_people(
     Ok(Ok(()))
 }
 
+pub(crate) fn has_secret(file: &[u8]) -> bool {
+    memchr::memmem::find(&catga_journal::segment::decompressed(file), SECRET.as_bytes()).is_some()
+}
+
 pub(crate) fn check_no_secret(machine: &str, disk: &SimDisk) -> Result<(), Violation> {
-    let has_secret = |bytes: Vec<u8>| {
-        memchr::memmem::find(&catga_journal::segment::decompressed(&bytes), SECRET.as_bytes())
-            .is_some()
-    };
-    match disk.paths().into_iter().find(|path| disk.contents(path).is_ok_and(has_secret)) {
+    match disk.paths().into_iter().find(|path| disk.contents(path).is_ok_and(|it| has_secret(&it)))
+    {
         Some(path) => Err(Invariant::Retention
             .broken(format!("{} of {machine} has personal data in the clear", path.display()))),
         None => Ok(()),

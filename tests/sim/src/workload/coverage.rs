@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
+use catga_journal::observed::Probe;
 use serde::{Deserialize, Serialize};
 
 use super::features::{Feature, Features};
@@ -50,9 +51,24 @@ cases! {
     ForgottenEvent: "forgotten events", Some(Forgetting);
     IncompleteView: "incomplete views", Some(Forgetting);
     CompactedSegment: "compacted segments", Some(Compaction);
+    DroppedWrite: "dropped overwritten writes", Some(Compaction);
+    MergedSegment: "merged segments", Some(Compaction);
+    CompressedSegment: "compressed segments", Some(Accounts);
+    WroteStreamedState: "streamed checkpoints", Some(Accounts);
+    ReadStreamedState: "reads of streamed states", Some(Accounts);
+    ReadSeveralFrames: "reads of several frames", Some(Accounts);
+    FetchedView: "fetched views", Some(Forgetting);
+    FetchedTable: "fetched tables", Some(Tables);
     LoadedSnapshot: "decisions on a snapshot", Some(Snapshots);
     ErasedValue: "erased values", Some(Erasure);
     RestoredBackup: "restored backups", Some(Backups);
+    RestoredView: "restored views", Some(Backups);
+    RestoredTable: "restored tables", Some(Backups);
+    RestoredFromBucket: "restores from a bucket", Some(Backups);
+    ErasedByBucket: "erasures from a bucket", Some(Backups);
+    BucketOutage: "requests in an outage", Some(Backups);
+    LostBucketAnswer: "lost answers of a bucket", Some(Backups);
+    LateBucketWrite: "late writes to a bucket", Some(Backups);
     TakenMessage: "messages of inboxes", Some(Bridges);
     PublishedEvent: "events of outboxes", Some(Bridges);
     Upgrade: "upgrades", Some(Releases);
@@ -81,6 +97,21 @@ cases! {
     OutlivedFileFault: "outlived faults of files", None;
     LostTail: "lost tails", None;
     CutLog: "trimmed logs on a server", None;
+}
+
+impl From<Probe> for Case {
+    fn from(probe: Probe) -> Self {
+        match probe {
+            Probe::CompressedSegment => Self::CompressedSegment,
+            Probe::DroppedWrite => Self::DroppedWrite,
+            Probe::MergedSegment => Self::MergedSegment,
+            Probe::WroteStreamedState => Self::WroteStreamedState,
+            Probe::ReadStreamedState => Self::ReadStreamedState,
+            Probe::ReadSeveralFrames => Self::ReadSeveralFrames,
+            Probe::RestoredView => Self::RestoredView,
+            Probe::FetchedView => Self::FetchedView,
+        }
+    }
 }
 
 /// Counts that apply only to the workload.
@@ -145,8 +176,11 @@ impl WorkloadCoverage {
     pub(crate) fn rows(self) -> impl Iterator<Item = (&'static str, u64)> {
         let rows = CASES.iter().zip(self.cases).enumerate();
         rows.filter_map(move |(index, (&(title, feature), count))| {
+            let has_peers = Log::ALL.iter().any(|log| *log != Log::One && self.wants_log(*log));
+            let needs_peers = [Case::FetchedView, Case::FetchedTable].map(|case| case as usize);
             let is_wanted = match index >= Case::LostTail as usize {
                 true => self.wants_log(Log::Server),
+                false if needs_peers.contains(&index) && !has_peers => false,
                 false => feature.is_none_or(|feature| self.wants(feature)),
             };
             is_wanted.then_some((title, count))

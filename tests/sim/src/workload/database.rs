@@ -2,17 +2,23 @@
 //!
 //! A start replays them into a new database. A power cut loses some of those that were not synced.
 
+mod copies;
+
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 
-use catga::{Offset, SqlValue, Statement, TableBackend, TableError, TablePlace, TableStore};
+use catga::{
+    Offset, SqlValue, Statement, TableBackend, TableCopies, TableError, TablePlace, TableStore,
+};
 use catga_core::{Cancelled, RowSet, TableFuture, TableQuery};
 use catga_host::Host;
 use catga_sqlite::Sqlite;
 use catga_testkit::VirtualHost;
 use parking_lot::Mutex;
 
+pub(crate) use self::copies::CopiedTables;
 use super::coverage::Case;
 use super::releases::TABLE;
 use super::world::World;
@@ -36,6 +42,10 @@ struct TableFile {
 
 /// The name and the version of a table, and the incarnation of its journal.
 type FileName = (&'static str, u32, u64);
+
+fn file_name(place: &TablePlace) -> FileName {
+    (place.name, place.version, place.incarnation)
+}
 
 #[derive(Clone)]
 pub(crate) struct Database {
@@ -63,6 +73,20 @@ impl Database {
         self.files.lock().clear();
     }
 
+    /// Opens a new database with the `committed` transactions.
+    async fn replay(
+        &self,
+        place: &TablePlace,
+        committed: &[Transaction],
+    ) -> Result<Arc<dyn TableStore>, TableError> {
+        let rows = Sqlite.open(TablePlace::new(place.name, place.version, 0, place.schema)).await?;
+        for transaction in committed {
+            store(&*rows, transaction).await?;
+        }
+        let (database, name) = (self.clone(), file_name(place));
+        Ok(Arc::new(Store { database, name, rows, open: Mutex::default() }))
+    }
+
     /// Takes the time of a call, so that tables lag behind the journal.
     async fn delay(&self) {
         self.host.sleep(self.world.bank.draw_time(0..8)).await;
@@ -72,16 +96,14 @@ impl Database {
 impl TableBackend for Database {
     fn open(&self, place: TablePlace) -> TableFuture<'_, Result<Arc<dyn TableStore>, TableError>> {
         Box::pin(async move {
-            let name = (place.name, place.version, place.incarnation);
-            let in_memory = TablePlace::new(place.name, place.version, 0, place.schema);
-            let rows = Sqlite.open(in_memory).await?;
-            let committed = self.files.lock().entry(name).or_default().committed.clone();
-            for transaction in &committed {
-                store(&*rows, transaction).await?;
-            }
-            let store = Store { database: self.clone(), name, rows, open: Mutex::default() };
-            Ok(Arc::new(store) as _)
+            let committed =
+                self.files.lock().entry(file_name(&place)).or_default().committed.clone();
+            self.replay(&place, &committed).await
         })
+    }
+
+    fn copies(&self) -> Option<&dyn TableCopies> {
+        Some(self)
     }
 }
 
@@ -163,6 +185,10 @@ impl TableStore for Store {
             self.file(|file| file.synced = file.synced.max(committed));
             Ok(())
         })
+    }
+
+    fn write_copy(&self, copy: &Path) -> Result<(), TableError> {
+        self.database.write_copy(self.file(|file| file.committed.clone()), copy)
     }
 
     fn query<'a>(

@@ -13,6 +13,7 @@ use catga_testkit::VirtualHost;
 use parking_lot::Mutex;
 
 use super::coverage::Case;
+use super::database::CopiedTables;
 use super::features::{Feature, Features};
 use super::history::History;
 use super::shop::bank::Bank;
@@ -40,6 +41,9 @@ pub(crate) struct World {
     pub(crate) receipts: Mutex<BTreeSet<u64>>,
     /// For each request with a token, the end of the history when it was sent and when it was answered.
     pub(crate) spans: Mutex<BTreeMap<u64, RangeInclusive<Offset>>>,
+    /// For each erased person, the end of the history when the first erasure was sent.
+    pub(crate) erasures: Mutex<BTreeMap<u64, Offset>>,
+    pub(crate) copied_tables: CopiedTables,
     /// Whether the operator has retried a dead letter of a table.
     pub(crate) has_retried_rows: AtomicBool,
     /// Whether the mail server and the databases reject some changes, which then become dead letters.
@@ -61,6 +65,8 @@ impl World {
             caches: Mutex::default(),
             receipts: Mutex::default(),
             spans: Mutex::default(),
+            erasures: Mutex::default(),
+            copied_tables: CopiedTables::default(),
             has_retried_rows: AtomicBool::new(false),
             is_picky: AtomicBool::new(host.random().is_multiple_of(2)),
         }

@@ -14,6 +14,7 @@ use super::WorkloadRun;
 use super::bucket::BUCKET;
 use super::deployment::RESTORED;
 use super::disturbance::SKEW_MAX_MS;
+use super::inspection::Phase;
 use crate::client::Endpoint;
 use crate::cluster::endpoint::MachineEndpoint;
 use crate::workload::coverage::Case;
@@ -45,13 +46,12 @@ pub(super) async fn make(run: WorkloadRun<'_>, node: &MachineEndpoint<'_>) -> Op
     Some(MadeBackup { machine, disk, backup })
 }
 
-/// Replaces the journal by one of the `made` or scheduled backups, and starts no node. Returns the simulated time of the
-/// restore, and the last offset of the backup.
+/// Replaces the journal by one of the `made` or scheduled backups, and starts no node. Returns the next phase.
 pub(super) async fn restore_one(
     run: WorkloadRun<'_>,
     made: &[MadeBackup],
     rng: &mut Rng,
-) -> Result<(u64, Offset), Violation> {
+) -> Result<Phase, Violation> {
     let (simulation, deployment, world) = (run.simulation, run.deployment, run.world());
     let machines = simulation.machines_in_use();
     let kept = made.iter().filter(|made| made.disk == machines[made.machine].replacements());
@@ -69,13 +69,20 @@ pub(super) async fn restore_one(
         _ => Some(make(run, &node).await.ok_or_else(|| failed("makes no backup".to_owned()))?),
     };
     drop(node);
+    if let Some(MadeBackup { backup, .. }) = &last
+        && !backup.lacking.is_empty()
+        && deployment.view_excuses.lock().is_empty()
+    {
+        return Err(Invariant::Views.broken(format!("{backup:?} lacks views without a cause")));
+    }
     let unusable = |why| failed(format!("cannot use the bucket: {why}"));
     let (dir, backup) = match &deployment.bucket {
-        Some(bucket) => (BUCKET, bucket.choose(run, rng).await.map_err(unusable)?),
+        Some(bucket) => (BUCKET, bucket.choose(rng).await.map_err(unusable)?),
         None => (BACKUPS, chosen.or(last.as_ref()).expect("a backup was made").backup.clone()),
     };
     run.power_off().await;
-    if let Some(bucket) = &deployment.bucket {
+    // On a simulated machine, the tool for servers reads only a directory.
+    if let (Some(bucket), Log::Server) = (&deployment.bucket, deployment.log) {
         bucket.download(machine.host.files()).await.map_err(unusable)?;
     }
     if world.has(Feature::Leases) {
@@ -84,19 +91,23 @@ pub(super) async fn restore_one(
     }
     let (host, name): (Arc<dyn Host>, _) = (machine.host.clone(), machine.name());
     let which = Which::Number(backup.number);
-    let restored = match deployment.log {
-        Log::Server => {
+    let restored = match (deployment.log, &deployment.bucket) {
+        (Log::Server, _) => {
             let servers = deployment.servers(&host, &name);
             let restored = restore_to_on(&host, servers, dir, which, RESTORED, name);
-            Box::pin(restored).await.map_err(|fault| fault.to_string())
+            Box::pin(restored).await.map(drop).map_err(|fault| fault.to_string())
         }
-        _ => {
+        (_, Some(bucket)) => {
+            Box::pin(bucket.restore(&host, which, name)).await.map_err(|error| error.to_string())
+        }
+        (_, None) => {
             let restored = restore_on(&host, dir, which, RESTORED, name);
-            Box::pin(restored).await.map_err(|error| error.to_string())
+            Box::pin(restored).await.map(drop).map_err(|error| error.to_string())
         }
     };
     restored.map_err(|why| failed(format!("cannot restore {backup:?}: {why}")))?;
     deployment.is_restored.store(true, Ordering::Relaxed);
+    deployment.view_excuses.lock().note_restore(&backup);
     simulation.monitor.begin_again();
     world.holdings.note_restore();
     world.history.lock().rewind(backup.position.offset);
@@ -104,5 +115,11 @@ pub(super) async fn restore_one(
     world.bank.payments().clear();
     world.caches.lock().clear();
     world.count(Case::RestoredBackup, 1);
-    Ok((world.bank.now_ms(), backup.position.offset))
+    let kept = backup.position.offset;
+    if deployment.bucket.is_some() {
+        let later = world.erasures.lock().values().filter(|sent_at| **sent_at >= kept).count();
+        world.count(Case::ErasedByBucket, later);
+        world.count(Case::RestoredFromBucket, 1);
+    }
+    Ok(Phase::Restored { at_ms: world.bank.now_ms(), kept, machine: machine.number })
 }

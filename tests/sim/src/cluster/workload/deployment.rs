@@ -10,6 +10,7 @@ use catga_tape::simulated::Server;
 use parking_lot::Mutex;
 
 use super::bucket::Bucket;
+use super::view_excuses::ViewExcuses;
 use crate::Log;
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
@@ -18,7 +19,7 @@ use crate::workload::releases::Release;
 use crate::workload::world::World;
 
 /// The data directory after a restore.
-pub(super) const RESTORED: &str = "/restored";
+pub(in crate::cluster) const RESTORED: &str = "/restored";
 
 /// What the nodes keep of a log that they trim.
 const RETAINED_BYTES: usize = 32 << 10;
@@ -42,6 +43,7 @@ pub(in crate::cluster) struct Deployment {
     cuts_log: bool,
     /// Half of the runs with backups also have scheduled ones.
     pub(in crate::cluster) bucket: Option<Bucket>,
+    pub(in crate::cluster) view_excuses: Mutex<ViewExcuses>,
     pub(super) rollout: Mutex<Rollout>,
     pub(super) has_grown: AtomicBool,
     pub(super) has_lost_downtime: AtomicBool,
@@ -52,14 +54,16 @@ pub(in crate::cluster) struct Deployment {
 
 impl Deployment {
     pub(super) fn new(log: Log, world: World, history_segment_bytes: u64) -> Self {
+        let world = Arc::new(world);
         Self {
             log,
             history_segment_bytes,
             server: Server::new(world.host.clone(), world.host.random()),
             cuts_log: world.host.random().is_multiple_of(2),
             bucket: (world.has(Feature::Backups) && world.host.random().is_multiple_of(2))
-                .then(|| Bucket::new(world.host.clone())),
-            world: Arc::new(world),
+                .then(|| Bucket::new(&world)),
+            view_excuses: Mutex::new(ViewExcuses::new(world.features)),
+            world,
             rollout: Mutex::new(Rollout::NotBegun),
             has_grown: AtomicBool::new(false),
             has_lost_downtime: AtomicBool::new(false),

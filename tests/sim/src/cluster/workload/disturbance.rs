@@ -1,5 +1,5 @@
-//! The faults of a run of the workload: those of the nemesis, and those of files, the server, the broker and a release.
-//! In the middle of the run, a single node grows to a cluster, and a server loses its last records.
+//! The faults of a run of the workload: those of the nemesis, and those of files, the server, the broker, the bucket
+//! and a release. In the middle of the run, a single node grows to a cluster, and a server loses its last records.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use catga_tape::Ends;
 use catga_tape::simulated::Faults;
 use fastrand::Rng;
 
+use super::bucket::BucketFault;
 use super::deployment::Rollout;
 use super::file_faults::FileFaults;
 use super::{WorkloadRun, contention};
@@ -72,6 +73,10 @@ impl<'a> Disturbance<'a> {
         for machine in self.run.simulation.machines_in_use() {
             self.upgrade(machine).await;
         }
+        if deployment.world.has(Feature::Releases) {
+            let offset = deployment.world.history.lock().last_offset();
+            deployment.view_excuses.lock().note_rollout(offset);
+        }
         self.run.start_all().await
     }
 
@@ -112,6 +117,7 @@ impl<'a> Disturbance<'a> {
             if deployment.log == Log::Server {
                 self.disturb_server();
             }
+            self.disturb_bucket();
             if host.now() >= rollout_at {
                 *deployment.rollout.lock() = Rollout::Mixed;
                 let machines = simulation.machines_in_use();
@@ -166,6 +172,16 @@ impl<'a> Disturbance<'a> {
         }
     }
 
+    fn disturb_bucket(&mut self) {
+        let Some(bucket) = &self.run.deployment.bucket else { return };
+        bucket.set_fault(match self.rng.u8(0..8) {
+            0 => BucketFault::Outage,
+            1..=2 => BucketFault::LostAnswers,
+            3..=4 => BucketFault::LateWrites,
+            _ => BucketFault::None,
+        });
+    }
+
     /// Restarts a node of the first release, in a run with releases.
     async fn upgrade(&self, machine: &Machine) {
         if self.run.world().has(Feature::Releases) && machine.release() == Release::First {
@@ -179,6 +195,9 @@ impl<'a> Disturbance<'a> {
         let server = &self.run.deployment.server;
         server.heal();
         server.set_faults(Faults::default());
+        if let Some(bucket) = &self.run.deployment.bucket {
+            bucket.set_fault(BucketFault::None);
+        }
         self.run.simulation.heal(nemesis).await?;
         self.run.simulation.all_serve().await
     }

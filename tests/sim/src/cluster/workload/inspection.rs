@@ -46,9 +46,9 @@ pub(super) enum Phase {
     Healed,
     /// All nodes have started again after a power cut.
     Restarted,
-    /// A backup was restored at this simulated time, with the effects up to `kept`. The external systems still know
-    /// what happened after it.
-    Restored { at_ms: u64, kept: Offset },
+    /// A backup was restored on `machine` at this simulated time, with the effects up to `kept`. The external systems
+    /// still know what happened after it.
+    Restored { at_ms: u64, kept: Offset, machine: usize },
 }
 
 pub(super) struct Inspection<'a> {
@@ -319,6 +319,7 @@ pub(super) async fn open_work_or_finding(run: WorkloadRun<'_>, phase: Phase) -> 
         let excuses = Excuses {
             features: run.world().features,
             began_empty: began_empty(run, machine, phase),
+            may_lack_views: run.deployment.view_excuses.lock().excuses(machine.number),
             has_lost_downtime: run.deployment.has_lost_downtime.load(Ordering::Relaxed),
             has_retried_rows: run.world().has_retried_rows.load(Ordering::Relaxed),
         };

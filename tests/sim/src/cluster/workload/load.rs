@@ -52,6 +52,11 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
                 let response = request.send(nodes, world).await;
                 let span = sent_at..=world.history.lock().last_offset();
                 world.spans.lock().extend(request.token().map(|token| (token, span)));
+                if let (Request::Erase { person }, Response::Done(_)) = (&request, &response) {
+                    let mut erasures = world.erasures.lock();
+                    let first = erasures.entry(*person).or_insert(sent_at);
+                    *first = sent_at.min(*first);
+                }
                 (request, response)
             })
         });
