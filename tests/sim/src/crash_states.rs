@@ -1,13 +1,16 @@
+mod retention;
+
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
 use catga::prelude::*;
 use catga_testkit::VirtualHost;
-use catga_testkit::disk::{CrashStates, Recording};
+use catga_testkit::disk::{CrashState, CrashStates, Recording};
 use fastrand::Rng;
 use order_cluster::messages::{CreateOrder, GetCustomerOrders};
 use order_cluster::order::Order;
 
+pub use self::retention::RetentionRecording;
 use crate::faulty_service::Observations;
 use crate::single_node;
 use crate::tuning::Tuning;
@@ -52,6 +55,31 @@ pub fn record(seed: u64, orders: usize) -> CrashRecording {
     })
 }
 
+/// Calls `check` with a machine on one state of `every`, and with the number of operations before that state.
+fn check_states(
+    recording: &Recording,
+    seed: u64,
+    every: usize,
+    check: impl AsyncFn(&Arc<VirtualHost>, usize) -> Result<(), Violation>,
+) -> Result<(usize, Coverage), Violation> {
+    let mut states = CrashStates::new(recording.clone(), seed).random(2);
+    let mut checked = 0;
+    for CrashState { after, lost, disk, .. } in states.by_ref().step_by(every) {
+        let verdict = catga_testkit::run(seed, async |_| {
+            let host = VirtualHost::with_disk(seed, disk);
+            let verdict = check(&host, after).await;
+            host.crash().await;
+            verdict
+        });
+        verdict
+            .map_err(|violation| violation.after(format!("operation {after}, {lost:?} lost")))?;
+        checked += 1;
+    }
+    let mut coverage = Coverage::default();
+    coverage.take(&states.counts());
+    Ok((checked, coverage))
+}
+
 /// The trace has a write as `write #FILE AT+LENGTH HASH`.
 fn writes_zeros(line: &str) -> Option<bool> {
     let (length, hash) = line.split_once("write #")?.1.split_once('+')?.1.split_once(' ')?;
@@ -81,26 +109,9 @@ impl CrashRecording {
     /// # Errors
     /// The first violation, with the operation after which it occurs.
     pub fn check(&self, seed: u64, every: usize) -> Result<(usize, Coverage), Violation> {
-        let mut states = CrashStates::new(self.recording.clone(), seed).random(2);
-        let mut checked = 0;
-        for state in states.by_ref().step_by(every) {
-            let disk = state.disk.clone();
-            let found = catga_testkit::run(seed, async |_| {
-                let host = VirtualHost::with_disk(seed, disk);
-                let found = self.found(&host).await;
-                host.crash().await;
-                found
-            });
-            let found = found.and_then(|orders| self.compare(state.after, &orders));
-            found.map_err(|violation| {
-                let (after, lost) = (state.after, state.lost);
-                violation.after(format!("operation {after}, {lost:?} lost"))
-            })?;
-            checked += 1;
-        }
-        let mut coverage = Coverage::default();
-        coverage.take(&states.counts());
-        Ok((checked, coverage))
+        let check =
+            async |host: &Arc<VirtualHost>, after| self.compare(after, &self.found(host).await?);
+        check_states(&self.recording, seed, every, check)
     }
 
     async fn found(&self, host: &Arc<VirtualHost>) -> Result<Vec<Order>, Violation> {

@@ -36,7 +36,7 @@ mod workload;
 pub use applications::coverage::ApplicationsCoverage;
 pub use catga_journal::failpoints::Failpoint;
 pub use coverage::{ClusterCoverage, Coverage};
-pub use crash_states::{CrashRecording, record};
+pub use crash_states::{CrashRecording, RetentionRecording, record};
 pub use invariants::{Evaluations, Invariant};
 pub use log::Log;
 pub use run::{Nodes, Plan, Run, run, run_once};
