@@ -75,7 +75,7 @@ fn a_new_program_has_the_tested_sources_dependencies_and_profiles() {
         expected.remove(&("[profile.dev.package.openraft]", "debug-assertions = true"));
         // A program builds our crates once, and does not edit them.
         let mut written = settings(&manifest, profile);
-        written.retain(|(_, line)| !matches!(*line, "incremental = false" | "codegen-units = 1"));
+        written.retain(|(_, line)| *line != "incremental = false");
         assert_eq!(written, expected);
     }
     assert_eq!(settings(&manifest, "[profile.release"), settings(&ours, "[profile.release"));
