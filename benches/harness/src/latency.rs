@@ -1,3 +1,9 @@
+#![expect(
+    clippy::new_without_default,
+    clippy::len_without_is_empty,
+    reason = "no benchmark would call these"
+)]
+
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
