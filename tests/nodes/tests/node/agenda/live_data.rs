@@ -137,7 +137,7 @@ fn an_idle_singleton_leaves_at_most_100_mb_a_year() {
 }
 
 #[test]
-fn a_forgotten_saga_with_its_order_leaves_at_most_700_bytes_of_history() {
+fn a_forgotten_saga_with_its_order_leaves_at_most_700_bytes() {
     const ORDERS: u64 = 600;
     run(1, async |host| {
         let mut limits: Limits = compacting_often();
@@ -149,11 +149,14 @@ fn a_forgotten_saga_with_its_order_leaves_at_most_700_bytes_of_history() {
         let each = |dir: &str| bytes_in(&host, dir) as u64 / ORDERS;
         let before = each("/data/journal/history");
         host.advance(20 * MINUTE).await;
+        // The tables of the index that the last checkpoint has merged stay until the next one.
+        place(&node, ORDERS).await;
+        assert!(node.shutdown().await);
         let (history, index) = (each("/data/journal/history"), each("/data/journal/index"));
         eprintln!(
             "a saga has {before} bytes of history, and leaves {history}, and {index} of index"
         );
-        assert!(history <= 700 && history < before);
+        assert!(history + index <= 700 && history < before);
     });
 }
 
