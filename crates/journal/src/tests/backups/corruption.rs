@@ -36,6 +36,25 @@ fn flipped_bit_is_reported_and_repaired_by_the_next_backup() {
 }
 
 #[test]
+fn no_backup_shares_a_piece_that_was_emptied() {
+    for number in 0..3 {
+        catga_testkit::run(1, async |_| {
+            let mut fixture = Fixture::new(3).await;
+            fixture.back_up().await;
+            let pieces = fixture.pieces();
+            let mut shared =
+                pieces.iter().filter(|it| it.extension().is_some_and(|it| it != "engine"));
+            let path = shared.nth(number).expect("three pieces");
+            fixture.files().remove(path).expect("removed");
+            fixture.files().open(path, Open::Create).expect("made");
+            fixture.commit(5).await;
+            fixture.back_up().await;
+            check_restored(&fixture.files(), Which::Latest, &fixture.entries).await;
+        });
+    }
+}
+
+#[test]
 fn verification_reports_corrupt_missing_and_superfluous_files() {
     catga_testkit::run(1, async |_| {
         let fixture = Fixture::new(1).await;

@@ -54,3 +54,16 @@ fn stamps_differ_between_effects_and_outlast_checkpoints_and_compactions() {
         assert_eq!(stamps(), before);
     });
 }
+
+#[test]
+fn a_list_of_erased_people_without_a_stamp_keeps_its_offset() {
+    catga_testkit::run(1, async |host| {
+        let mut model = Model::new(model::open(&host, model::on_disk(&host)).await, 1).await;
+        model.append(5).await;
+        let (incarnation, last) = (model.journal.incarnation(), model.journal.applied().get());
+        let mut list = crate::ErasedPeople::default();
+        list.extend(["ann".to_owned()], (incarnation, last));
+        let list = list.checked(&*model.journal).await.expect("readable");
+        assert_eq!(list.upto(incarnation), last);
+    });
+}

@@ -97,7 +97,8 @@ impl ErasedPeople {
     }
 
     /// Keeps the position only if `journal` has the same effect there. Otherwise another copy of its data directory may
-    /// have written the list, which then covers no part of this journal.
+    /// have written the list, which then covers no part of this journal. A list of an earlier build has no stamp, and
+    /// is trusted: reading the whole history would delay the next erasure.
     pub(crate) async fn checked(mut self, journal: &dyn Journal) -> Result<Self, BackupError> {
         let upto = self.upto(journal.incarnation());
         if journal.applied().get() < upto {
@@ -105,7 +106,7 @@ impl ErasedPeople {
             _ = journal.head(ReadLevel::Linearizable).await;
         }
         let is_applied = upto > Offset::ZERO && upto <= journal.applied().get();
-        if !is_applied || journal.stamp(upto)? != self.stamp {
+        if !is_applied || (self.stamp.is_some() && journal.stamp(upto)? != self.stamp) {
             (self.position, self.stamp) = ((journal.incarnation(), Offset::ZERO), None);
         }
         Ok(self)

@@ -67,7 +67,7 @@ impl<'a> Upload<'a> {
     }
 
     /// Verifies one shared piece in turn, and all of them if that one is lost. A thorough check also finds all that are
-    /// missing.
+    /// missing, and in a directory those that were cut short.
     pub(super) fn check_base(&mut self, is_thorough: bool) -> Result<(), BackupError> {
         let turn = self.number as usize % self.known.len().max(1);
         let Some(piece) = self.known.iter().nth(turn) else { return Ok(()) };
@@ -78,7 +78,12 @@ impl<'a> Upload<'a> {
                 }
             }
         } else if is_thorough {
-            self.lost.extend(self.known.difference(&self.store.stored_pieces()?));
+            let stored = self.store.stored_pieces()?;
+            for piece in &self.known {
+                if !stored.contains(piece) || self.has_other_length(piece) {
+                    self.lost.insert(*piece);
+                }
+            }
         }
         if let Some(first) = self.lost.first().map(|it| self.store.piece_path(it)) {
             let (count, first) = (self.lost.len(), first.display());
@@ -86,6 +91,12 @@ impl<'a> Upload<'a> {
         }
         self.base.retain(|_, (_, stored)| !stored.iter().any(|it| self.lost.contains(it)));
         Ok(())
+    }
+
+    /// A bucket would need a request for each piece, and never stores a part of one.
+    fn has_other_length(&self, piece: &StoredPiece) -> bool {
+        self.store.is_directory()
+            && self.store.objects.length(&piece.object()).is_ok_and(|it| it != piece.length)
     }
 
     fn is_lost(&self, piece: &StoredPiece) -> Result<bool, BackupError> {
