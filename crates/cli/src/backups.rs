@@ -20,8 +20,13 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// Parses `--which` and `--before`. They share a field, since programs construct and match `Command::Restore`.
 pub(crate) fn which(text: &str) -> Result<Which, String> {
     // clap does not tell which name was used, and `--before 1430` must not select backup 1430.
-    let is_time = std::env::args_os()
-        .any(|word| word.to_string_lossy().split('=').next() == Some("--before"));
+    let is_given = |name| {
+        std::env::args_os().any(|word| word.to_string_lossy().split('=').next() == Some(name))
+    };
+    let is_time = is_given("--before");
+    if is_time && is_given("--which") {
+        return Err("`--which` and `--before` exclude each other".to_owned());
+    }
     match text.parse::<Which>() {
         Ok(Which::Latest) => Ok(Which::Latest),
         _ if is_time => moment(text).map(Which::Before),

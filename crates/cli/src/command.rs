@@ -221,7 +221,7 @@ pub enum Command {
         /// The directory of the backups, or `s3://BUCKET/PREFIX`.
         #[arg(value_name = "BACKUP_DIR")]
         from: PathBuf,
-        /// The data directory of the new node, which must be empty or missing.
+        /// The data directory of the new node, which must not have the data of a node.
         #[arg(long, value_name = "DATA_DIR")]
         into: PathBuf,
         /// The name of the new node, its NODE_ID.

@@ -190,9 +190,10 @@ fn problem(error: BackupError, dir: &Path, trace: u128) -> Problem {
         BackupError::File(error) if error.is_temporary() => {
             (FaultCode::Overloaded, "too many files are open: retry later")
         }
-        BackupError::File(_) => {
-            (FaultCode::BackupFailed, "check that the node may read and write there, and retry")
-        }
+        BackupError::File(_) => (
+            FaultCode::BackupFailed,
+            "check that the node reaches it and may write there, and retry",
+        ),
         // The directory is in use or holds other data, or the node has no data on disk.
         _ => {
             let code = FaultCode::InvalidMessage.as_str();

@@ -74,7 +74,8 @@ findings! {
         /// Timers fire late, since no leader has recorded a [downtime](../reference/schedule-rules.md#downtimes).
         DowntimeNotCounted = "downtime-not-counted" (), Day, "Timers fire late after a downtime";
         /// The backups [list a person as erased](../reference/personal-data-rules.md#erasures-and-backups) whose data
-        /// this restored journal has. Erase the person again, and restart the node. Each start checks the list.
+        /// this journal has, after a restore or on an older copy of its data. Erase the person again, and restart
+        /// the node. Each start checks the list.
         ErasureMissed = "erasure-missed" (), Day, "A restore has undone an erasure";
         /// A changed event waits for the end of an [upgrade](upgrade.md#events-that-change).
         EventSchemaHeld = "event-schema-held" (), Cause, "A changed event waits for the upgrade";

@@ -179,7 +179,7 @@ impl BackupTimer {
         }
         Err(format!(
             "its newest backup, {} of {}, has effects that this journal lacks, so this node runs on an older copy of \
-             its data, or a copy has made that backup. Stop this node, and restore a backup. If its data is the right \
+             its data, or a copy has made that backup. Stop all nodes, and restore a backup. If its data is the right \
              one, run `backup` once. If this is a trial, remove `backup.every` (BACKUP_EVERY)",
             backup.number, backup.at
         ))

@@ -76,7 +76,7 @@ pub(super) async fn report_missed(commands: &Commands, backups: &Backups) -> Res
     if !missed.is_empty() {
         let message = format!(
             "the backups in {} list people as erased whose data this journal has ({} in all), as after an erasure \
-             between `restore` and the first start; erase them again: {}",
+             between `restore` and the first start, or on an older copy of the data directory; erase them again: {}",
             backups.dir().display(),
             missed.len(),
             missed[..missed.len().min(NAMED_MAX)].join(", ")

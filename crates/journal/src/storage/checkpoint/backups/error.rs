@@ -19,8 +19,8 @@ pub enum BackupError {
     Nothing,
     /// The directory is locked, or other backups to the bucket were faster.
     #[error(
-        "the backups in {} are in use: another backup or a restore is running; retry when it has \
-         ended",
+        "the backups in {} are in use: a backup, a restore or a verification is running; retry \
+         when it has ended",
         dir.display()
     )]
     InUse {
@@ -29,8 +29,8 @@ pub enum BackupError {
     },
     /// The directory contains other files.
     #[error(
-        "{} is not a directory of backups, since it contains {found}: choose one that is, or an \
-         empty one for the first backup",
+        "{} is not a directory of backups, since it contains {found}: check its path. Only a first \
+         backup takes an empty one",
         dir.display()
     )]
     NotBackups {
