@@ -104,6 +104,7 @@ fn golden() -> Vec<PathBuf> {
         "routes",
         "saga-id-salt",
         "series-and-cancels",
+        "stamps",
         "stream-tenants",
         "tables",
         "unique-values",
