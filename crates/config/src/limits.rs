@@ -52,6 +52,8 @@ limits! {
     queue_wait: Duration = time("1s"), "How long a command waits for admission";
     /// The backlog is the number of waiting or running durable commands. Zero disables early rejection.
     free_backlog: usize = count("1024"), "The backlog above which an overloaded node rejects early";
+    /// Past it, commands wait for the table. Past twice as many, they are rejected. Zero lets a table fall behind.
+    table_lag: u64 = count("16384"), "The most effects by which a working table is behind";
     deadline: Duration = time("10s", above_zero), "The deadline of a call that sets none";
     visible_wait: Duration = time("1s"), "The wait for a position, or until a view shows an effect";
     reruns: u32 = count("32"), "How often a handler runs again after conflicts";

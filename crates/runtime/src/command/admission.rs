@@ -14,6 +14,7 @@ mod overload_detector;
 mod pace;
 mod payload_hashes;
 pub(crate) mod saga_keys;
+mod throttle;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,6 +35,8 @@ pub(crate) use self::lookup::CommandLookup;
 pub(crate) use self::overload::is_of_backlog;
 pub(crate) use self::payload_hashes::{InspectPayload, PayloadHashes, PayloadShape, with_order};
 use self::saga_keys::SagaKeys;
+pub(crate) use self::throttle::TableGate;
+use self::throttle::Throttle;
 use crate::base::context::NodeContext;
 use crate::command::admission::backlog::BacklogEntry;
 use crate::command::admission::call_context::{idempotency_key, report_empty_key};
@@ -53,6 +56,7 @@ pub(crate) struct Admission {
     permits: Arc<Semaphore>,
     in_flight: Arc<InFlightCommands>,
     backlog: Backlog,
+    pub(crate) throttle: Throttle,
     pub(super) saga_keys: SagaKeys,
 }
 
@@ -66,6 +70,7 @@ impl Admission {
             permits,
             in_flight: Arc::default(),
             backlog,
+            throttle: Throttle::default(),
             saga_keys: SagaKeys::default(),
         }
     }
@@ -141,6 +146,10 @@ impl Admission {
             // Boxed, since it is rare and would enlarge the future of every command.
             Err(_) => Box::pin(self.wait_for_permit(name, &entry, weight, until)).await?,
         };
+        // The node's own records, such as leases and cursors, have no payload and never wait for a table.
+        if self.throttle.is_needed(&self.node) && !payload.is_empty() {
+            Box::pin(self.throttle.wait(&self.node, until)).await;
+        }
         let session_guard = self.ids.take(context.message_id);
         let mut call = AdmittedCommand::new(session_guard, key, until, permit, entry);
         (call.hashes, call.at) = (hashes, Timestamp::from_millis(self.node.host.wall_ms()));
@@ -190,6 +199,9 @@ impl Admission {
             Ok(permit) => permit,
             Err(_) => Box::pin(self.wait_for_permit("a peer", &entry, weight, until)).await?,
         };
+        if self.throttle.is_needed(&self.node) && bytes > 0 {
+            Box::pin(self.throttle.wait(&self.node, until)).await;
+        }
         self.node.lifecycle.check_peer()?;
         let mut call = AdmittedCommand::new(self.ids.of_peer(id), key, until, permit, entry);
         call.forwarded = Some(forwarded);

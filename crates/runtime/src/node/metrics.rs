@@ -23,6 +23,7 @@ pub(crate) struct Gauges {
     behind: Family<Gauge>,
     checkpointed: Family<Gauge>,
     view_size: Family<Gauge>,
+    throttled: Family<Counter>,
     paused: Family<Gauge>,
     owned: Family<Gauge>,
     dead_letters: Family<Gauge>,
@@ -63,6 +64,11 @@ impl Gauges {
                 "view_size",
                 "Size of the last checkpoint of a projection, or of the files of a table",
                 Some(Unit::Bytes),
+            ),
+            throttled: metrics.add(
+                "table_throttled",
+                "Commands that have waited or were rejected because a table was too far behind",
+                None,
             ),
             paused: family(
                 "subscriber_paused",
@@ -137,6 +143,9 @@ impl Gauges {
             }
         }
         self.update_sizes(node);
+        for table in &node.0.tables.0 {
+            self.throttled.raise_to(&[("name", table.definition.name)], table.gate.throttled());
+        }
         for subscriber in node.subscribers() {
             let paused = matches!(subscriber.state, crate::SubscriberState::Paused { .. });
             let name = &[("name", subscriber.name)];

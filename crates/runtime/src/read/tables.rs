@@ -1,7 +1,7 @@
 //! Tables: projections into a database instead of memory.
 //!
 //! In go the events of the journal, queries, and the requests of operators. Out come rows, the offset that commands and
-//! queries wait for, dead letters and findings.
+//! queries wait for, the [limit](lag_limit) of its lag, dead letters and findings.
 //!
 //! Each table has one [`projector`](self::projector), which writes on its own thread, and a few threads that run [queries].
 //! In a simulation these are ordinary tasks and the rows are in memory, since a database cannot open files on a
@@ -17,6 +17,7 @@ mod fence;
 mod folder;
 #[cfg(test)]
 mod fuzz;
+mod lag_limit;
 mod notes;
 mod opening;
 mod outside;
@@ -50,6 +51,7 @@ use self::queries::Queries;
 pub(crate) use self::requests::TableRequests;
 use self::stop::Stop;
 use self::varying::VaryingSql;
+use crate::command::admission::TableGate;
 use crate::command::views::Gaps;
 use crate::read::provenance::Provenance;
 use crate::{Finding, FindingCode, ProjectionStatus};
@@ -82,6 +84,8 @@ pub(crate) struct TableState {
     /// The offset up to which rows are committed, by any node. Closed while the table is stopped.
     pub(crate) folded: Arc<Watermark>,
     pub(crate) demand: Demand,
+    /// Holds back commands while the table is too far behind.
+    pub(crate) gate: Arc<TableGate>,
     /// The position in the database, after which the next start begins to fold. It is behind `folded` by effects
     /// that change no rows.
     stored: AtomicU64,
@@ -115,6 +119,7 @@ impl TableState {
             definition,
             folded: Arc::default(),
             demand: Demand::default(),
+            gate: Arc::new(TableGate::new(T::NAME)),
             stored: AtomicU64::new(0),
             stopped: Stop::default(),
             least: AtomicU64::new(0),

@@ -1,4 +1,5 @@
-//! Sheds load: rejects new commands immediately if they would miss their deadlines in the backlog.
+//! Sheds load: rejects new commands immediately if they would miss their deadlines in the backlog, or if a table
+//! is too far behind.
 
 use std::time::Duration;
 
@@ -8,7 +9,14 @@ use catga_engine::{IdempotencyKey, Lookup};
 use super::backlog::Overload;
 use super::call_context::idempotency_key;
 use crate::command::admission::in_flight::CommandIdentity;
-use crate::command::admission::{Admission, PayloadHashes};
+use crate::command::admission::{Admission, PayloadHashes, TableGate};
+
+/// Why a new command is rejected at once.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Shed<'a> {
+    Backlog(Overload),
+    Table(&'a TableGate),
+}
 
 impl Admission {
     /// The [overload](Self::overload) for the command of a caller of this node.
@@ -17,27 +25,49 @@ impl Admission {
         name: &str,
         hashes: PayloadHashes,
         context: &Context,
-    ) -> Option<Overload> {
+    ) -> Option<Shed<'_>> {
         let remaining = context.deadline.unwrap_or(self.node.limits.deadline);
         is_call_rejectable().then(|| self.overload(name, hashes, context, remaining))?
     }
 
-    /// Some if the command is new and would wait too long in the backlog.
+    /// Some if the command is new, and would wait too long in the backlog or for a table.
     pub(super) fn overload(
         &self,
         name: &str,
         hashes: PayloadHashes,
         context: &Context,
         remaining: Duration,
-    ) -> Option<Overload> {
-        let overload = self.backlog.overload(remaining, self.node.limits.queue_wait)?;
+    ) -> Option<Shed<'_>> {
+        let overload = match self.backlog.overload(remaining, self.node.limits.queue_wait) {
+            Some(overload) => Shed::Backlog(overload),
+            None => Shed::Table(self.throttle.overrun(&self.node)?),
+        };
         // During an election no command is rejected, however long the backlog is.
         (self.term_of_leader().is_some() && !self.is_retry(name, hashes, context))
             .then_some(overload)
     }
 
     /// Counts the early rejection of the command `name`, and returns its fault.
-    pub(crate) fn reject(&self, name: &str, overload: Overload) -> Fault {
+    pub(crate) fn reject(&self, name: &str, why: Shed<'_>) -> Fault {
+        match why {
+            Shed::Backlog(overload) => self.reject_for_backlog(name, overload),
+            Shed::Table(gate) => self.reject_for_table(name, gate),
+        }
+    }
+
+    fn reject_for_table(&self, name: &str, gate: &TableGate) -> Fault {
+        gate.count();
+        let (node, table) = (&self.node.name, gate.table);
+        if self.backlog.is_warning_due(self.node.host.now()) {
+            tracing::warn!(%node, table, "overloaded: rejecting new commands, since a table cannot keep up");
+        }
+        let message = format!(
+            "`{name}` is rejected while table `{table}` is too far behind (`limits.table_lag`); try again later"
+        );
+        Fault::new(FaultCode::Overloaded, message).with_retry_after(self.node.limits.queue_wait)
+    }
+
+    fn reject_for_backlog(&self, name: &str, overload: Overload) -> Fault {
         self.backlog.count_rejection(overload);
         let now = self.node.host.now();
         self.backlog.sample(now, || self.term_of_leader());
@@ -85,7 +115,7 @@ pub(super) fn identity(
     key.cloned().map(CommandIdentity::Key).or(id.map(CommandIdentity::Id))
 }
 
-/// True if `fault` rejects a command at its admission, because of the backlog.
+/// True if `fault` rejects a command at its admission, because of the backlog or a table.
 pub(crate) fn is_of_backlog(fault: &Fault) -> bool {
     fault.retry_after().is_some() && fault.code() == FaultCode::Overloaded
 }

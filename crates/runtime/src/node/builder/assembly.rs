@@ -268,6 +268,8 @@ impl Assembly {
         for projector in self.wiring.projectors.clone() {
             tasks.push(projector.spawn(&commands, self.wiring.projectors.len()));
         }
+        let gates = self.wiring.tables.iter().map(|table| table.gate.clone());
+        commands.admission.throttle.set_gates(gates.collect());
         for projector in self.table_projectors {
             tasks.push(host.spawn_thread("table", Box::pin(projector.run(commands.clone()))));
         }

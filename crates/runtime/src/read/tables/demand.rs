@@ -12,7 +12,7 @@ use catga_journal::Watermark;
 use super::TableState;
 use crate::base::context::{NodeContext, not_reached};
 use crate::base::late::Late;
-use crate::base::race::race;
+use crate::base::race::{race, unless};
 use crate::command::Running;
 
 /// How long a deferred table gathers events. The next query waits until they are written.
@@ -48,12 +48,20 @@ impl Demand {
         if is_working { self.working.reopen() } else { self.working.close() }
     }
 
-    /// Waits until the effect at `next` is due.
+    /// Waits until the effect at `next` is due. At half of `limits.table_lag` it is, so that no command waits for a
+    /// table that only gathers.
     pub(super) async fn gather(&self, next: Offset, node: &NodeContext) {
-        if !self.is_eager()
-            && timeout(&*node.host, GATHER_TIME, self.wanted.reach(next)).await.is_err()
-        {
-            self.wanted.advance(node.journal.applied().get());
+        if self.is_eager() {
+            return;
+        }
+        let enough = match node.limits.table_lag {
+            0 => Offset(u64::MAX),
+            limit => Offset(next.0.saturating_add(limit / 2)),
+        };
+        let applied = node.journal.applied();
+        let gathered = timeout(&*node.host, GATHER_TIME, applied.reach(enough));
+        if unless(self.wanted.reach(next), gathered).await.is_some() {
+            self.wanted.advance(applied.get());
         }
     }
 

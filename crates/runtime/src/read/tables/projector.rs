@@ -10,6 +10,7 @@ use catga_journal::{Filter, Journal};
 use super::audit::Audit;
 use super::batch::Batch;
 use super::folder::Folder;
+use super::lag_limit::LagLimit;
 use super::notes::{Notes, REBUILD};
 use super::requests::{Request, with_requests};
 use super::stop::Setback;
@@ -53,6 +54,7 @@ pub(crate) struct TableProjector {
     store: Arc<dyn TableStore>,
     folder: Folder,
     audit: Audit,
+    lag_limit: LagLimit,
     /// Selects the events of the table and the requests of operators.
     filter: Filter,
     /// What the database had when it was opened.
@@ -77,6 +79,7 @@ impl TableProjector {
             store,
             folder,
             audit: Audit::default(),
+            lag_limit: LagLimit::default(),
             filter,
             opened,
             folded,
@@ -139,8 +142,12 @@ impl TableProjector {
             }
             let advanced = self.advance(&commands, &mut check).await;
             self.table.demand.set_working(!matches!(advanced, Err(Setback::Outage(_))));
+            if advanced.is_err() {
+                self.lag_limit.failed(&self.table, &commands.node);
+            }
             match advanced {
                 Ok(()) => {
+                    self.lag_limit.advanced(&self.table, self.folded, &commands.node);
                     self.folder.work.advanced();
                     self.table.stopped.end_if_caught_up(&self.table.folded, journal);
                 }
@@ -173,6 +180,7 @@ impl TableProjector {
             self.table.demand.gather(self.folded.next(), &commands.node).await;
         }
         self.folder.work.set_waiting(true);
+        self.lag_limit.begin(&self.table, self.folded, &commands.node);
         let moved = match is_open {
             Ok(true) => {
                 let batch = self.next_batch(commands, check).await?;
