@@ -48,6 +48,10 @@ struct Options {
     with_parent: bool,
 }
 
+/// Faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[tokio::main]
 async fn main() -> Result<()> {
     catga_cli::run_operator_command().await;

@@ -14,7 +14,7 @@ use order_cluster::routes::{routes, routes_of_callers};
 use order_cluster::service::{self, readers};
 use order_cluster::{CLUSTER, feed};
 
-/// The allocator of glibc keeps the free memory of each thread, so a busy node would grow by tens of megabytes.
+/// Faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -51,6 +51,10 @@ struct Options {
     with_parent: bool,
 }
 
+/// Faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[tokio::main]
 async fn main() -> Result<()> {
     Program::from_env().rehearsing(role::shop).run_operator_command().await;

@@ -21,6 +21,10 @@ use crate::shop::{PayOrder, PlaceOrder, Shop};
 
 const NAME: &str = env!("CARGO_PKG_NAME");
 
+/// Faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     Launcher::parse(NAME, NAME).services(services).routes(routes).run()
 }
