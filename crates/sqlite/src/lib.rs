@@ -15,6 +15,7 @@ mod log_limit;
 mod query;
 mod scrub;
 mod statement_timer;
+mod statements;
 mod store;
 mod values;
 

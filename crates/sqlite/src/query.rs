@@ -3,7 +3,7 @@ use rusqlite::{Connection, ErrorCode};
 
 use crate::error::{reason, statement_error};
 use crate::location::Location;
-use crate::values::{bind, read};
+use crate::values::{Placeholders, read};
 
 /// The number of SQLite instructions between cancellation checks: a few microseconds.
 const STEPS: i32 = 1000;
@@ -30,7 +30,9 @@ pub(crate) fn run(
         .progress_handler(STEPS, Some(move || flag.is_cancelled()))
         .map_err(|error| failed(&error))?;
     let mut statement = connection.prepare_cached(&query.sql).map_err(|error| failed(&error))?;
-    bind(&mut statement, &query.params).map_err(|error| failed(&error))?;
+    Placeholders::of(&statement)
+        .bind(&mut statement, &query.params)
+        .map_err(|error| failed(&error))?;
     // A vector or an iterator, by the version of rusqlite.
     let names = Vec::from_iter(statement.column_names());
     let columns: Vec<_> = names.into_iter().map(str::to_owned).collect();

@@ -22,7 +22,7 @@ use crate::log_limit::LogLimit;
 use crate::query;
 use crate::scrub::Scrub;
 use crate::statement_timer::StatementTimer;
-use crate::values::{bind, check_clock, check_storable};
+use crate::statements::Statements;
 
 /// One table in its own database. Its row in `catga_progress` has the position, and a hash of the schema.
 pub(crate) struct SqliteStore {
@@ -157,19 +157,11 @@ impl SqliteStore {
         let mut writer = self.writer.lock();
         let timer = StatementTimer::start(&mut writer, self.statement_timeout);
         let timer = timer.map_err(|error| store_error(&error, &self.location))?;
+        let mut prepared = Statements::new(timer.connection);
         for (index, statement) in statements.iter().enumerate() {
             timer.begin(index);
-            let run = || -> Result<()> {
-                let mut prepared = timer.connection.prepare_cached(statement.sql)?;
-                check_storable(&statement.values)?;
-                check_clock(statement.sql, &statement.values)?;
-                bind(&mut prepared, &statement.values)?;
-                // A statement may return rows, which are not read.
-                let mut rows = prepared.raw_query();
-                while rows.next()?.is_some() {}
-                Ok(())
-            };
-            if let Err(error) = run() {
+            if let Err(error) = prepared.run(statement) {
+                drop(prepared);
                 drop(timer);
                 roll_back(&writer);
                 return Err(statement_error(&error, index, &self.location));

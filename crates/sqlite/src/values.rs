@@ -2,22 +2,37 @@ use catga_core::{SqlValue, varying_sql};
 use rusqlite::types::{Null, ValueRef};
 use rusqlite::{Error, Result, Statement};
 
-/// Binds `values` to the placeholders of `statement`: the first one to `$1`.
+/// For each placeholder of a statement, the index of its value.
 ///
-/// For SQLite `$1` is a name, which it numbers in the order in which the names occur. So each placeholder is looked
-/// up by its name.
-pub(crate) fn bind(statement: &mut Statement<'_>, values: &[SqlValue]) -> Result<()> {
-    for index in 1..=statement.parameter_count() {
-        let name = statement.parameter_name(index).unwrap_or("?");
-        let number = name.strip_prefix('$').and_then(|number| number.parse::<usize>().ok());
-        let value = number.and_then(|number| values.get(number.checked_sub(1)?));
-        let Some(value) = value else {
-            let message = format!("the placeholder `{name}` has no value: `$1` is the first one");
-            return Err(Error::ToSqlConversionFailure(message.into()));
+/// For SQLite `$1` is a name, which it numbers in the order in which the names occur.
+pub(crate) struct Placeholders(Vec<Option<usize>>);
+
+impl Placeholders {
+    pub(crate) fn of(statement: &Statement<'_>) -> Self {
+        let value_index = |index| {
+            statement
+                .parameter_name(index)?
+                .strip_prefix('$')?
+                .parse::<usize>()
+                .ok()?
+                .checked_sub(1)
         };
-        bind_value(statement, index, value)?;
+        Self((1..=statement.parameter_count()).map(value_index).collect())
     }
-    Ok(())
+
+    /// Binds `values` to the placeholders of `statement`: the first one to `$1`.
+    pub(crate) fn bind(&self, statement: &mut Statement<'_>, values: &[SqlValue]) -> Result<()> {
+        for (index, value_index) in (1..).zip(&self.0) {
+            let Some(value) = value_index.and_then(|it| values.get(it)) else {
+                let name = statement.parameter_name(index).unwrap_or("?");
+                let message =
+                    format!("the placeholder `{name}` has no value: `$1` is the first one");
+                return Err(Error::ToSqlConversionFailure(message.into()));
+            };
+            bind_value(statement, index, value)?;
+        }
+        Ok(())
+    }
 }
 
 /// Refuses `NaN`, which SQLite would store as null.
