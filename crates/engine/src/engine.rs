@@ -142,9 +142,9 @@ impl<S: State> Engine<S> {
         self.state.expire_keys(self.time_ms);
         self.rolling.begin(raw);
         let before = self.offset;
-        for effect in &entry.effects {
-            let verdict = match self.decide(effect, entry.engine) {
-                Ok(()) => self.record(effect, entry.engine, &mut out.versions),
+        for (place, effect) in entry.effects.iter().enumerate() {
+            let verdict = match self.decide(place, effect, entry.engine) {
+                Ok(()) => self.record(place, effect, entry.engine, &mut out.versions),
                 Err(verdict) => verdict,
             };
             self.rolling.verdict(verdict);
@@ -161,7 +161,7 @@ impl<S: State> Engine<S> {
     pub fn lookup(&self, id: MessageId, key: Option<&IdempotencyKey>, payload_hash: u64) -> Lookup {
         let by_id =
             if id.session == SessionId(0) { Lookup::New } else { self.by_id(id, payload_hash) };
-        self.or_by_key(by_id, key, payload_hash)
+        or_by_key(by_id, || self.key(key?), payload_hash)
     }
 
     /// The offset at which a command with this id or key is recorded, with any payload.
@@ -271,7 +271,7 @@ impl<S: State> Engine<S> {
 
     /// Looks for a duplicate of the effect and checks its conditions. Returns the verdict as an error, unless
     /// the effect can be recorded.
-    fn decide(&self, effect: &Effect, engine: u32) -> Result<(), Verdict> {
+    fn decide(&self, place: usize, effect: &Effect, engine: u32) -> Result<(), Verdict> {
         // Compares with the entry's version, not this build's, so that all nodes reach the same verdict.
         if effect.directive.as_ref().is_some_and(|asks| asks.engine_version() > engine) {
             return Err(Verdict::Invalid(InvalidEffect::EngineVersion));
@@ -280,7 +280,11 @@ impl<S: State> Engine<S> {
             Some(Directive::OpenSession { node, nonce }) => self.by_start(effect.id, node, *nonce),
             _ => self.by_id(effect.id, effect.payload_hash),
         };
-        match self.or_by_key(by_id, effect.key.as_ref(), effect.payload_hash) {
+        let head = || {
+            let key = effect.key.as_ref()?;
+            self.live_key(key, self.state.get_entry_key(place, key))
+        };
+        match or_by_key(by_id, head, effect.payload_hash) {
             Lookup::New => {}
             Lookup::Known { offset } => return Err(Verdict::Duplicate { of: offset }),
             Lookup::PayloadMismatch => {
@@ -295,7 +299,13 @@ impl<S: State> Engine<S> {
         Ok(())
     }
 
-    fn record(&mut self, effect: &Effect, engine: u32, versions: &mut Vec<u64>) -> Verdict {
+    fn record(
+        &mut self,
+        place: usize,
+        effect: &Effect,
+        engine: u32,
+        versions: &mut Vec<u64>,
+    ) -> Verdict {
         let offset = self.offset.next();
         self.offset = offset;
         self.write_events(effect, offset, versions);
@@ -310,13 +320,17 @@ impl<S: State> Engine<S> {
             session.raise(effect.low_water, &effect.kept, self.time_ms, &self.limits);
         }
         if let Some(key) = &effect.key {
-            let (id, key) = (effect.id, Arc::new(key.clone()));
+            let id = effect.id;
             if engine >= KEYS_IN_STATE {
                 let expires_ms = self.key_expiry_ms(effect);
-                self.state.put_key(key, KeyHead { id, offset, payload_hash, expires_ms });
+                self.state.put_entry_key(
+                    place,
+                    key,
+                    KeyHead { id, offset, payload_hash, expires_ms },
+                );
             } else {
-                self.keys
-                    .record(key, KeyAlias { id, offset, payload_hash, since_ms: self.time_ms });
+                let alias = KeyAlias { id, offset, payload_hash, since_ms: self.time_ms };
+                self.keys.record(Arc::new(key.clone()), alias);
             }
         }
         match &effect.directive {
@@ -364,19 +378,14 @@ impl<S: State> Engine<S> {
         }
     }
 
-    /// Looks the idempotency key up if the id is new or expired.
-    fn or_by_key(&self, by_id: Lookup, key: Option<&IdempotencyKey>, payload_hash: u64) -> Lookup {
-        if let (Lookup::New | Lookup::Expired, Some(key)) = (by_id, key)
-            && let Some(head) = self.key(key)
-        {
-            return head.lookup(payload_hash);
-        }
-        by_id
-    }
-
     /// The command of a key that has not expired.
     fn key(&self, key: &IdempotencyKey) -> Option<KeyHead> {
-        self.state.get_key(key).filter(|head| head.is_live(self.time_ms)).or_else(|| {
+        self.live_key(key, self.state.get_key(key))
+    }
+
+    /// As [`key`](Self::key), with the `head` that the state has.
+    fn live_key(&self, key: &IdempotencyKey, head: Option<KeyHead>) -> Option<KeyHead> {
+        head.filter(|head| head.is_live(self.time_ms)).or_else(|| {
             let KeyAlias { id, offset, payload_hash, since_ms } =
                 *self.keys.find(key, self.time_ms, &self.limits)?;
             let expires_ms = since_ms.saturating_add(self.limits.key_retention_ms);
@@ -389,6 +398,14 @@ impl KeyHead {
     /// The lookup result for a command with this key and `payload_hash`.
     pub fn lookup(&self, payload_hash: u64) -> Lookup {
         recall(IdRecord { offset: self.offset, payload_hash: self.payload_hash }, payload_hash)
+    }
+}
+
+/// Looks up the `head` of the idempotency key if the id is new or expired.
+fn or_by_key(by_id: Lookup, head: impl FnOnce() -> Option<KeyHead>, payload_hash: u64) -> Lookup {
+    match by_id {
+        Lookup::New | Lookup::Expired => head().map_or(by_id, |head| head.lookup(payload_hash)),
+        known => known,
     }
 }
 

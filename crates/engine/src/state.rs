@@ -43,6 +43,18 @@ pub trait State {
     /// Sets the command of an idempotency key.
     fn put_key(&mut self, key: Arc<IdempotencyKey>, head: KeyHead);
 
+    /// As `get_key`, for the key of the effect at `place` in the entry that is being applied. A state that has loaded
+    /// the keys of that entry need not hash them again.
+    fn get_entry_key(&self, place: usize, key: &IdempotencyKey) -> Option<KeyHead> {
+        let _ = place;
+        self.get_key(key)
+    }
+    /// As `put_key`, for that key.
+    fn put_entry_key(&mut self, place: usize, key: &IdempotencyKey, head: KeyHead) {
+        let _ = place;
+        self.put_key(Arc::new(key.clone()), head);
+    }
+
     /// Called before each entry with its journal time, so that the state can remove expired keys.
     fn expire_keys(&mut self, time_ms: u64) {
         let _ = time_ms;

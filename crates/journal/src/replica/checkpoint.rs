@@ -10,9 +10,9 @@ use catga_host::timeout;
 use tokio::sync::oneshot;
 
 use super::disk::ReplicaDisk;
-use super::faults;
 use super::shared::ReplicaShared;
 use super::state::ReplicaState;
+use super::{faults, summarizer};
 use crate::gather::Gather;
 use crate::observed;
 use crate::storage::archive::Form;
@@ -135,6 +135,9 @@ async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Faul
         let heads = state.engine.state_mut().replace_frozen(count, new.index.clone());
         (former, heads, state.durable.replace(new))
     })?;
+    for (history, _) in &layers {
+        summarizer::add_written(disk, history).await;
+    }
     // Dropped outside of the lock, since freeing them is slow.
     drop((replaced, layers));
     let data = manifest.encode();

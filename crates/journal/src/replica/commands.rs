@@ -6,7 +6,7 @@ use catga_engine::{IdempotencyKey, KeyHead, Lookup};
 use super::shared::ReplicaShared;
 use super::state::ReplicaState;
 use crate::storage::checkpoint::storage_fault;
-use crate::storage::heads::key_head;
+use crate::storage::heads::{KeyDigest, key_head};
 use crate::storage::index::Index;
 
 /// See [`Journal::lookup`](crate::Journal::lookup).
@@ -16,11 +16,12 @@ pub(super) fn lookup(
     key: Option<&IdempotencyKey>,
     payload_hash: u64,
 ) -> Result<Lookup, Fault> {
-    let (recent, older) = shared
-        .read(|state| (state.engine.lookup(id, key, payload_hash), older_keys(state, key)))?;
+    let digest = digest(shared, key);
+    let (recent, stored) = shared
+        .read(|state| (state.engine.lookup(id, key, payload_hash), StoredKey::of(state, digest)))?;
     match recent {
         Lookup::New | Lookup::Expired => {
-            Ok(find(older)?.map_or(recent, |head| head.lookup(payload_hash)))
+            Ok(find(stored)?.map_or(recent, |head| head.lookup(payload_hash)))
         }
         known => Ok(known),
     }
@@ -32,22 +33,40 @@ pub(super) fn recorded(
     id: MessageId,
     key: Option<&IdempotencyKey>,
 ) -> Result<Option<(Offset, u64)>, Fault> {
-    let offset =
-        match shared.read(|state| (state.engine.recorded(id, key), older_keys(state, key)))? {
-            (Some(offset), _) => Some(offset),
-            (None, older) => find(older)?.map(|head| head.offset),
-        };
+    let digest = digest(shared, key);
+    let offset = match shared
+        .read(|state| (state.engine.recorded(id, key), StoredKey::of(state, digest)))?
+    {
+        (Some(offset), _) => Some(offset),
+        (None, stored) => find(stored)?.map(|head| head.offset),
+    };
     offset.map(|offset| Ok((offset, super::reads::digest(shared, offset)?))).transpose()
 }
 
-/// A key to look up in an index, and the journal time.
-type OlderKeys<'a> = Option<(&'a IdempotencyKey, Index, u64)>;
-
-fn older_keys<'a>(state: &ReplicaState, key: Option<&'a IdempotencyKey>) -> OlderKeys<'a> {
-    Some((key?, state.engine.state().index()?.clone(), state.engine.time_ms()))
+/// The form in which a replica on disk has `key`.
+fn digest(shared: &ReplicaShared, key: Option<&IdempotencyKey>) -> Option<KeyDigest> {
+    key.filter(|_| shared.disk.is_some()).map(KeyDigest::of)
 }
 
-fn find(older: OlderKeys<'_>) -> Result<Option<KeyHead>, Fault> {
-    let Some((key, index, time_ms)) = older else { return Ok(None) };
-    Ok(key_head(&index, key).map_err(storage_fault)?.filter(|head| head.is_live(time_ms)))
+/// What a replica on disk knows of an idempotency key at one moment.
+struct StoredKey {
+    digest: KeyDigest,
+    recent: Option<KeyHead>,
+    index: Index,
+    time_ms: u64,
+}
+
+impl StoredKey {
+    fn of(state: &ReplicaState, digest: Option<KeyDigest>) -> Option<Self> {
+        let (digest, heads, time_ms) = (digest?, state.engine.state(), state.engine.time_ms());
+        let (recent, index) = (heads.recent_key(digest), heads.index()?.clone());
+        Some(Self { digest, recent, index, time_ms })
+    }
+}
+
+fn find(stored: Option<StoredKey>) -> Result<Option<KeyHead>, Fault> {
+    let Some(StoredKey { digest, recent, index, time_ms }) = stored else { return Ok(None) };
+    let head =
+        if recent.is_some() { recent } else { key_head(&index, digest).map_err(storage_fault)? };
+    Ok(head.filter(|head| head.is_live(time_ms)))
 }

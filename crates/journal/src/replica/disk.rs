@@ -13,7 +13,7 @@ use super::history_scrub::HistoryScrub;
 use super::index_repair::IndexRepair;
 use super::leftover_callers::LeftoverCallers;
 use super::state::ReplicaState;
-use super::{CheckpointBacklog, DiskOptions, ReplicaOptions};
+use super::{CheckpointBacklog, DiskOptions, ReplicaOptions, summarizer};
 use crate::storage::archive::Archive;
 use crate::storage::checkpoint::{
     Checkpoint, CheckpointStore, DurableState, Manifest, ReplacementSegment, Staging, storage_fault,
@@ -67,6 +67,7 @@ pub(super) struct ReplicaDisk {
     pub(super) index_repair: IndexRepair,
     pub(super) summaries: Summaries<Terms>,
     pub(super) cause_summaries: Summaries<Causes>,
+    pub(super) begun_summaries: tokio::sync::Mutex<summarizer::Begun>,
     pub(super) archived: Option<ArchivedSegments>,
 }
 
@@ -166,6 +167,7 @@ pub(super) fn open<'a>(
             archived: options.archive.as_ref().map(|dir| {
                 ArchivedSegments::new(host.files(), dir).in_objects(options.archive_objects.clone())
             }),
+            begun_summaries: tokio::sync::Mutex::default(),
             cause_summaries: Summaries::open(files.clone(), dir, incarnation),
             summaries: Summaries::open(files.clone(), dir, incarnation),
         };

@@ -1,34 +1,41 @@
-//! Builds the summaries of the checkpointed history.
+//! Builds the summaries of the checkpointed history. Each checkpoint adds its effects while they are in memory. A
+//! background run reads those that are still missing, as after a start.
 
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode, Offset};
+use catga_engine::Effect;
 
 use super::background::behind;
 use super::disk::ReplicaDisk;
 use super::shared::ReplicaShared;
 use crate::storage::checkpoint::{decode, storage_fault};
-use crate::storage::record::Record;
+use crate::storage::history::History;
 use crate::storage::summaries::{Block, Causes, Summaries, SummaryBuilder, Terms};
 
 /// The minimum change in the size of the history that starts a background run. A smaller history is scanned in
 /// milliseconds.
 const BYTES_MIN: u64 = 2 << 20;
 
+/// The incomplete summaries at the end of the history.
+pub(super) type Begun = (Option<SummaryBuilder<Terms>>, Option<SummaryBuilder<Causes>>);
+
+/// Passes on the effects after an offset, until the receiver returns false or there are no more.
+type Source<'a> =
+    &'a (dyn Fn(Offset, &mut dyn FnMut(Offset, &Effect) -> bool) -> Result<(), Fault> + Sync);
+
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let Ok(disk) = shared.disk() else { return };
-    let (mut summarized_bytes, mut begun) = (0_u64, Begun::default());
+    let mut summarized_bytes = 0_u64;
     loop {
         let finished = disk.finished.get();
         let Ok(bytes) = shared.archive().map(|archive| archive.record_bytes()) else { return };
         if bytes.abs_diff(summarized_bytes) >= BYTES_MIN {
             summarized_bytes = bytes;
-            let former = std::mem::take(&mut begun);
-            let summarized = behind(&shared, "summaries", |shared, disk| {
-                Box::pin(summarize(shared, disk, former))
-            });
+            let summarized =
+                behind(&shared, "summaries", |shared, disk| Box::pin(add_archive(shared, disk)));
             match summarized.await {
-                Ok(rest) => begun = rest,
+                Ok(()) => {}
                 Err(fault) if fault.code() == FaultCode::ShuttingDown => return,
                 // Searches are slower until a later checkpoint.
                 Err(fault) => {
@@ -40,32 +47,49 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
     }
 }
 
-/// The incomplete summaries at the end of the history.
-type Begun = (Option<SummaryBuilder<Terms>>, Option<SummaryBuilder<Causes>>);
-
-/// Fills the gaps between the summaries of both kinds, and continues after the last ones. A record that both lack is
-/// read once.
-async fn summarize(
-    shared: &ReplicaShared,
-    disk: &ReplicaDisk,
-    mut begun: Begun,
-) -> Result<Begun, Fault> {
-    loop {
-        let mut terms = Gap::first_of(&disk.summaries, begun.0);
-        let mut causes = Gap::first_of(&disk.cause_summaries, begun.1);
-        let after = terms.builder.last().min(causes.builder.last());
-        let mut records = shared.archive()?.records_after(after);
-        while !terms.is_filled() && !causes.is_filled() {
-            disk.check_open()?;
-            let Some(next) = records.next() else {
-                return Ok((Some(terms.builder), Some(causes.builder)));
-            };
-            let (offset, bytes) = next.map_err(storage_fault)?;
-            let record = decode(offset, bytes)?;
-            terms.offer(offset, &record);
-            causes.offer(offset, &record);
+/// Adds the effects that a checkpoint has written, if they are the next ones and no background run is at work.
+pub(super) async fn add_written(disk: &ReplicaDisk, history: &History) {
+    let Ok(mut begun) = disk.begun_summaries.try_lock() else { return };
+    let source: Source<'_> = &|after, take| {
+        let (mut offset, mut effect) = (after.next(), Effect::default());
+        while history.read_effect(offset, &mut effect).is_some() && take(offset, &effect) {
+            offset = offset.next();
         }
-        begun = (terms.store(&disk.summaries).await?, causes.store(&disk.cause_summaries).await?);
+        Ok(())
+    };
+    // The next background run tries again, and reports its error.
+    let _ = summarize(disk, &mut begun, source).await;
+}
+
+async fn add_archive(shared: &ReplicaShared, disk: &ReplicaDisk) -> Result<(), Fault> {
+    let source: Source<'_> = &|after, take| {
+        for next in shared.archive()?.records_after(after) {
+            disk.check_open()?;
+            let (offset, bytes) = next.map_err(storage_fault)?;
+            if !take(offset, &decode(offset, bytes)?.effect) {
+                break;
+            }
+        }
+        Ok(())
+    };
+    summarize(disk, &mut *disk.begun_summaries.lock().await, source).await
+}
+
+/// Fills the gaps between the summaries of both kinds, and continues after the last ones. An effect that both lack is
+/// read once.
+async fn summarize(disk: &ReplicaDisk, begun: &mut Begun, source: Source<'_>) -> Result<(), Fault> {
+    loop {
+        let mut terms = Gap::first_of(&disk.summaries, begun.0.take());
+        let mut causes = Gap::first_of(&disk.cause_summaries, begun.1.take());
+        source(terms.builder.last().min(causes.builder.last()), &mut |offset, effect| {
+            terms.offer(offset, effect);
+            causes.offer(offset, effect);
+            !terms.is_filled() && !causes.is_filled()
+        })?;
+        *begun = (terms.store(&disk.summaries).await?, causes.store(&disk.cause_summaries).await?);
+        if begun.0.is_some() && begun.1.is_some() {
+            return Ok(());
+        }
     }
 }
 
@@ -87,9 +111,9 @@ impl<B: Block> Gap<B> {
         self.builder.is_full() || self.last.is_some_and(|last| self.builder.last().0 >= last)
     }
 
-    fn offer(&mut self, offset: Offset, record: &Record) {
+    fn offer(&mut self, offset: Offset, effect: &Effect) {
         if self.builder.last().next() == offset {
-            self.builder.push(&record.effect);
+            self.builder.push(effect);
         }
     }
 

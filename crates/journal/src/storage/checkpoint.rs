@@ -33,7 +33,7 @@ use catga_engine::{KeyHead, RecordHead, State, StreamHead};
 
 use self::wide_records::{SharedRecord, WideRecords};
 use crate::storage::archive::{Archive, BackwardReader};
-use crate::storage::heads::{Memtable, forgotten_upto, stream_head};
+use crate::storage::heads::{KeyDigest, Memtable, forgotten_upto, stream_head};
 use crate::storage::history::pages::SCAN_MAX;
 use crate::storage::index::{Index, is_table_path};
 use crate::storage::record::Record;
@@ -335,7 +335,7 @@ impl Memtable {
         if let Some(key) = effect.key.as_ref().filter(|_| !record.removed.answer) {
             let (id, payload_hash) = (effect.id, effect.payload_hash);
             let head = KeyHead { id, offset, payload_hash, expires_ms: record.key_expires_ms };
-            self.state.put_key(Arc::new(key.clone()), head);
+            self.keys.insert(KeyDigest::of(key), head);
         }
         for write in &effect.records {
             let head = write.value.clone().map(|value| RecordHead { offset, value });

@@ -21,7 +21,9 @@ use crate::gather::Gather;
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
 
-pub(crate) use self::format::{forgotten_upto, is_expired_key, key_head, record_head, stream_head};
+pub(crate) use self::format::{
+    KeyDigest, forgotten_upto, is_expired_key, key_head, record_head, stream_head,
+};
 pub(crate) use self::marks::MarkLookups;
 pub(crate) use self::memtable::Memtable;
 
@@ -53,8 +55,15 @@ struct Prefetched {
     streams: FixedMap<StreamName, StreamHead>,
     records: FixedMap<StreamName, RecordHead>,
     tags: FixedMap<Tag, Offset>,
-    /// Only the keys found in the index.
-    keys: FixedMap<IdempotencyKey, KeyHead>,
+    /// For each effect, if it has an idempotency key.
+    keys: Vec<Option<PrefetchedKey>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct PrefetchedKey {
+    digest: KeyDigest,
+    /// Its head in the older layers.
+    head: Option<KeyHead>,
 }
 
 /// The result of a lookup in memory.
@@ -92,7 +101,13 @@ impl Heads {
         Self { memtable, older: Some(OlderLayers { frozen: Vec::new(), index }), ..Self::default() }
     }
 
-    /// The index, which has the idempotency keys that [`get_key`](State::get_key) does not find between two entries.
+    /// Looks up an idempotency key in the memtables of a replica on disk. The caller reads the [index](Self::index)
+    /// without the lock.
+    pub(crate) fn recent_key(&self, digest: KeyDigest) -> Option<KeyHead> {
+        let frozen = || self.older.as_ref()?.frozen_key(digest);
+        self.memtable.keys.get(&digest).copied().or_else(frozen)
+    }
+
     pub(crate) fn index(&self) -> Option<&Index> {
         self.older.as_ref().map(|older| &older.index)
     }
@@ -115,13 +130,9 @@ impl Heads {
         clear(&mut prefetched.streams);
         clear(&mut prefetched.records);
         clear(&mut prefetched.tags);
-        clear(&mut prefetched.keys);
+        prefetched.keys.clear();
         for effect in &entry.effects {
-            if let Some(key) = &effect.key
-                && let Some(head) = key_head(&older.index, key)?
-            {
-                prefetched.keys.insert(key.clone(), head);
-            }
+            prefetched.keys.push(effect.key.as_ref().map(|key| older.key(key)).transpose()?);
             // The events and the condition of an effect mostly name one stream.
             let mut last = None;
             let streams = effect.conditions.iter().filter_map(Condition::stream);
@@ -187,6 +198,17 @@ impl OlderLayers {
         frozen.map_or_else(|| record_head(&self.index, key), Ok)
     }
 
+    fn frozen_key(&self, digest: KeyDigest) -> Option<KeyHead> {
+        self.newest_first().find_map(|layer| layer.keys.get(&digest).copied())
+    }
+
+    fn key(&self, key: &IdempotencyKey) -> Result<PrefetchedKey, SegmentError> {
+        let digest = KeyDigest::of(key);
+        let frozen = self.frozen_key(digest);
+        let head = if frozen.is_some() { frozen } else { key_head(&self.index, digest)? };
+        Ok(PrefetchedKey { digest, head })
+    }
+
     fn tag(&self, tag: &Tag) -> Result<Option<Offset>, SegmentError> {
         let frozen = self.newest_first().find_map(|layer| layer.state.get_tag(tag));
         if frozen.is_some() { Ok(frozen) } else { tag_last(&self.index, tag) }
@@ -245,18 +267,30 @@ impl State for Heads {
         self.memtable.state.put_tag(tag, last);
     }
 
+    /// Finds no key of a replica on disk, whose digest the caller should compute outside of the lock: see
+    /// [`recent_key`](Self::recent_key).
     fn get_key(&self, key: &IdempotencyKey) -> Option<KeyHead> {
-        let mut frozen = self.frozen().iter().rev();
-        let recent = self.memtable.state.get_key(key);
-        let recent = recent.or_else(|| frozen.find_map(|layer| layer.state.get_key(key)));
-        recent.or_else(|| self.prefetched.keys.get(key).copied())
+        self.older.is_none().then(|| self.memtable.state.get_key(key))?
     }
 
     fn put_key(&mut self, key: Arc<IdempotencyKey>, head: KeyHead) {
-        if self.older.is_none() {
-            self.key_expiry.add(&self.memtable.state, &key, &head);
-        }
+        assert!(self.older.is_none(), "a replica on disk prefetches the keys of each entry");
+        self.key_expiry.add(&self.memtable.state, &key, &head);
         self.memtable.state.put_key(key, head);
+    }
+
+    fn get_entry_key(&self, place: usize, key: &IdempotencyKey) -> Option<KeyHead> {
+        match self.prefetched.keys.get(place) {
+            Some(Some(key)) => self.memtable.keys.get(&key.digest).copied().or(key.head),
+            _ => self.get_key(key),
+        }
+    }
+
+    fn put_entry_key(&mut self, place: usize, key: &IdempotencyKey, head: KeyHead) {
+        match self.prefetched.keys.get(place) {
+            Some(Some(key)) => _ = self.memtable.keys.insert(key.digest, head),
+            _ => self.put_key(Arc::new(key.clone()), head),
+        }
     }
 
     fn expire_keys(&mut self, time_ms: u64) {

@@ -3,6 +3,7 @@
 
 mod chunked_list;
 mod interner;
+mod key_texts;
 mod last_events;
 pub(crate) mod pages;
 
@@ -15,11 +16,12 @@ use catga_core::{
     AttemptId, EventMeta, MessageId, NewEvent, Offset, Position, RecordedEvent, StreamName, Tag,
     Timestamp,
 };
-use catga_engine::{Effect, FixedMap, IdempotencyKey, Metadata, RecordWrite, RecordedAnswer};
+use catga_engine::{Effect, FixedMap, Metadata, RecordWrite, RecordedAnswer};
 use parking_lot::Mutex;
 
 use self::chunked_list::ChunkedList;
 use self::interner::{Interner, NameNumber};
+use self::key_texts::{KeyTextRange, KeyTexts};
 use self::last_events::LastEvents;
 use crate::RecordedOutcome;
 use crate::gather::Gather;
@@ -43,6 +45,8 @@ pub(crate) struct History {
     /// Of the wide effects in which a reader has looked for a stream.
     by_stream: Mutex<FixedMap<Offset, Arc<ByStream>>>,
     interner: Interner,
+    keys: ChunkedList<StoredKey>,
+    key_texts: KeyTexts,
     /// Shared by all events without tags.
     no_tags: Arc<[Tag]>,
 }
@@ -59,13 +63,14 @@ struct StoredEffect {
     events_end: usize,
     attempt: AttemptId,
     records: Box<[RecordWrite]>,
-    key: Option<Box<StoredKey>>,
+    /// Its place in `keys` plus one.
+    key: Option<NonZeroUsize>,
 }
 
 /// The idempotency key of an effect, from which the index can be rebuilt.
 #[derive(Debug)]
 struct StoredKey {
-    key: IdempotencyKey,
+    text: KeyTextRange,
     payload_hash: u64,
     expires_ms: u64,
 }
@@ -107,6 +112,8 @@ impl History {
             last_events: LastEvents::default(),
             by_stream: Mutex::default(),
             interner: Interner::default(),
+            keys: ChunkedList::default(),
+            key_texts: KeyTexts::default(),
             no_tags: Arc::from([]),
         }
     }
@@ -126,7 +133,10 @@ impl History {
     pub(crate) fn push(&mut self, effect: Effect, versions: &[u64], expires_ms: Option<u64>) {
         let effect_index = self.effects.len();
         let Effect { id, at, metadata, attempt, records, key, payload_hash, .. } = effect;
-        let key = key.zip(expires_ms);
+        let key = key.zip(expires_ms).and_then(|(key, expires_ms)| {
+            self.keys.push(StoredKey { text: self.key_texts.push(&key), payload_hash, expires_ms });
+            NonZeroUsize::new(self.keys.len())
+        });
         for ((event, version), index) in effect.events.into_iter().zip(versions).zip(0..) {
             let tags = (!event.tags.is_empty()).then(|| event.tags.into());
             let (stream, previous) = self.extend(event.stream);
@@ -151,7 +161,7 @@ impl History {
             events_end: self.events.len(),
             attempt,
             records: records.into(),
-            key: key.map(|(key, expires_ms)| Box::new(StoredKey { key, payload_hash, expires_ms })),
+            key,
         });
     }
 
@@ -217,7 +227,7 @@ impl History {
 
     /// The effect at `offset`, without the links to earlier events; none if it is not in this history.
     pub(crate) fn unlinked_record(&self, offset: Offset) -> Option<Record> {
-        let key = self.stored(offset)?.key.as_ref().map(|it| it.key.clone());
+        let key = self.key(self.stored(offset)?).map(|it| self.key_texts.get(it.text, None));
         let link = |it| StreamLink { version: self.event(it).version, previous: Offset::ZERO };
         let links = self.events_at(offset).map(link).gather();
         Some(Record::new(Effect { key, ..self.effect(offset)? }, links))
@@ -272,17 +282,23 @@ impl History {
                 links.push(StreamLink { version: event.version, previous });
             }
             self.copy_effect(stored, own, effect);
-            effect.key = stored.key.as_ref().map(|it| it.key.clone());
-            effect.payload_hash = stored.key.as_ref().map_or(0, |it| it.payload_hash);
-            Ok(encoder.encode(stored.key.as_ref().map_or(0, |it| it.expires_ms)))
+            let key = self.key(stored);
+            effect.key = key.map(|it| self.key_texts.get(it.text, effect.key.take()));
+            effect.payload_hash = key.map_or(0, |it| it.payload_hash);
+            Ok(encoder.encode(key.map_or(0, |it| it.expires_ms)))
         })
+    }
+
+    /// Sets `effect` as [`effect`](Self::effect) returns it, and reuses its allocations.
+    pub(crate) fn read_effect(&self, offset: Offset, effect: &mut Effect) -> Option<()> {
+        self.copy_effect(self.stored(offset)?, self.events_at(offset), effect);
+        Some(())
     }
 
     /// The effect at `offset` without its conditions and its idempotency key, as a snapshot stores it.
     pub(crate) fn effect(&self, offset: Offset) -> Option<Effect> {
         let mut effect = Effect::default();
-        self.copy_effect(self.stored(offset)?, self.events_at(offset), &mut effect);
-        Some(effect)
+        self.read_effect(offset, &mut effect).map(|()| effect)
     }
 
     /// The number of events up to the end of the effect at `offset`.
@@ -296,6 +312,10 @@ impl History {
 
     fn stored(&self, offset: Offset) -> Option<&StoredEffect> {
         self.effects.get(usize::try_from(offset.0.checked_sub(self.base.0 + 1)?).ok()?)
+    }
+
+    fn key(&self, effect: &StoredEffect) -> Option<&StoredKey> {
+        self.keys.get(effect.key?.get() - 1)
     }
 
     fn offset_at(&self, index: usize) -> Offset {

@@ -11,6 +11,7 @@
 mod block;
 pub(crate) mod bloom_filter;
 mod builder;
+mod changes;
 mod compaction;
 mod footer;
 mod merge;
@@ -42,6 +43,7 @@ use self::table_dir::TableDir;
 use crate::gather::Gather;
 use crate::storage::segment::SegmentError;
 
+pub(crate) use self::changes::Changes;
 pub(crate) use self::scrub::IndexScrub;
 pub(crate) use self::table_dir::{is_table_path, table_path};
 
@@ -151,20 +153,19 @@ impl Index {
         Ok(None)
     }
 
-    /// Applies `changes`, which are sorted by key and have each key once. They are durable on
-    /// return.
+    /// Applies `changes`. They are durable on return.
     ///
     /// # Errors
     /// On an I/O error, such as a full disk. This index is then unchanged, as after a cancellation, and may be
     /// changed again.
-    pub(crate) async fn with_changes(&self, changes: Vec<KeyChange>) -> Result<Self, SegmentError> {
+    pub(crate) async fn with_changes(&self, changes: Changes) -> Result<Self, SegmentError> {
         self.with_changes_expiring(changes, &|_, _| false).await
     }
 
     /// As [`with_changes`](Self::with_changes); merges also drop expired keys.
     pub(crate) async fn with_changes_expiring(
         &self,
-        changes: Vec<KeyChange>,
+        changes: Changes,
         is_expired: IsExpired<'_>,
     ) -> Result<Self, SegmentError> {
         let tables = compaction::add(&self.dir, &self.tables, changes, is_expired).await?;

@@ -1,6 +1,6 @@
 //! The keys and values of heads in the index.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use catga_core::{AttemptId, MessageId, Offset, SessionId, StreamName, Tag};
 use catga_engine::{IdempotencyKey, KeyHead, RecordHead, StreamHead};
 use sha2::{Digest, Sha256};
@@ -18,18 +18,15 @@ const IDEMPOTENCY_KEY: u8 = b'k';
 /// The key of the greatest offset of all [marks](crate::KeptFrom).
 pub(super) const FORGOTTEN_UPTO: &[u8] = b"f";
 
-pub(super) fn key(kind: u8, name: &str) -> Bytes {
-    let mut key = BytesMut::with_capacity(1 + name.len());
-    key.put_u8(kind);
-    key.put_slice(name.as_bytes());
-    key.freeze()
+/// The key of a name in the index. A usual one needs no allocation.
+pub(super) fn key(kind: u8, name: &str) -> SmallVec<[u8; 128]> {
+    let mut key = SmallVec::from_slice(&[kind]);
+    key.extend_from_slice(name.as_bytes());
+    key
 }
 
-/// Looks up the [`key`], without an allocation for a usual name.
 fn get(index: &Index, kind: u8, name: &str) -> Result<Option<Bytes>, SegmentError> {
-    let mut key = SmallVec::<[u8; 128]>::from_slice(&[kind]);
-    key.extend_from_slice(name.as_bytes());
-    index.get(&key)
+    index.get(&key(kind, name))
 }
 
 /// Reads the head of a stream from the index.
@@ -60,10 +57,10 @@ pub(super) fn tag_last(index: &Index, tag: &Tag) -> Result<Option<Offset>, Segme
     Ok(Some(Offset(last)))
 }
 
-pub(super) fn encode_stream(head: &StreamHead) -> Bytes {
+pub(super) fn encode_stream(head: &StreamHead) -> [[u8; 8]; 6] {
     let AttemptId { message, term, sequence } = head.writer;
     let MessageId { session, sequence: message } = message;
-    numbers::encode(&[head.version, head.offset.0, session.0, message, term, sequence])
+    [head.version, head.offset.0, session.0, message, term, sequence].map(u64::to_le_bytes)
 }
 
 fn decode_stream(mut value: &[u8]) -> Option<StreamHead> {
@@ -73,11 +70,8 @@ fn decode_stream(mut value: &[u8]) -> Option<StreamHead> {
     value.is_empty().then_some(StreamHead { version, offset: Offset(offset), writer })
 }
 
-pub(super) fn encode_record(head: &RecordHead) -> Bytes {
-    let mut value = BytesMut::with_capacity(8 + head.value.len());
-    value.put_u64_le(head.offset.0);
-    value.put_slice(&head.value);
-    value.freeze()
+pub(super) fn encode_record(head: &RecordHead) -> Vec<u8> {
+    [&head.offset.0.to_le_bytes(), &head.value[..]].concat()
 }
 
 pub(crate) fn forgotten_upto(index: &Index) -> Result<Offset, SegmentError> {
@@ -85,20 +79,29 @@ pub(crate) fn forgotten_upto(index: &Index) -> Result<Offset, SegmentError> {
     value.try_get_u64_le().map(Offset).map_err(|_| index.foreign("invalid offset of the marks"))
 }
 
-/// An idempotency key in the index: the first half of its SHA-256. Callers choose keys, so a weaker hash would let one
-/// caller forge a collision with another caller's key.
-pub(super) fn hashed_key(key: &IdempotencyKey) -> Bytes {
-    let scope = Sha256::new().chain_update((key.scope.len() as u64).to_le_bytes());
-    let hash = scope.chain_update(&key.scope).chain_update(&key.key).finalize();
-    [&[IDEMPOTENCY_KEY], &hash[..16]].concat().into()
+/// An idempotency key on disk: the first half of its SHA-256. Callers choose keys, so a weaker hash would let one caller
+/// forge a collision with another caller's key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct KeyDigest(u128);
+
+impl KeyDigest {
+    pub(crate) fn of(key: &IdempotencyKey) -> Self {
+        let scope = Sha256::new().chain_update((key.scope.len() as u64).to_le_bytes());
+        let hash = scope.chain_update(&key.scope).chain_update(&key.key).finalize();
+        Self((&hash[..]).get_u128())
+    }
+
+    /// Its key in the index.
+    pub(super) fn key(self) -> [u8; 17] {
+        let mut key = [IDEMPOTENCY_KEY; 17];
+        key[1..].copy_from_slice(&self.0.to_be_bytes());
+        key
+    }
 }
 
 /// Reads the command of an idempotency key from the index. The key may have expired.
-pub(crate) fn key_head(
-    index: &Index,
-    key: &IdempotencyKey,
-) -> Result<Option<KeyHead>, SegmentError> {
-    let value = index.get(&hashed_key(key))?;
+pub(crate) fn key_head(index: &Index, digest: KeyDigest) -> Result<Option<KeyHead>, SegmentError> {
+    let value = index.get(&digest.key())?;
     let invalid = || index.foreign("invalid idempotency key");
     value.map(|value| decode_key(&value).ok_or_else(invalid)).transpose()
 }
@@ -109,9 +112,9 @@ pub(crate) fn is_expired_key(key: &[u8], value: &[u8], time_ms: u64) -> bool {
         && decode_key(value).is_some_and(|head| !head.is_live(time_ms))
 }
 
-pub(super) fn encode_key(head: &KeyHead) -> Bytes {
+pub(super) fn encode_key(head: &KeyHead) -> [[u8; 8]; 5] {
     let KeyHead { id, offset, payload_hash, expires_ms } = *head;
-    numbers::encode(&[id.session.0, id.sequence, offset.0, payload_hash, expires_ms])
+    [id.session.0, id.sequence, offset.0, payload_hash, expires_ms].map(u64::to_le_bytes)
 }
 
 fn decode_key(mut value: &[u8]) -> Option<KeyHead> {

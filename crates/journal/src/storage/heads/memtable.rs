@@ -1,21 +1,21 @@
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use catga_core::{Offset, StreamName};
-use catga_engine::{MemoryState, RecordHead, State};
+use catga_engine::{FixedMap, FixedState, KeyHead, MemoryState, RecordHead, State};
 
 use super::format::{
-    FORGOTTEN_UPTO, RECORD, STREAM, TAG, encode_key, encode_record, encode_stream, hashed_key, key,
+    FORGOTTEN_UPTO, KeyDigest, RECORD, STREAM, TAG, encode_key, encode_record, encode_stream, key,
 };
 use crate::KeptFrom;
 use crate::failpoints::Failpoint;
-use crate::storage::index::KeyChange;
-use crate::storage::numbers;
+use crate::storage::index::Changes;
 
 /// The heads that changed since a checkpoint.
 #[derive(Debug, Default)]
 pub(crate) struct Memtable {
     pub(crate) state: MemoryState,
+    /// The idempotency keys of a replica on disk. Those of a replica in memory are in `state`, for its snapshots.
+    pub(crate) keys: FixedMap<KeyDigest, KeyHead>,
     /// The keys of the changed records, in order. A key that `state` lacks is a tombstone, which hides older values.
     pub(super) record_keys: BTreeSet<StreamName>,
     /// The greatest offset of all marks, also of those in older layers. No later effect has a forgotten event.
@@ -42,7 +42,9 @@ impl Memtable {
 
     /// Replaces this memtable by an empty one with the same `forgotten_upto`, and returns the old one.
     pub(crate) fn take(&mut self) -> Self {
-        std::mem::replace(self, Self::above(self.forgotten_upto))
+        // A table that grows would delay an entry.
+        let keys = FixedMap::with_capacity_and_hasher(self.keys.len(), FixedState);
+        std::mem::replace(self, Self { keys, ..Self::above(self.forgotten_upto) })
     }
 
     /// Looks up a record: not in this memtable, deleted, or its head.
@@ -65,36 +67,31 @@ impl Memtable {
         self.state.put_record(key, head);
     }
 
-    /// Merges memtables, oldest first, into a sorted batch with the newest change of each key.
-    pub(crate) fn merge(layers: &[&Self]) -> Vec<KeyChange> {
-        let mut changes = Vec::new();
+    /// The newest change of each key in the memtables of a replica on disk, which are oldest first.
+    pub(crate) fn merge(layers: &[&Self]) -> Changes {
+        let mut changes = Changes::default();
         layers.iter().rev().for_each(|layer| layer.add_changes(&mut changes));
-        // The sort is stable, so the newest of equal keys comes first.
-        changes.sort_by(|(one, _), (other, _)| one.cmp(other));
-        changes.dedup_by(|older, newest| older.0 == newest.0);
         changes
     }
 
-    /// Adds the changes of this memtable, in any order.
-    fn add_changes(&self, changes: &mut Vec<KeyChange>) {
+    fn add_changes(&self, changes: &mut Changes) {
         for (name, head) in self.state.streams() {
-            changes.push((key(STREAM, name.as_str()), Some(encode_stream(head))));
+            changes.push(&key(STREAM, name.as_str()), Some(encode_stream(head).as_flattened()));
         }
         for name in &self.record_keys {
             let is_lost =
                 Failpoint::AgendaNotInSnapshot.is_active() && name.category() == "catga.agenda";
             let head = self.state.get_record(name).filter(|_| !is_lost);
-            changes.push((key(RECORD, name.as_str()), head.as_ref().map(encode_record)));
+            changes.push(&key(RECORD, name.as_str()), head.as_ref().map(encode_record).as_deref());
         }
         for (tag, last) in self.state.tags() {
-            changes.push((key(TAG, tag.as_str()), Some(numbers::encode(&[last.0]))));
+            changes.push(&key(TAG, tag.as_str()), Some(&last.0.to_le_bytes()));
         }
-        for (key, head) in self.state.keys() {
-            changes.push((hashed_key(key), Some(encode_key(head))));
+        for (digest, head) in &self.keys {
+            changes.push(&digest.key(), Some(encode_key(head).as_flattened()));
         }
         if self.forgotten_upto > Offset::ZERO {
-            let value = numbers::encode(&[self.forgotten_upto.0]);
-            changes.push((Bytes::from_static(FORGOTTEN_UPTO), Some(value)));
+            changes.push(FORGOTTEN_UPTO, Some(&self.forgotten_upto.0.to_le_bytes()));
         }
     }
 }

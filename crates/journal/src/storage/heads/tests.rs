@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use catga_engine::Effect;
 use catga_host::Disk;
 
 use super::*;
@@ -38,4 +39,36 @@ async fn record_is_found_in_memtables_and_index() {
     assert_eq!(found(&heads, &gone), None);
     heads.put_record(&key, head(2));
     assert_eq!(found(&heads, &key), head(2), "newer than the index");
+}
+
+#[tokio::test]
+async fn idempotency_key_is_found_in_its_entry_in_memtables_and_in_the_index() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let index = Index::empty(Arc::new(Disk), dir.path().to_owned()).expect("an index");
+    let mut heads = Heads::on_disk(index.clone());
+    let [key, other] = ["a", "b"].map(|key| IdempotencyKey { scope: "s".into(), key: key.into() });
+    let effects = [None, Some(&key), Some(&other), Some(&key)]
+        .map(|key| Effect { key: key.cloned(), ..Effect::default() });
+    let entry = Entry { effects: effects.to_vec(), ..Entry::default() };
+    let head = KeyHead { offset: Offset(7), expires_ms: 9, ..KeyHead::default() };
+    let found = |heads: &Heads| (heads.get_entry_key(2, &other), heads.get_entry_key(3, &key));
+    heads.prefetch(&entry).expect("a disk that reads");
+    assert_eq!(found(&heads), (None, None));
+    heads.put_entry_key(1, &key, head);
+    assert_eq!(found(&heads), (None, Some(head)), "from an earlier effect of the entry");
+    let frozen = heads.freeze();
+    heads.prefetch(&entry).expect("a disk that reads");
+    assert_eq!(found(&heads), (None, Some(head)), "in a frozen memtable");
+    assert_eq!(heads.recent_key(KeyDigest::of(&key)), Some(head));
+    let index = index.with_changes(Memtable::merge(&[&*frozen])).await.expect("a table");
+    heads.replace_frozen(1, index);
+    heads.prefetch(&entry).expect("a disk that reads");
+    assert_eq!(found(&heads), (None, Some(head)), "in the index");
+}
+
+#[test]
+fn the_digest_of_a_key_is_that_of_earlier_releases() {
+    let key = IdempotencyKey { scope: "ann\norder.place".to_owned(), key: "a-1".to_owned() };
+    let digest = 0x8c3b5f3f_8e12cca9_d4b16f6b_72e4b14f_u128.to_be_bytes();
+    assert_eq!(KeyDigest::of(&key).key()[..], [b"k", &digest[..]].concat());
 }

@@ -14,7 +14,7 @@ use super::merge::Merge;
 use super::older::OlderTables;
 use super::table::Table;
 use super::table_dir::TableDir;
-use super::{IsExpired, KeyChange, Options, tiers};
+use super::{Changes, IsExpired, Options, tiers};
 use crate::storage::segment::{AtPath, SegmentError};
 
 /// The budget of merged bytes for a change of `bytes` bytes.
@@ -27,7 +27,7 @@ fn budget(dir: &TableDir, bytes: u64) -> u64 {
 pub(super) async fn add(
     dir: &TableDir,
     tables: &[Arc<Table>],
-    changes: Vec<KeyChange>,
+    changes: Changes,
     is_expired: IsExpired<'_>,
 ) -> Result<Vec<Arc<Table>>, SegmentError> {
     let mut tables = tables.to_vec();
@@ -53,18 +53,18 @@ pub(super) async fn add(
 /// Writes a change as a table; none if it is empty.
 async fn table_of(
     dir: &TableDir,
-    mut changes: Vec<KeyChange>,
+    mut changes: Changes,
     older: &[Arc<Table>],
 ) -> Result<Option<Arc<Table>>, SegmentError> {
     let mut older = OlderTables::new(older);
-    changes.retain(|(key, value)| value.is_some() || older.may_have_value(key));
-    if changes.is_empty() {
+    changes.sort(|key, value| value.is_some() || older.may_have_value(key));
+    let count = changes.iter().len() as u64;
+    if count == 0 {
         return Ok(None);
     }
-    debug_assert!(changes.is_sorted_by(|(one, _), (next, _)| one < next), "sorted and unique keys");
-    let mut builder = TableBuilder::create(dir, changes.len() as u64)?;
-    for (key, value) in &changes {
-        builder.push(key, value.as_deref());
+    let mut builder = TableBuilder::create(dir, count)?;
+    for (key, value) in changes.iter() {
+        builder.push(key, value);
         if builder.is_sync_due() {
             builder.sync().await.inspect_err(|_| builder.discard(dir))?;
         }

@@ -27,8 +27,7 @@ fn value(number: usize) -> Option<Bytes> {
 async fn written(disk: &SimDisk) -> Vec<TableName> {
     disk.create_dir(Path::new(DIR)).await.expect("made");
     let index = Index::empty(Arc::new(disk.clone()), DIR.into()).expect("a directory");
-    let mut changes: Vec<_> = (0..300).map(|number| (key(number), value(number))).collect();
-    changes.sort();
+    let changes = (0..300).map(|number| (key(number), value(number))).collect();
     index.with_changes(changes).await.expect("written").tables()
 }
 

@@ -72,17 +72,16 @@ impl Merge {
             let heads = heads.filter_map(|(place, cursor)| Some((cursor.key()?, place)));
             // Of equal keys the first wins, since its table is the newest.
             let Some((_, newest)) = heads.min() else { return Ok(true) };
-            let block = self.cursors[newest].block.clone();
-            let Some(change) = self.cursors[newest].next.clone() else { return Ok(true) };
-            let (key, value) = (change.key(&block), change.value(&block));
+            let (cursor, others) = self.cursors[newest..].split_first_mut().expect("it has a key");
+            let Some(change) = &cursor.next else { return Ok(true) };
+            let (key, value) = (change.key(&cursor.block), change.value(&cursor.block));
             if value.map_or_else(|| older.may_have_value(key), |value| !is_expired(key, value)) {
                 self.output.push(key, value);
             }
-            for cursor in &mut self.cursors {
-                if cursor.key() == Some(key) {
-                    *merged += cursor.step()?;
-                }
+            for other in others.iter_mut().filter(|other| other.key() == Some(key)) {
+                *merged += other.step()?;
             }
+            *merged += cursor.step()?;
         }
         Ok(false)
     }
