@@ -128,6 +128,9 @@ async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Faul
             }
         }
     };
+    for (history, _) in &layers {
+        summarizer::add_written(disk, history).await;
+    }
     let count = layers.len();
     let replaced = shared.write().map(|mut state| {
         let state = &mut *state;
@@ -135,9 +138,6 @@ async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Faul
         let heads = state.engine.state_mut().replace_frozen(count, new.index.clone());
         (former, heads, state.durable.replace(new))
     })?;
-    for (history, _) in &layers {
-        summarizer::add_written(disk, history).await;
-    }
     // Dropped outside of the lock, since freeing them is slow.
     drop((replaced, layers));
     let data = manifest.encode();
