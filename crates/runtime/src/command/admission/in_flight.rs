@@ -23,7 +23,7 @@ pub(crate) const FINISHED: Offset = Offset(1);
 /// A command with a new message id is not tracked: no retry can exist yet.
 #[derive(Debug, Default)]
 pub(crate) struct InFlightCommands {
-    by_identity: Mutex<HashMap<CommandIdentity, InFlight>>,
+    by_identity: Mutex<HashMap<Arc<CommandIdentity>, InFlight>>,
 }
 
 #[derive(Debug)]
@@ -48,14 +48,14 @@ pub(crate) enum Registration {
 #[derive(Debug)]
 pub(crate) struct InFlightGuard {
     commands: Arc<InFlightCommands>,
-    identity: CommandIdentity,
+    identity: Arc<CommandIdentity>,
     finished: Arc<Watermark>,
 }
 
 impl InFlightCommands {
     pub(crate) fn register(
         self: &Arc<Self>,
-        identity: &CommandIdentity,
+        identity: &Arc<CommandIdentity>,
         payload_digest: u64,
     ) -> Registration {
         match self.by_identity.lock().entry(identity.clone()) {
@@ -97,7 +97,7 @@ mod tests {
     #[tokio::test]
     async fn a_retry_waits_for_the_first_attempt() {
         let commands = Arc::new(InFlightCommands::default());
-        let id = CommandIdentity::Id(MessageId::new(SessionId(1), 1));
+        let id = Arc::new(CommandIdentity::Id(MessageId::new(SessionId(1), 1)));
         let Registration::Registered(first) = commands.register(&id, 7) else {
             panic!("in flight")
         };

@@ -1,3 +1,4 @@
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Fault, Offset, Outcome};
@@ -26,10 +27,10 @@ impl Admission {
         call: &AdmittedCommand<'_>,
         inspect: InspectPayload<'_>,
     ) -> Result<CommandLookup, Fault> {
-        let identity = match &call.key {
+        let identity = Arc::new(match &call.key {
             Some(key) => CommandIdentity::Key(key.clone()),
             None => CommandIdentity::Id(call.id),
-        };
+        });
         let guard = loop {
             match self.in_flight.register(&identity, call.hashes.digest) {
                 Registration::Registered(guard) => break guard,
