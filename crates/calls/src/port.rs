@@ -81,6 +81,11 @@ pub trait CallHandler: Send + Sync + 'static {
     fn answer_claim(&self, _claim: &[u8]) -> Option<Bytes> {
         None
     }
+
+    /// The host whose tasks make the responses. A transport may yield to them, so that responses share a message.
+    fn host(&self) -> Option<Arc<dyn Host>> {
+        None
+    }
 }
 
 /// A handler gets calls until this is dropped.

@@ -1,6 +1,7 @@
 //! Calls between applications, as requests of core NATS.
 
 mod backlog;
+mod batch;
 mod claims;
 mod lazy;
 mod serve;
@@ -20,8 +21,9 @@ use catga_host::{BoxFuture, Host};
 use tokio::sync::watch;
 
 use self::backlog::Backlog;
+use self::batch::{Batched, Batcher};
 use self::lazy::LazyConnection;
-use crate::connection::link::RequestError;
+use crate::connection::link::{Link, RequestError};
 use crate::{NatsConnection, NatsOptions};
 
 /// Carries the calls of an application's imports and exports over NATS. It needs no JetStream.
@@ -48,6 +50,7 @@ struct Shared {
     /// Has a receiver for each server that has stopped, and still has responses to send.
     closing: watch::Sender<()>,
     backlog: Backlog,
+    batcher: Arc<Batcher>,
 }
 
 impl NatsCalls {
@@ -55,8 +58,8 @@ impl NatsCalls {
     /// applications know this one.
     pub fn new(options: impl Into<NatsOptions>, application: impl Into<String>) -> Self {
         let (options, application) = (options.into(), application.into());
-        let (connection, closing, backlog) = Default::default();
-        let shared = Shared { options, application, connection, closing, backlog };
+        let (connection, closing, backlog, batcher) = Default::default();
+        let shared = Shared { options, application, connection, closing, backlog, batcher };
         Self { shared: Arc::new(shared), trusts_network: false }
     }
 
@@ -76,12 +79,17 @@ impl NatsCalls {
         connection.open(options, wire::inbox_prefix(application, "*")).await
     }
 
-    async fn send(&self, callee: &str, request: CallRequest) -> Result<CallResponse, CallError> {
-        let Shared { options, application, .. } = &*self.shared;
-        let CallRequest { name, headers, body } = request;
-        check_application(callee).and(check_message(&name)).map_err(CallError::NotSent)?;
-        let headers = wire::write_headers(&headers).map_err(CallError::NotSent)?;
-        let link = self.connection().await.map_err(CallError::NotSent)?.link();
+    async fn send(
+        &self,
+        host: &dyn Host,
+        callee: &str,
+        request: CallRequest,
+    ) -> Result<CallResponse, CallError> {
+        let Shared { application, batcher, .. } = &*self.shared;
+        check_application(callee).and(check_message(&request.name)).map_err(CallError::NotSent)?;
+        let connection = self.connection().await.map_err(CallError::NotSent)?;
+        let (link, subject) =
+            (connection.link(), wire::subject(callee, application, &request.name));
         // Without a connection, the limit is that of a former server.
         if let Some(why) = link.outage() {
             return Err(CallError::NotSent(self.unreachable(why)));
@@ -91,15 +99,37 @@ impl NatsCalls {
         {
             return Err(CallError::NotSent(self.denied(error)));
         }
-        wire::check_size("request", &headers, &body, link.client()).map_err(CallError::TooLarge)?;
-        let subject = wire::subject(callee, application, &name);
-        let pending = link.send_to(callee, subject.clone(), headers, body);
+        match batcher.call(host, (&subject, &request), link.client().max_payload()).await {
+            Batched::Answered(response) => {
+                link.forget_denial_of(&subject);
+                Ok(response)
+            }
+            Batched::Lost(why) => Err(CallError::Unknown(self.unreachable(why))),
+            Batched::Declined => {
+                let response = self.send_alone(link, (callee, &subject), request).await?;
+                batcher.note_offer(connection, (callee, subject), &response);
+                Ok(response)
+            }
+        }
+    }
+
+    async fn send_alone(
+        &self,
+        link: &Link,
+        (callee, subject): (&str, &str),
+        request: CallRequest,
+    ) -> Result<CallResponse, CallError> {
+        let headers = wire::write_headers(&request.headers).map_err(CallError::NotSent)?;
+        wire::check_size("request", wire::size(&headers, &request.body), link.client())
+            .map_err(CallError::TooLarge)?;
+        let pending = link.send_to(callee, subject.to_owned(), headers, request.body);
         let pending = pending.map_err(|why| CallError::NotSent(self.unreachable(why)))?;
         let Some(response) = pending.response().await else {
             return Err(CallError::Unknown(self.unreachable(RequestError::Disconnected)));
         };
-        link.forget_denial_of(&subject);
+        link.forget_denial_of(subject);
         if response.status == Some(StatusCode::NO_RESPONDERS) {
+            let options = &self.shared.options;
             let why = format!("no node of `{callee}` serves calls on NATS at {options}");
             return Err(CallError::NotSent(why));
         }
@@ -143,12 +173,12 @@ impl CallTransport for NatsCalls {
 
     fn call(
         &self,
-        _host: &Arc<dyn Host>,
+        host: &Arc<dyn Host>,
         callee: &str,
         request: CallRequest,
     ) -> BoxFuture<'static, Result<CallResponse, CallError>> {
-        let (this, callee) = (self.clone(), callee.to_owned());
-        Box::pin(async move { this.send(&callee, request).await })
+        let (this, host, callee) = (self.clone(), host.clone(), callee.to_owned());
+        Box::pin(async move { this.send(&*host, &callee, request).await })
     }
 
     fn serve(&self, handler: Arc<dyn CallHandler>) -> BoxFuture<'static, Result<Serving, String>> {

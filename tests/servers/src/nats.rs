@@ -177,6 +177,15 @@ impl Nats {
         Ok(String::from_utf8_lossy(log.get(self.log_from..).unwrap_or_default()).into_owned())
     }
 
+    /// The number of messages that clients have published since the server's last start.
+    ///
+    /// # Errors
+    /// When the server does not answer.
+    pub fn messages(&self) -> Result<u64> {
+        let count = self.monitored("/varz").and_then(|it| it["in_msgs"].as_u64());
+        count.context("the monitoring port of NATS does not answer")
+    }
+
     fn backup(&self) -> PathBuf {
         self.dir().join("backup")
     }
@@ -204,12 +213,16 @@ impl Nats {
 
     /// The state of JetStream and its streams, from the monitoring port. None if the server does not answer.
     fn jetstream(&self) -> Option<Value> {
+        self.monitored("/jsz?streams=true")
+    }
+
+    fn monitored(&self, path: &str) -> Option<Value> {
         if self.is_paused || self.process.is_none() {
             return None;
         }
         let mut socket = TcpStream::connect((Ipv4Addr::LOCALHOST, self.monitor.number())).ok()?;
         socket.set_read_timeout(Some(MONITOR_TIMEOUT)).ok()?;
-        socket.write_all(b"GET /jsz?streams=true HTTP/1.0\r\n\r\n").ok()?;
+        socket.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
         let mut response = String::new();
         socket.read_to_string(&mut response).ok()?;
         serde_json::from_str(response.split_once("\r\n\r\n")?.1).ok()

@@ -4,14 +4,15 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_nats::{Client, HeaderMap, Message, Subject, Subscriber};
+use async_nats::{HeaderMap, Message, Subject, Subscriber};
 use bytes::Bytes;
 use catga_calls::{CallHandler, CallRequest, CallResponse, Serving, header};
-use catga_core::{Fault, FaultCode, Outcome};
+use catga_core::{Fault, FaultCode};
 use futures_util::{FutureExt, StreamExt};
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinSet, unconstrained};
 
+use super::batch::{self, BatchServer};
 use super::{Backlog, NatsCalls, claims, wire};
 use crate::connection::link::{Link, RequestError};
 
@@ -81,6 +82,8 @@ impl CallServer {
         mut dropped: oneshot::Receiver<watch::Receiver<()>>,
     ) {
         let mut responses = JoinSet::new();
+        let (batches, answers) = BatchServer::new(&self.link, &self.backlog, handler.host());
+        responses.spawn(answers);
         let mut watch = pin!(self.backlog.watch(&self.link, &self.application));
         let _closing = loop {
             tokio::select! {
@@ -94,16 +97,17 @@ impl CallServer {
                 message = requests.next() => match message {
                     Some(message) if self.backlog.has_late_answers() => {
                         let why = "the answers of this node wait for its connection to NATS";
-                        // Without room in the queue, the call times out.
-                        let fault = Fault::new(FaultCode::Overloaded, why);
-                        unconstrained(self.refuse(&message, &fault)).now_or_never();
+                        self.refuse_at_once(&message, &Fault::new(FaultCode::Overloaded, why));
+                    }
+                    Some(message) if batch::is_batch(&message) => {
+                        self.handle_batch(&message, &*handler, &batches);
                     }
                     Some(message) => self.handle(&message, &*handler, &mut responses),
                     None => return,
                 },
             }
         };
-        drop((handler, claims));
+        drop((handler, claims, batches));
         self.leave(requests).await;
         while responses.join_next().await.is_some() {}
     }
@@ -122,8 +126,13 @@ impl CallServer {
 
     async fn refuse(&self, message: &Message, fault: &Fault) {
         if let Some((_, _, reply)) = self.accept(message) {
-            respond(self.link.client(), reply, wire::problem(fault)).await;
+            respond(&self.link, reply, wire::problem(fault)).await;
         }
+    }
+
+    /// Without room in the queue of the connection, the call times out.
+    fn refuse_at_once(&self, message: &Message, fault: &Fault) {
+        unconstrained(self.refuse(message, fault)).now_or_never();
     }
 
     /// The caller, the name and the reply subject of a request that may be answered.
@@ -147,35 +156,42 @@ impl CallServer {
         let (headers, body) =
             (wire::read_headers(message.headers.as_ref()), message.payload.clone());
         let response = handler.handle(caller, CallRequest { name: name.to_owned(), headers, body });
-        let (client, backlog) = (self.link.client().clone(), self.backlog.clone());
+        let (link, backlog) = (self.link.clone(), self.backlog.clone());
         responses.spawn(async move {
-            let stopped = || in_doubt(FaultCode::InDoubt, "the node has stopped".to_owned());
-            let response = response.await.unwrap_or_else(stopped);
+            let response = response.await.unwrap_or_else(wire::stopped);
             backlog.note_answer();
-            respond(&client, reply, response).await;
+            respond(&link, reply, response).await;
         });
+    }
+
+    fn handle_batch(&self, message: &Message, handler: &dyn CallHandler, batches: &BatchServer) {
+        if let Some((caller, name, reply)) = self.accept(message)
+            && let Err(fault) = batches.handle(handler, (caller, name, &reply), &message.payload)
+        {
+            self.refuse_at_once(message, &fault);
+        }
     }
 }
 
-async fn respond(client: &Client, reply: Subject, response: CallResponse) {
-    let written = write(client, response).or_else(|problem| write(client, problem));
+async fn respond(link: &Link, reply: Subject, response: CallResponse) {
+    let written = write(link, response).or_else(|problem| write(link, problem));
     if let Ok((headers, body)) = written {
         // If it cannot be sent, the call times out.
-        let _ = client.publish_with_headers(reply, headers, body).await;
+        let _ = link.client().publish_with_headers(reply, headers, body).await;
     }
 }
 
 /// The message of a response, or the response that says why there is none.
-fn write(client: &Client, response: CallResponse) -> Result<(HeaderMap, Bytes), CallResponse> {
+fn write(link: &Link, response: CallResponse) -> Result<(HeaderMap, Bytes), CallResponse> {
+    let invites_batches = BatchServer::invites(link, &response);
     let CallResponse { status, mut headers, body } = response;
     headers.set(header::STATUS, status);
-    let headers =
-        wire::write_headers(&headers).map_err(|why| in_doubt(FaultCode::Internal, why))?;
-    wire::check_size("answer", &headers, &body, client)
-        .map_err(|why| in_doubt(FaultCode::AnswerTooLarge, why))?;
+    let mut headers =
+        wire::write_headers(&headers).map_err(|why| wire::in_doubt(FaultCode::Internal, why))?;
+    wire::check_size("answer", wire::size(&headers, &body), link.client())
+        .map_err(|why| wire::in_doubt(FaultCode::AnswerTooLarge, why))?;
+    if invites_batches {
+        batch::offer(&mut headers, &body, link.client().max_payload());
+    }
     Ok((headers, body))
-}
-
-fn in_doubt(code: FaultCode, why: String) -> CallResponse {
-    wire::problem(&Fault::new(code, why).with_outcome(Outcome::Unknown))
 }

@@ -2,7 +2,7 @@
 
 use async_nats::{Client, HeaderMap, HeaderName, Message};
 use catga_calls::{CallResponse, Headers, header};
-use catga_core::{Fault, Outcome};
+use catga_core::{Fault, FaultCode, Outcome};
 
 const CALLS: &str = "catga-call.";
 const REPLIES: &str = "catga-reply.";
@@ -35,7 +35,11 @@ pub(crate) fn is_inbox_of(reply: &str, caller: &str) -> bool {
 
 /// True if the `error` of a server is about a reply subject.
 pub(super) fn names_inbox(error: &str) -> bool {
-    error.split('"').nth(1).is_some_and(|subject| subject.starts_with(REPLIES))
+    error.split('"').nth(1).is_some_and(is_reply)
+}
+
+pub(super) fn is_reply(subject: &str) -> bool {
+    subject.starts_with(REPLIES)
 }
 
 pub(super) fn write_headers(headers: &Headers) -> Result<HeaderMap, String> {
@@ -62,24 +66,36 @@ pub(super) fn read_response(message: Message) -> Result<CallResponse, String> {
     }
 }
 
-/// Checks a message against the `max_payload` of the server, which counts the headers too.
-pub(super) fn check_size(
-    what: &str,
-    headers: &HeaderMap,
-    body: &[u8],
-    client: &Client,
-) -> Result<(), String> {
+/// The size of a message as the server counts it, with its headers.
+pub(super) fn size(headers: &HeaderMap, body: &[u8]) -> usize {
     let mut bytes = body.len() + if headers.is_empty() { 0 } else { "NATS/1.0\r\n\r\n".len() };
     for (name, values) in headers.iter() {
-        let line = AsRef::<str>::as_ref(name).len() + ": \r\n".len();
-        bytes += values.iter().map(|value| line + value.as_str().len()).sum::<usize>();
+        bytes += values.iter().map(|it| header_size(name.as_ref(), it.as_str())).sum::<usize>();
     }
+    bytes
+}
+
+pub(super) fn header_size(name: &str, value: &str) -> usize {
+    name.len() + ": \r\n".len() + value.len()
+}
+
+/// Checks the size of a message against the `max_payload` of the server.
+pub(super) fn check_size(what: &str, bytes: usize, client: &Client) -> Result<(), String> {
     match client.max_payload() {
         max if bytes > max => Err(format!(
             "the {what} has {bytes} bytes with its headers, and the max_payload of NATS is {max}"
         )),
         _ => Ok(()),
     }
+}
+
+/// The response in place of one that the handler will never give.
+pub(super) fn stopped() -> CallResponse {
+    in_doubt(FaultCode::InDoubt, "the node has stopped".to_owned())
+}
+
+pub(super) fn in_doubt(code: FaultCode, why: String) -> CallResponse {
+    problem(&Fault::new(code, why).with_outcome(Outcome::Unknown))
 }
 
 /// The problem document of a fault, as a node writes it.

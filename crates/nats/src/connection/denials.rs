@@ -55,7 +55,11 @@ impl Denials {
 
     /// True if one of the last violations is about `subject`.
     pub(crate) fn has_named(&self, subject: &str) -> bool {
-        self.subjects.iter().any(|it| it == subject)
+        self.has_named_any(|it| it == subject)
+    }
+
+    pub(super) fn has_named_any(&self, is_meant: impl Fn(&str) -> bool) -> bool {
+        self.subjects.iter().any(|it| is_meant(it))
     }
 }
 

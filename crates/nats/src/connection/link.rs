@@ -184,6 +184,11 @@ impl Link {
         self.state.denials.subscribe()
     }
 
+    /// True if one of the last violations of permissions, however old, is about such a subject.
+    pub(crate) fn has_denied(&self, is_meant: impl Fn(&str) -> bool) -> bool {
+        self.state.denials.borrow().has_named_any(is_meant)
+    }
+
     /// Forgets the last violation of permissions if it is about `subject`.
     pub(crate) fn forget_denial_of(&self, subject: &str) {
         self.state.denials.send_if_modified(|it| it.names(subject) && it.last.take().is_some());

@@ -1,5 +1,7 @@
 //! Calls between applications, on a server with the users and permissions of the manual.
 
+mod batches;
+
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;

@@ -80,6 +80,7 @@ fn golden() -> Vec<PathBuf> {
         "bridges-origins",
         "bridges-unread",
         "bucket",
+        "call-batches",
         "calls",
         "chains",
         "charts",

@@ -212,6 +212,10 @@ impl CallHandler for Medium {
     fn answer_claim(&self, claim: &[u8]) -> Option<Bytes> {
         self.claim.as_ref().filter(|_| self.node.strong_count() > 0)?.answer(claim)
     }
+
+    fn host(&self) -> Option<Arc<dyn Host>> {
+        Some(self.node.upgrade()?.context.host.clone())
+    }
 }
 
 impl Medium {

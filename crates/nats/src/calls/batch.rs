@@ -1,0 +1,15 @@
+//! Lets the calls that are ready at the same time share one message, and their answers too.
+//!
+//! It owns the subjects for which a callee has offered that, and the calls that wait in a batch. Single requests and
+//! responses go in and out. `docs/internals/calls.md` has the rules.
+
+mod callee;
+mod caller;
+mod departure;
+mod format;
+#[cfg(test)]
+mod fuzz;
+
+pub(super) use self::callee::BatchServer;
+pub(super) use self::caller::{Batched, Batcher};
+pub(super) use self::format::{is_batch, offer};
