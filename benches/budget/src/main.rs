@@ -3,6 +3,7 @@
 //! The nodes run on one thread, on simulated machines, so two runs execute the same instructions. The counts thus
 //! include a simulated disk, and no system calls.
 
+mod client;
 mod cluster;
 mod shop;
 

@@ -3,12 +3,13 @@
 use std::future::ready;
 
 use catga::prelude::*;
+use catga::utoipa::{self, ToSchema};
 
 /// The steps of one saga. Each bears a share of the saga's start and end.
 pub(crate) const STEPS: [&str; 4] = ["charge", "reserve", "pack", "ship"];
 
 /// Makes an order about 256 bytes long.
-const NOTE_BYTES: usize = 200;
+pub(crate) const NOTE_BYTES: usize = 200;
 
 #[derive(Query, Serialize, Deserialize)]
 #[query(name = "budget.sum", reply = u32)]
@@ -22,7 +23,7 @@ pub(crate) struct Add(pub(crate) u32);
 #[command(name = "order.fulfil")]
 pub(crate) struct Fulfil(pub(crate) u32);
 
-#[derive(Command, Serialize, Deserialize)]
+#[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "order.place", reply = Order)]
 pub(crate) struct PlaceOrder {
     customer: String,
@@ -46,9 +47,9 @@ struct OrderPlaced {
     note: String,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Order {
-    id: Uuid,
+    pub(crate) id: Uuid,
     quantity: u32,
 }
 
