@@ -1,10 +1,8 @@
-//! The order service on three nodes with its journal in JetStream, PostgreSQL, Redis and MongoDB, compared with plain
-//! writes to the same server; the time until another node leads; and balanced execution in a Raft cluster.
+//! The order service on three nodes with its journal in JetStream, PostgreSQL, Redis and MongoDB: its orders
+//! per second and the time until another node leads. Also balanced execution in a Raft cluster.
 
 #[cfg(feature = "backends")]
 mod balancing;
-#[cfg(feature = "backends")]
-mod bare;
 #[cfg(feature = "backends")]
 mod plan;
 #[cfg(feature = "backends")]

@@ -1,76 +1,76 @@
-//! The order service on three nodes, compared with other replicated databases: with clients in the
-//! processes of the leader and a follower, and over HTTP.
+//! What TLS and telemetry cost three nodes, and their reads. The clients run in the process of the leader.
 //!
-//! All subjects alternate per number of clients, so that other load on the machine does not change
-//! their ratios.
+//! The cases alternate for each number of clients, and each round has new nodes.
 
 mod collector;
-mod goals;
-mod measurements;
-mod over_http;
-#[cfg(feature = "rivals")]
-mod rivals;
 
-use anyhow::Result;
-use harness::{Options, Report, busy, take_turns_by};
+use anyhow::{Result, ensure};
+use harness::{Figures, Goal, Measurement, Options, Report, busy, take_turns_by};
 
-use self::measurements::Deployment;
+use self::collector::Collector;
 use crate::orders::PAYLOAD_BYTES;
+use crate::process_cluster::{Load, ProcessCluster, Timing, Workload};
 
-/// Numbers of writers in the processes of the nodes.
-const CLIENTS: [usize; 5] = [1, 16, 64, 256, 1024];
+const PLAIN: &str = "write/plain";
+const TLS: &str = "write/tls";
+const TELEMETRY: &str = "write/telemetry";
+const LOCAL: &str = "read/local";
+const LINEARIZABLE: &str = "read/linearizable";
 
-/// Numbers of writers over HTTP and of the other databases.
-const REMOTE: [usize; 4] = [1, 16, 64, 256];
-
-/// Number of writers with TLS between the nodes.
-const BY_TLS: usize = 64;
-
-/// Number of writers with the ledger, its metrics and a collector.
-const WITH_TELEMETRY: usize = 64;
-
-/// Number of writers that go on until views and history have several checkpoints, and for how long.
-const SUSTAINED: usize = 256;
-const SUSTAINED_MS: u64 = 30_000;
-
-/// Number of readers.
-const READERS: [usize; 2] = [1, 64];
-
-const WRITE_LEADER: &str = "write/in-process-leader";
-const WRITE_LEADER_TLS: &str = "write/in-process-leader-tls";
-const WRITE_LEADER_TELEMETRY: &str = "write/in-process-leader-telemetry";
-const WRITE_SUSTAINED: &str = "write/sustained";
-const WRITE_FOLLOWER: &str = "write/in-process-follower";
-const WRITE_HTTP: &str = "write/http";
-const READ_LOCAL: &str = "read/local";
-const READ_LINEARIZABLE: &str = "read/linearizable";
-const READ_HTTP: &str = "read/http";
+/// Each case with its number of clients, and with its least rate as a multiple of that of [`PLAIN`].
+const CASES: [(&str, usize, Option<f64>); 7] = [
+    (PLAIN, 1, None),
+    (LOCAL, 1, None),
+    (LINEARIZABLE, 1, Some(1.0)),
+    (PLAIN, 64, None),
+    (TLS, 64, Some(0.85)),
+    (TELEMETRY, 64, Some(0.9)),
+    (LINEARIZABLE, 64, Some(3.0)),
+];
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let before = busy()?;
-    let deployment = Deployment::start(options)?;
+    let (notes, ms) = (vec![busy()?], options.pick(700, 10_000));
+    let measurements = CASES.map(|(case, clients, _)| Measurement {
+        case: case.to_owned(),
+        subject: "catga",
+        settings: "",
+        clients: Some(clients),
+        round: Box::new(move || round(case, clients, ms)),
+    });
     let rounds = options.pick(3, 5);
-    let rows = take_turns_by(options, rounds, deployment.measurements(options), |a, b| {
-        a.clients == b.clients
-    })?;
-    let mut notes = vec![
-        "Closed loop: each client goes on when it is answered. Catga's writes are whole commands, \
-         acknowledged once they are on the disks of a majority and applied."
-            .to_owned(),
-        "etcd puts and JetStream publishes as many bytes, from clients of their own in another \
-         process, to the node that leads; JetStream acknowledges before it has synced."
-            .to_owned(),
-    ];
-    notes.extend(deployment.missing().iter().cloned());
-    notes.push(before);
-    let mut report = Report {
-        bench: "cluster",
-        payload_bytes: Some(PAYLOAD_BYTES),
-        rows,
-        goals: Vec::new(),
-        notes,
-    };
-    report.goals = goals::goals(&report);
+    let rows = take_turns_by(options, rounds, measurements.into(), |a, b| a.clients == b.clients)?;
+    let payload_bytes = Some(PAYLOAD_BYTES);
+    let mut report = Report { bench: "cluster", payload_bytes, rows, goals: Vec::new(), notes };
+    report.goals = goals(&report);
     report.publish()
+}
+
+fn round(case: &str, clients: usize, ms: u64) -> Result<Figures> {
+    let collector = (case == TELEMETRY).then(Collector::start).transpose()?;
+    let mut cluster = match &collector {
+        Some(collector) => ProcessCluster::start_with_collector(collector.address)?,
+        None if case == TLS => ProcessCluster::start_with_tls()?,
+        None => ProcessCluster::start(Timing::Usual)?,
+    };
+    let work = match case {
+        LOCAL => Workload::ReadLocal,
+        LINEARIZABLE => Workload::ReadLinearizable,
+        _ => Workload::Write,
+    };
+    let leader = cluster.leader()?;
+    let figures = cluster.load(leader, Load { work, clients, ms })?;
+    ensure!(collector.is_none_or(|it| it.has_spans()), "the nodes have exported no spans");
+    Ok(figures)
+}
+
+fn goals(report: &Report) -> Vec<Goal> {
+    let rate = |case, clients| report.row(case, "catga", Some(clients))?.figures.ops_per_s;
+    let of_plain = CASES.into_iter().filter_map(|(case, clients, least)| {
+        let ratio = rate(case, clients)? / rate(PLAIN, clients)?;
+        Some(Goal::at_least(case, "catga", "of plain writes", ratio, least?).clients(clients))
+    });
+    let local =
+        rate(LOCAL, 1).map(|it| Goal::at_most(LOCAL, "catga", "µs", 1e6 / it, 1.0).clients(1));
+    of_plain.chain(local).collect()
 }

@@ -52,7 +52,7 @@ enum Bench {
     Growth(Options),
     /// Startup time, size and build time of a node
     Start(Options),
-    /// Three nodes on disk, compared with other replicated databases
+    /// What TLS and telemetry cost three nodes, and their reads
     Cluster(Options),
     /// Time without answers when a leader is killed, paused or drained
     Failover(Options),
@@ -60,13 +60,13 @@ enum Bench {
     Tables(Options),
     /// Steps and timers of sagas, compared with plain commands and Restate
     Saga(Options),
-    /// Three nodes over NATS, PostgreSQL, Redis and MongoDB, compared with plain writes; balanced handlers
+    /// Three nodes over NATS, PostgreSQL, Redis and MongoDB; balanced handlers
     Backends(Options),
     /// Ten times the commands that a node can complete
     Overload(Options),
     /// Calls, sagas and copies of events between applications over NATS; a client without a journal
     Services(Options),
-    /// The throughput that the dashboard costs: with no page open, with ten, and during a profile
+    /// How long the views of the dashboard wait for a large node
     Dashboard(Options),
     /// A server for `edge`, which runs until its input closes
     #[command(hide = true)]

@@ -11,7 +11,7 @@ mod process;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use std::{array, fs, thread};
+use std::{array, thread};
 
 use anyhow::{Context, Result, bail};
 use catga_cli::certificates;
@@ -72,11 +72,11 @@ impl ProcessCluster {
     }
 
     /// Like [`Self::start`], with TLS between the nodes.
-    pub(crate) fn start_with_tls(timing: Timing) -> Result<Self> {
+    pub(crate) fn start_with_tls() -> Result<Self> {
         let dir = directory()?;
         let tls = dir.path().join("tls");
         certificates::make(&tls, node::CLUSTER, (0..NODES).map(name), VALID, false)?;
-        Self::start_in(dir, timing, Some(tls), false, Backend::default())
+        Self::start_in(dir, Timing::Usual, Some(tls), false, Backend::default())
     }
 
     /// Like [`Self::start`], with telemetry and its default sampler.
@@ -86,6 +86,7 @@ impl ProcessCluster {
     }
 
     /// Like [`Self::start`], with another backend than the plain Raft cluster.
+    #[cfg(feature = "backends")]
     pub(crate) fn start_on(backend: Backend) -> Result<Self> {
         Self::start_in(directory()?, Timing::Usual, None, false, backend)
     }
@@ -168,12 +169,6 @@ impl ProcessCluster {
     /// Returns the address of a node.
     pub(crate) fn address(&self, number: usize) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.ports[number]))
-    }
-
-    /// Returns the token that a node has written for its operators.
-    pub(crate) fn admin_token(&self, number: usize) -> Result<String> {
-        let file = self.dir(number).join(catga_cli::TOKEN_FILE);
-        Ok(fs::read_to_string(file)?.trim().to_owned())
     }
 
     /// Restarts a node, and kills its process if it still runs.

@@ -7,11 +7,10 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::prerequisites;
 use crate::step::{self, cargo};
 
-/// The benchmark that includes other databases.
-const WITH_DATABASES: &str = "cluster";
+/// The benchmark of the shipped order service and its peers. It installs them itself.
+const RACE: &str = "race";
 
 /// The benchmark that includes other mediators.
 const WITH_MEDIATORS: &str = "local";
@@ -41,7 +40,8 @@ const INSIDE: &str = "catga-benches";
 const OUTSIDE: &str = "catga-bench-outside";
 
 /// Checked here, so that a wrong name fails before the build.
-const NAMES: [&str; 14] = [
+const NAMES: [&str; 15] = [
+    "race",
     "local",
     "journal",
     "edge",
@@ -70,7 +70,7 @@ pub(crate) struct Args {
     /// Only these subjects
     #[arg(long, value_name = "SUBJECT,…")]
     only: Option<String>,
-    /// Only these cases, such as write/http
+    /// Only these cases, such as follower
     #[arg(long, value_name = "CASE,…")]
     cases: Option<String>,
     /// Only these numbers of clients
@@ -87,6 +87,9 @@ impl Args {
 
     /// The programs that have the selected subjects.
     fn programs(&self) -> &'static [&'static str] {
+        if self.name == RACE {
+            return &[OUTSIDE];
+        }
         let wants =
             |subject| self.only.as_ref().is_none_or(|it| it.split(',').any(|it| it == subject));
         match (self.name == OF_GROWTH && wants("order-cluster"), wants("catga")) {
@@ -98,9 +101,6 @@ impl Args {
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
-    if args.name == WITH_DATABASES {
-        prerequisites::install_databases(args.only.as_deref());
-    }
     if [OF_EVENTS, OF_TABLES, OF_BACKENDS, OF_STARTS, OF_SERVICES].contains(&&*args.name)
         && !args.measures_only_builds()
     {
@@ -120,7 +120,7 @@ fn command(args: &Args, program: &str, commit: &str) -> Command {
         _ => "dist",
     };
     command.args(["run", "--profile", profile, "--package", program]);
-    if [WITH_DATABASES, OF_EVENTS].contains(&&*args.name) {
+    if args.name == OF_EVENTS {
         command.args(["--features", "rivals"]);
     }
     if args.name == WITH_MEDIATORS {
@@ -157,6 +157,8 @@ fn commit() -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
@@ -191,21 +193,23 @@ mod tests {
 
     #[test]
     fn the_shipped_service_is_measured_without_a_build_of_the_other_benchmarks() {
-        let programs = |only: Option<&str>| {
-            let (name, only) = (OF_GROWTH.to_owned(), only.map(str::to_owned));
+        let programs = |name: &str, only: Option<&str>| {
+            let (name, only) = (name.to_owned(), only.map(str::to_owned));
             Args { name, quick: false, only, cases: None, clients: None }.programs()
         };
-        assert_eq!(programs(Some("order-cluster")), [OUTSIDE]);
-        assert_eq!(programs(Some("catga")), [INSIDE]);
-        assert_eq!(programs(None), [OUTSIDE, INSIDE]);
+        assert_eq!(programs(OF_GROWTH, Some("order-cluster")), [OUTSIDE]);
+        assert_eq!(programs(OF_GROWTH, Some("catga")), [INSIDE]);
+        assert_eq!(programs(OF_GROWTH, None), [OUTSIDE, INSIDE]);
+        assert_eq!(programs(RACE, None), [OUTSIDE]);
     }
 
     #[test]
-    fn names_match_the_benchmark_program() {
-        let program = include_str!("../../benches/src/main.rs");
-        let there = program.lines().filter_map(|line| line.strip_suffix("(Options),"));
-        let there: Vec<_> = there.map(|name| name.trim().to_lowercase()).collect();
-        assert_eq!(there, NAMES);
+    fn names_match_the_benchmark_programs() {
+        let outside = include_str!("../../benches/outside/src/main.rs");
+        let lines = outside.lines().chain(include_str!("../../benches/src/main.rs").lines());
+        let there = lines.filter_map(|line| line.strip_suffix("(Options),"));
+        let there: BTreeSet<_> = there.map(|name| name.trim().to_lowercase()).collect();
+        assert_eq!(there, NAMES.map(str::to_owned).into());
     }
 
     #[test]
@@ -215,7 +219,6 @@ mod tests {
             let args = Args { name, quick: false, only: None, cases: None, clients: None };
             command(&args, INSIDE, "abc123").get_args().any(|arg| arg == "rivals")
         };
-        assert!(builds_them("cluster") && builds_them("events"));
-        assert!(!builds_them("local"));
+        assert!(builds_them("events") && !builds_them("cluster"));
     }
 }

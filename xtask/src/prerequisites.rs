@@ -1,12 +1,10 @@
-//! Checks and installs the programs that steps need besides cargo.
+//! Checks the programs that steps need besides cargo.
 //!
 //! Missing components are reported together before the first step runs.
 
-use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Result, bail};
-use catga_servers::install_packages;
 
 use crate::step::cargo;
 
@@ -43,42 +41,6 @@ pub(crate) fn has_nextest() -> bool {
     answers("nextest")
 }
 
-/// A database that a benchmark compares with Catga.
-struct Database {
-    /// Its name in the benchmark.
-    subject: &'static str,
-    program: &'static str,
-    package: &'static str,
-}
-
-const DATABASES: &[Database] = &[
-    Database { subject: "etcd", program: "etcd", package: "etcd-server" },
-    Database { subject: "jetstream", program: "nats-server", package: "nats-server" },
-];
-
-/// Installs the missing databases with apt-get. If that fails, prints a warning, and the benchmark
-/// runs without them.
-pub(crate) fn install_databases(only: Option<&str>) {
-    let packages = wanted(only, |program| {
-        // Servers may be outside `PATH`.
-        ["/usr/bin", "/usr/sbin", "/usr/local/bin"]
-            .iter()
-            .any(|folder| Path::new(folder).join(program).is_file())
-    });
-    if packages.is_empty() {
-        return;
-    }
-    if let Err(error) = install_packages(&packages) {
-        eprintln!("warning: running without {}: {error:#}", packages.join(" and "));
-    }
-}
-
-fn wanted(only: Option<&str>, is_here: impl Fn(&str) -> bool) -> Vec<&'static str> {
-    let wants = |subject: &str| only.is_none_or(|only| only.split(',').any(|only| only == subject));
-    let rivals = DATABASES.iter().filter(|rival| wants(rival.subject) && !is_here(rival.program));
-    rivals.map(|rival| rival.package).collect()
-}
-
 fn missing(answers: impl Fn(&str) -> bool) -> Vec<String> {
     COMPONENTS
         .iter()
@@ -111,13 +73,5 @@ mod tests {
     #[test]
     fn installed_component_is_not_missing() {
         assert_eq!(missing(|subcommand| subcommand == "clippy").len(), 1);
-    }
-
-    #[test]
-    fn only_selected_missing_databases_are_installed() {
-        assert_eq!(wanted(None, |_| false), ["etcd-server", "nats-server"]);
-        assert_eq!(wanted(None, |program| program == "etcd"), ["nats-server"]);
-        assert_eq!(wanted(Some("catga,etcd"), |_| false), ["etcd-server"]);
-        assert_eq!(wanted(Some("catga"), |_| false), [""; 0]);
     }
 }

@@ -14,6 +14,19 @@ const PACKAGE: &str = "order-cluster";
 /// The variable that names another clone to build, such as that of an earlier commit.
 const CLONE: &str = "CATGA_BENCH_CLONE";
 
+/// The variable that names builds of the order service, separated as in `PATH`.
+const PROGRAMS: &str = "CATGA_BENCH_PROGRAMS";
+
+/// The builds of the order service that the environment names, or else that of [`release`].
+pub fn programs() -> Result<Vec<PathBuf>> {
+    let Some(named) = env::var_os(PROGRAMS) else { return Ok(vec![release()?]) };
+    let check = |program: PathBuf| {
+        ensure!(program.is_file(), "{PROGRAMS} names `{}`, which is no file", program.display());
+        Ok(std::path::absolute(program)?)
+    };
+    env::split_paths(&named).map(check).collect()
+}
+
 /// The clone of Catga whose programs are built.
 pub fn clone() -> Result<PathBuf> {
     let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");

@@ -11,6 +11,11 @@ pub struct Figures {
     pub events: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ops_per_s: Option<f64>,
+    /// The rate as a multiple of that of a peer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub of_etcd: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub of_postgres: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub p50_us: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -21,11 +26,11 @@ pub struct Figures {
     pub max_us: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ns_per_op: Option<f64>,
-    /// The busy time of all cores of the machine.
+    /// The processor time of the servers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_us_per_op: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub idle_percent: Option<f64>,
+    pub client_cpu_us_per_op: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allocs_per_op: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -35,6 +40,9 @@ pub struct Figures {
     /// Effects in the journals of the other applications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub callee_effects_per_saga: Option<f64>,
+    /// Messages that a broker has carried, in both directions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub messages_per_op: Option<f64>,
     /// Time from exec to the first answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ms: Option<f64>,
@@ -55,6 +63,9 @@ pub struct Figures {
     pub code_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crates: Option<usize>,
+    /// Failed requests. A row has those of all its rounds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed: Option<u64>,
     /// Lost acknowledged orders.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost: Option<u64>,

@@ -13,7 +13,7 @@ use crate::OwnedChild;
 /// A server in a child process, which is killed when dropped.
 #[derive(Debug)]
 pub struct ExternalServer {
-    _process: OwnedChild,
+    process: OwnedChild,
     log: PathBuf,
 }
 
@@ -31,7 +31,12 @@ impl ExternalServer {
         let output = File::create(log)?;
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let process = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
-        Ok(Self { _process: OwnedChild(process), log: log.to_owned() })
+        Ok(Self { process: OwnedChild(process), log: log.to_owned() })
+    }
+
+    /// The id of its process.
+    pub fn id(&self) -> u32 {
+        self.process.0.id()
     }
 
     /// Returns the output.

@@ -65,7 +65,8 @@ fn row(measurement: &Measurement<'_>, mut measured: Vec<Figures>) -> Row {
     measured.sort_by(|a, b| a.key().total_cmp(&b.key()));
     let rounds = measured.len();
     let spread = measured[rounds - 1].key() - measured[0].key();
-    let median = measured.swap_remove(rounds / 2);
+    let failed = measured.iter().map(|round| round.failed).sum();
+    let median = Figures { failed, ..measured.swap_remove(rounds / 2) };
     Row {
         case: measurement.case.clone(),
         subject: measurement.subject,

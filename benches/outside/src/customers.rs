@@ -1,7 +1,7 @@
 //! The clients of the order service: they place varied orders, and read a sample back.
 
 use std::net::SocketAddr;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use harness::connection::Connection;
@@ -40,17 +40,42 @@ impl Customers {
         let (latency, start) = (SharedLatency::new(), Instant::now());
         let mut clients = JoinSet::new();
         for number in 0..CLIENTS {
-            let share = (orders + number) / CLIENTS;
-            clients.spawn(client(node.address, share, self.use_keys, latency.recorder()));
+            let client = Client::connect(node.address, self.use_keys, &latency).await?;
+            clients.spawn(client.place_all((orders + number) / CLIENTS));
         }
-        while let Some(paths) = clients.join_next().await {
-            self.paths.extend(paths??);
-        }
+        self.join(clients).await?;
         node.wait_for_view().await?;
-        let figures = Figures::of(orders, start.elapsed().as_secs_f64(), &latency.take());
-        self.placed += orders;
+        Ok(Figures::of(orders, start.elapsed().as_secs_f64(), &latency.take()))
+    }
+
+    /// Places orders for `time`. Returns the latencies of the acknowledged ones, and the number of the others.
+    pub(crate) async fn place_for(
+        &mut self,
+        address: SocketAddr,
+        clients: usize,
+        time: Duration,
+    ) -> Result<(Latency, u64)> {
+        let (latency, until) = (SharedLatency::new(), Instant::now() + time);
+        let mut connected = Vec::new();
+        for _ in 0..clients {
+            connected.push(Client::connect(address, self.use_keys, &latency).await?);
+        }
+        let failed =
+            self.join(connected.into_iter().map(|it| it.place_until(until)).collect()).await?;
+        Ok((latency.take(), failed))
+    }
+
+    /// Waits for the clients, and returns the number of their failed orders.
+    async fn join(&mut self, clients: JoinSet<Result<Client>>) -> Result<u64> {
+        let mut failed = 0;
+        for client in clients.join_all().await {
+            let client = client?;
+            self.placed += client.placed;
+            self.paths.extend(client.paths);
+            failed += client.failed;
+        }
         fastrand::shuffle(&mut self.paths);
-        Ok(figures)
+        Ok(failed)
     }
 
     /// Reads orders of all ages by their ids, one at a time. Until the next order they are the same ones.
@@ -69,25 +94,54 @@ impl Customers {
     }
 }
 
-/// Places orders one after the other, and returns the paths of a sample.
-async fn client(
+/// Places orders one after the other, on one connection.
+struct Client {
     address: SocketAddr,
-    orders: u64,
+    connection: Connection,
     use_keys: bool,
-    mut latency: Recorder,
-) -> Result<Vec<String>> {
-    let mut connection = Connection::open(address).await?;
-    let mut paths = Vec::new();
-    for _ in 0..orders {
-        let (request, sent) = (order(use_keys), Instant::now());
-        let answer = connection.call(request.as_bytes()).await?;
-        latency.record(sent.elapsed());
-        if fastrand::u32(..SAMPLE) == 0 {
-            paths
-                .push(answer.header("location").context("an order without a location")?.to_owned());
-        }
+    latency: Recorder,
+    placed: u64,
+    failed: u64,
+    /// The paths of a sample.
+    paths: Vec<String>,
+}
+
+impl Client {
+    async fn connect(address: SocketAddr, use_keys: bool, latency: &SharedLatency) -> Result<Self> {
+        let (connection, latency) = (Connection::open(address).await?, latency.recorder());
+        Ok(Self { address, connection, use_keys, latency, placed: 0, failed: 0, paths: Vec::new() })
     }
-    Ok(paths)
+
+    /// Stops at the first failure.
+    async fn place_all(mut self, orders: u64) -> Result<Self> {
+        while self.placed < orders {
+            self.place().await?;
+        }
+        Ok(self)
+    }
+
+    /// Counts a failure, and goes on with a new connection.
+    async fn place_until(mut self, until: Instant) -> Result<Self> {
+        while Instant::now() < until {
+            if let Err(error) = self.place().await {
+                self.failed += 1;
+                self.connection = Connection::open(self.address).await.context(error)?;
+            }
+        }
+        Ok(self)
+    }
+
+    async fn place(&mut self) -> Result<()> {
+        let (request, sent) = (order(self.use_keys), Instant::now());
+        let answer = self.connection.call(request.as_bytes()).await?;
+        self.latency.record(sent.elapsed());
+        self.placed += 1;
+        if fastrand::u32(..SAMPLE) == 0 {
+            let path = answer.header("location").context("an order without a location")?;
+            self.paths.push(path.to_owned());
+        }
+        Ok(())
+    }
 }
 
 fn order(with_key: bool) -> String {

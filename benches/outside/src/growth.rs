@@ -5,11 +5,11 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use harness::{Figures, Goal, Options, Report, Row, bytes_in, folder};
+use harness::{Figures, Goal, Options, Report, Row, bytes_in};
 use tempfile::TempDir;
 
 use crate::customers::{CLIENTS, CUSTOMERS, Customers, PRODUCTS};
-use crate::process::{NodeProcess, free_addresses};
+use crate::process::{NodeProcess, free_addresses, temporary_dir};
 
 const SUBJECT: &str = "order-cluster";
 
@@ -235,8 +235,4 @@ impl Cases<'_> {
 fn median_round(mut rounds: [[f64; 2]; ROUNDS]) -> [f64; 2] {
     rounds.sort_by(|one, other| (one[1] / one[0]).total_cmp(&(other[1] / other[0])));
     rounds[ROUNDS / 2]
-}
-
-fn temporary_dir() -> Result<TempDir> {
-    Ok(tempfile::Builder::new().prefix("growth-").tempdir_in(folder()?)?)
 }

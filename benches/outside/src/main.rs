@@ -5,19 +5,27 @@
 mod customers;
 mod growth;
 mod process;
+mod race;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use clap::Parser;
 use harness::{Options, build};
 
 /// Runs a benchmark.
 #[derive(Debug, Parser)]
 enum Bench {
+    /// Keyed orders at three nodes, in turns with etcd and PostgreSQL
+    Race(Options),
     /// Memory, disk, starts and reads, up to ten million orders
     Growth(Options),
 }
 
 fn main() -> Result<()> {
-    let Bench::Growth(options) = Bench::parse();
-    growth::run(&build::release()?, &options)
+    match Bench::parse() {
+        Bench::Race(options) => race::run(&options),
+        Bench::Growth(options) => match &build::programs()?[..] {
+            [program] => growth::run(program, &options),
+            several => bail!("this benchmark measures one program, not {}", several.len()),
+        },
+    }
 }

@@ -1,17 +1,19 @@
 //! A node of the shipped order service, with its default settings.
 
+use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use harness::connection::Connection;
-use harness::{OwnedChild, process_count};
+use harness::{OwnedChild, folder, process_count};
 use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
 use tokio::time::sleep;
 
-const TOKEN: &str = "the-token-of-the-growth-benchmark";
+const TOKEN: &str = "the-token-of-the-benchmarks";
 
 /// The longest wait for a node, which may fold all orders first.
 const PATIENCE: Duration = Duration::from_secs(900);
@@ -19,6 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(900);
 /// A running node, which is killed when dropped.
 pub(crate) struct NodeProcess {
     process: OwnedChild,
+    log: PathBuf,
     pub(crate) address: SocketAddr,
 }
 
@@ -28,7 +31,7 @@ impl NodeProcess {
         let mut command = Command::new(program);
         command.args(["--nodes", "1"]).env("BACKUP_DIR", dir.join("backups"));
         let [address] = free_addresses()?;
-        Self::start(command, dir, 1, address).await
+        Self::spawn(command, dir, 1, address)?.ready().await
     }
 
     /// Starts the member with this number, counted from 1.
@@ -38,27 +41,49 @@ impl NodeProcess {
         number: usize,
         members: &[SocketAddr],
     ) -> Result<Self> {
+        Self::spawn_member(program, dir, number, members)?.ready().await
+    }
+
+    /// Starts all members of a new cluster.
+    pub(crate) async fn cluster(
+        program: &Path,
+        dir: &Path,
+        members: &[SocketAddr],
+    ) -> Result<Vec<Self>> {
+        let spawn = |number| Self::spawn_member(program, dir, number, members);
+        let mut nodes = Vec::new();
+        for node in (1..=members.len()).map(spawn).collect::<Result<Vec<_>>>()? {
+            nodes.push(node.ready().await?);
+        }
+        Ok(nodes)
+    }
+
+    fn spawn_member(
+        program: &Path,
+        dir: &Path,
+        number: usize,
+        members: &[SocketAddr],
+    ) -> Result<Self> {
         let urls: Vec<_> = members.iter().map(|address| format!("http://{address}")).collect();
         let mut command = Command::new(program);
         command.env("CLUSTER_MEMBERS", urls.join(","));
-        Self::start(command, dir, number, members[number - 1]).await
+        Self::spawn(command, dir, number, members[number - 1])
     }
 
-    async fn start(
-        mut command: Command,
-        dir: &Path,
-        number: usize,
-        address: SocketAddr,
-    ) -> Result<Self> {
+    fn spawn(mut command: Command, dir: &Path, number: usize, address: SocketAddr) -> Result<Self> {
         let name = format!("node{number}");
+        let log = dir.join(format!("{name}.log"));
         command.env("DATA_DIR", dir.join(&name)).env("NODE_ID", name);
         command.env("BIND", address.ip().to_string()).env("PORT", address.port().to_string());
-        command.env("ADMIN_TOKEN", TOKEN).env("RUST_LOG", "error");
-        let process = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?;
-        let mut node = Self { process: OwnedChild(process), address };
-        node.wait_for("/readyz", "200").await?;
-        node.wait_for_view().await?;
-        Ok(node)
+        command.env("ADMIN_TOKEN", TOKEN).stdin(Stdio::null()).stdout(Stdio::null());
+        let process = command.stderr(File::create(&log)?).spawn()?;
+        Ok(Self { process: OwnedChild(process), log, address })
+    }
+
+    async fn ready(mut self) -> Result<Self> {
+        self.wait_for("/readyz", "200").await?;
+        self.wait_for_view().await?;
+        Ok(self)
     }
 
     /// Waits until its view has all acknowledged orders, as each query does.
@@ -69,7 +94,9 @@ impl NodeProcess {
     async fn wait_for(&mut self, path: &str, status: &str) -> Result<()> {
         let start = Instant::now();
         while let Err(error) = self.call("GET", path, status).await {
-            ensure!(self.process.0.try_wait()?.is_none(), "the node has ended: {error}");
+            if let Some(status) = self.process.0.try_wait()? {
+                bail!("the node has ended with {status}\n{}", fs::read_to_string(&self.log)?);
+            }
             ensure!(start.elapsed() < PATIENCE, "no answer to {path}: {error}");
             sleep(start.elapsed() / 50).await;
         }
@@ -87,14 +114,19 @@ impl NodeProcess {
         Ok(())
     }
 
+    /// The id of its process.
+    pub(crate) fn id(&self) -> u32 {
+        self.process.0.id()
+    }
+
     /// The bytes that it has read from the disk, and not from the page cache.
     pub(crate) fn read_bytes(&self) -> Result<u64> {
-        process_count(self.process.0.id(), "io", "read_bytes")
+        process_count(self.id(), "io", "read_bytes")
     }
 
     /// Shuts it down, and returns the peak of its resident memory in megabytes.
     pub(crate) async fn stop(mut self) -> Result<f64> {
-        let id = self.process.0.id();
+        let id = self.id();
         let peak = || process_count(id, "status", "VmHWM");
         let mut kib = peak()?;
         kill_process(Pid::from_child(&self.process.0), Signal::TERM)?;
@@ -107,6 +139,11 @@ impl NodeProcess {
         ensure!(status.success(), "the node has ended with {status}");
         Ok(kib as f64 * 1024.0 / 1e6)
     }
+}
+
+/// Creates a directory on the disk of the results.
+pub(crate) fn temporary_dir() -> Result<TempDir> {
+    Ok(tempfile::Builder::new().prefix("outside-").tempdir_in(folder()?)?)
 }
 
 pub(crate) fn free_addresses<const N: usize>() -> Result<[SocketAddr; N]> {

@@ -28,9 +28,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     balancing::measure(options, &mut report)?;
     let synced = fsync::measure(tempfile::tempdir()?.path())?;
     report.notes = vec![
-        "write: closed loop. catga runs whole commands from clients in the process of the leader; bare publishes or \
-         inserts as many bytes on the same server."
-            .to_owned(),
+        "write: closed loop, from clients in the process of the leader.".to_owned(),
         "kill, stop: from SIGKILL or SIGSTOP of the leading node to the first acknowledgement of an order sent after \
          it, over HTTP. lost, doubled: all orders read back on all three nodes."
             .to_owned(),

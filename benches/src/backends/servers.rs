@@ -46,10 +46,7 @@ impl Store {
     pub(super) fn start(self) -> Result<StoreServers> {
         Ok(match self {
             Self::JetStream => StoreServers::JetStream(NatsCluster::start("")?),
-            // Each bare client has a connection.
-            Self::Postgres => {
-                StoreServers::Postgres(Postgres::start(&["fsync=on", "max_connections=600"])?)
-            }
+            Self::Postgres => StoreServers::Postgres(Postgres::start(&["fsync=on"])?),
             Self::Redis => StoreServers::Redis(Redis::start(&[])?, Box::new(Nats::start("")?)),
             Self::Mongo => StoreServers::Mongo(MongoSet::start(3)?, Box::new(Nats::start("")?)),
         })

@@ -21,9 +21,6 @@ pub(crate) struct Backend {
     /// Run the handlers that take time too
     #[arg(long)]
     pub(crate) slow_handlers: bool,
-    /// Serve without an admin token, so that nothing is recorded for operators
-    #[arg(long)]
-    pub(crate) no_operator_routes: bool,
 }
 
 impl Backend {
@@ -40,7 +37,6 @@ impl Backend {
         }
         command.args(self.balanced.then_some("--balanced"));
         command.args(self.slow_handlers.then_some("--slow-handlers"));
-        command.args(self.no_operator_routes.then_some("--no-operator-routes"));
     }
 
     /// The servers with the journal; none for a Raft cluster.

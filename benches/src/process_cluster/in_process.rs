@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use catga::{Command, Failure, Node, Outcome, ReadLevel};
-use harness::{Figures, MachineTime, Recorder, SharedLatency};
+use harness::{Figures, Recorder, SharedLatency};
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::sleep;
 
@@ -20,21 +20,11 @@ pub(super) async fn run(node: &Node, load: Load) -> Result<Figures> {
     work(node, load, order.order_id, time / 5, &latency).await?;
     latency.take();
     let (before, start) = (node.position().offset.0, Instant::now());
-    let machine = MachineTime::now();
     work(node, load, order.order_id, time, &latency).await?;
-    let (took, idle) = (start.elapsed(), machine.and_then(MachineTime::idle_share));
-    let latency = latency.take();
+    let (took, latency) = (start.elapsed(), latency.take());
     let effects = (node.position().offset.0 - before) as f64;
     let effects_per_saga = (load.work == Workload::Saga).then(|| effects / latency.len() as f64);
-    let core_us = took.as_secs_f64() * 1e6 * std::thread::available_parallelism()?.get() as f64;
-    let cpu_us_per_op = idle.map(|idle| (1.0 - idle) * core_us / latency.len() as f64);
-    let idle_percent = idle.map(|idle| 100.0 * idle);
-    Ok(Figures {
-        effects_per_saga,
-        cpu_us_per_op,
-        idle_percent,
-        ..Figures::of(latency.len(), took.as_secs_f64(), &latency)
-    })
+    Ok(Figures { effects_per_saga, ..Figures::of(latency.len(), took.as_secs_f64(), &latency) })
 }
 
 async fn work(

@@ -7,7 +7,7 @@ use std::process;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use catga::http::{Server, post};
+use catga::http::post;
 use catga::{Catga, Cluster, Environment, InCluster, Limits, Node, OnDisk, ReadLevel};
 use catga_cli::certificates;
 use serde::Serialize;
@@ -113,10 +113,7 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
         _ => runtime.block_on(builder.cluster(args.cluster()).start()),
     };
     let node = node.context("cannot start the node")?;
-    let serving = match args.backend.no_operator_routes {
-        true => Server::new(node.clone(), routes).run(),
-        false => Box::pin(catga::serve(node.clone(), routes)),
-    };
+    let serving = catga::serve(node.clone(), routes);
     runtime.spawn(async {
         let code = match serving.await {
             Ok(()) => 0,

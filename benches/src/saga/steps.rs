@@ -63,13 +63,7 @@ fn measurement<'a>(
     let round = Box::new(move || {
         let calls = measure(load)?;
         let ops_per_s = calls.ops_per_s.map(|rate| rate * ops);
-        let cpu_us_per_op = calls.cpu_us_per_op.map(|us| us / ops);
-        Ok(Figures {
-            ops_per_s,
-            cpu_us_per_op,
-            ns_per_op: calls.ns_per_op.map(|ns| ns / ops),
-            ..calls
-        })
+        Ok(Figures { ops_per_s, ns_per_op: calls.ns_per_op.map(|ns| ns / ops), ..calls })
     });
     Measurement { case: case.to_owned(), subject, settings: "", clients: Some(load.clients), round }
 }

@@ -1,0 +1,164 @@
+//! Three nodes of the shipped order service under load from outside, in turns with etcd and PostgreSQL.
+//!
+//! Owns the cases, the ratios and the goals. Each subject has a module that runs one round on a new cluster.
+
+mod etcd;
+mod load_tool;
+mod meter;
+mod metrics;
+mod orders;
+mod postgres;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use harness::{Figures, Goal, Measurement, Options, Report, Row, busy, take_turns};
+use tokio::runtime::Builder;
+
+use self::etcd::Etcd;
+use self::postgres::Postgres;
+
+const ORDERS: &str = "order-cluster";
+const ETCD: &str = "etcd";
+const POSTGRES: &str = "postgres";
+
+const ROUNDS: usize = 3;
+
+/// The length of a round that only shows that the benchmark works.
+const QUICK_SECONDS: u64 = 2;
+
+/// The load of a round, and its goals.
+#[derive(Clone, Copy)]
+struct Case {
+    name: &'static str,
+    clients: usize,
+    seconds: u64,
+    /// The least rate, as a multiple of etcd's.
+    of_etcd: f64,
+    /// Whether p99 must be at most etcd's.
+    limits_p99: bool,
+}
+
+const CASES: [Case; 5] = [
+    Case { name: "leader", clients: 1, seconds: 20, of_etcd: 1.7, limits_p99: false },
+    Case { name: "leader", clients: 64, seconds: 20, of_etcd: 2.5, limits_p99: true },
+    Case { name: "leader", clients: 256, seconds: 20, of_etcd: 3.0, limits_p99: true },
+    Case { name: "follower", clients: 64, seconds: 20, of_etcd: 2.0, limits_p99: false },
+    Case { name: "long", clients: 64, seconds: 90, of_etcd: 2.5, limits_p99: false },
+];
+
+impl Case {
+    fn is_at_leader(self) -> bool {
+        self.name != "follower"
+    }
+
+    fn time(self) -> Duration {
+        Duration::from_secs(self.seconds)
+    }
+}
+
+/// What takes the writes.
+enum Subject {
+    Orders(PathBuf),
+    Etcd(Etcd),
+    Postgres(Postgres),
+}
+
+impl Subject {
+    /// Returns the selected subjects with their names. Several builds of the order service are named by their paths.
+    fn selected(options: &Options) -> Result<Vec<(&'static str, Self)>> {
+        let mut subjects = Vec::new();
+        let advice = |name| format!("cannot measure {name}; `--only` can leave it out");
+        // The peers come first, so that a missing program is reported before the long build.
+        if options.wants(ETCD) {
+            subjects.push((ETCD, Self::Etcd(Etcd::install().context(advice(ETCD))?)));
+        }
+        if options.wants(POSTGRES) {
+            let postgres = Postgres::install().context(advice(POSTGRES))?;
+            subjects.push((POSTGRES, Self::Postgres(postgres)));
+        }
+        if options.wants(ORDERS) {
+            let programs = harness::build::programs()?;
+            for program in &programs {
+                let name = match programs.len() {
+                    1 => ORDERS,
+                    _ => program.display().to_string().leak(),
+                };
+                subjects.push((name, Self::Orders(program.clone())));
+            }
+        }
+        Ok(subjects)
+    }
+
+    /// A standby of PostgreSQL takes no writes.
+    fn can_run(&self, case: Case) -> bool {
+        case.is_at_leader() || !matches!(self, Self::Postgres(_))
+    }
+
+    fn round(&self, case: Case) -> Result<Figures> {
+        Builder::new_current_thread().enable_all().build()?.block_on(async {
+            match self {
+                Self::Orders(program) => orders::round(program, case).await,
+                Self::Etcd(etcd) => etcd.round(case).await,
+                Self::Postgres(postgres) => postgres.round(case).await,
+            }
+        })
+    }
+}
+
+/// Runs the benchmark.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let subjects = Subject::selected(options)?;
+    let mut notes = vec![
+        "Closed loop; an op is an order with a new idempotency key, a put, or an insert of such an order. cpu is that \
+         of all three servers, bytes are those that one writes, and rss is the peak of the largest."
+            .to_owned(),
+        busy()?,
+    ];
+    notes.extend(options.quick.then(|| format!("Rounds of {QUICK_SECONDS} s prove no goal.")));
+    let (rows, goals) = (Vec::new(), Vec::new());
+    let mut report = Report { bench: "race", payload_bytes: None, rows, goals, notes };
+    // The subjects are selected already.
+    let options = &Options { only: Vec::new(), ..options.clone() };
+    for case in CASES.into_iter().filter(|case| !(options.quick && case.name == "long")) {
+        let case = Case { seconds: options.pick(QUICK_SECONDS, case.seconds), ..case };
+        let able = subjects.iter().filter(|(_, subject)| subject.can_run(case));
+        let measurements = able.map(|(name, subject)| Measurement {
+            case: case.name.to_owned(),
+            subject: name,
+            settings: "",
+            clients: Some(case.clients),
+            round: Box::new(move || subject.round(case)),
+        });
+        let mut rows = take_turns(options, ROUNDS, measurements.collect())?;
+        report.goals.extend(compare(case, &mut rows));
+        for row in rows {
+            // At once, since the whole run is long.
+            println!("{}", serde_json::json!(row));
+            report.rows.push(row);
+        }
+    }
+    report.publish()
+}
+
+/// Adds the ratios to the rows of the order service, and returns their goals.
+fn compare(case: Case, rows: &mut [Row]) -> Vec<Goal> {
+    let [etcd, postgres] = [ETCD, POSTGRES].map(|peer| {
+        let row = rows.iter().find(|row| row.subject == peer);
+        row.map(|row| row.figures.clone()).unwrap_or_default()
+    });
+    let ratio = |ours: Option<f64>, theirs: Option<f64>| Some(ours? / theirs?);
+    let mut goals = Vec::new();
+    for row in rows.iter_mut().filter(|row| ![ETCD, POSTGRES].contains(&row.subject)) {
+        let (name, subject, ours) = (case.name, row.subject, &mut row.figures);
+        ours.of_etcd = ratio(ours.ops_per_s, etcd.ops_per_s);
+        ours.of_postgres = ratio(ours.ops_per_s, postgres.ops_per_s);
+        let rate =
+            ours.of_etcd.map(|it| Goal::at_least(name, subject, "of etcd", it, case.of_etcd));
+        let p99 = ratio(ours.p99_us, etcd.p99_us).filter(|_| case.limits_p99);
+        let p99 = p99.map(|it| Goal::at_most(name, subject, "of its p99", it, 1.0));
+        goals.extend([rate, p99].into_iter().flatten().map(|goal| goal.clients(case.clients)));
+    }
+    goals
+}
