@@ -88,7 +88,7 @@ enum Bench {
     #[command(hide = true)]
     Function { subject: start::function::Subject },
     /// A client for `services`, which places one order through the NATS server at this URL
-    #[cfg(feature = "backends")]
+    #[cfg(feature = "services")]
     #[command(hide = true)]
     Client { nats: String },
 }
@@ -121,7 +121,7 @@ fn main() -> Result<()> {
         Bench::Dashboard(options) => dashboard::run(&options),
         #[cfg(feature = "backends")]
         Bench::Function { subject } => start::function::serve(subject),
-        #[cfg(feature = "backends")]
+        #[cfg(feature = "services")]
         Bench::Client { nats } => services::client::call(&nats),
         Bench::Streams(args) => events::appends::serve(&args),
         Bench::Deposits(args) => events::keys::deposit(&args),

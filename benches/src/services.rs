@@ -1,24 +1,24 @@
 //! Calls between applications over NATS: direct calls, the steps of sagas, copies of events, and the first answer of a
 //! client without a journal.
 
-#[cfg(feature = "backends")]
+#[cfg(feature = "services")]
 pub(crate) mod callee;
-#[cfg(feature = "backends")]
+#[cfg(feature = "services")]
 mod calls;
-#[cfg(feature = "backends")]
+#[cfg(feature = "services")]
 pub(crate) mod client;
-#[cfg(feature = "backends")]
+#[cfg(feature = "services")]
 mod copies;
-#[cfg(feature = "backends")]
+#[cfg(feature = "services")]
 mod plan;
-#[cfg(feature = "backends")]
+#[cfg(feature = "services")]
 mod steps;
 
-#[cfg(feature = "backends")]
+#[cfg(feature = "services")]
 pub(crate) use self::plan::run;
 
 /// Says how to build it.
-#[cfg(not(feature = "backends"))]
+#[cfg(not(feature = "services"))]
 pub(crate) fn run(_options: &harness::Options) -> anyhow::Result<()> {
     anyhow::bail!("this program has no client of NATS: run `cargo xtask bench services`")
 }

@@ -126,10 +126,10 @@ fn command(args: &Args, program: &str, commit: &str) -> Command {
     if args.name == WITH_MEDIATORS {
         command.args(["--features", "mediators"]);
     }
-    if [OF_TABLES, OF_BACKENDS].contains(&&*args.name) {
+    if [OF_TABLES, OF_BACKENDS, OF_SERVICES].contains(&&*args.name) {
         command.args(["--features", &args.name]);
     }
-    if [OF_STARTS, OF_SERVICES].contains(&&*args.name) && !args.measures_only_builds() {
+    if args.name == OF_STARTS && !args.measures_only_builds() {
         command.args(["--features", OF_BACKENDS]);
     }
     command.args(["--", &args.name]);

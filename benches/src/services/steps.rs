@@ -93,7 +93,7 @@ pub(super) fn rows(plan: &Plan<'_>) -> Result<Vec<Row>> {
 async fn local(dir: &Path, time: Duration) -> Result<Figures> {
     let builder = Catga::builder().data_dir(dir).service(|_| Orders);
     let builder = builder.service(|_| Payments).service(|_| Inventory).service(|_| Shipping);
-    measure(builder.start().await?, &[], time).await
+    measure(builder.start().await?, &[], None, time).await
 }
 
 async fn over_nats(dir: &Path, time: Duration) -> Result<Figures> {
@@ -116,28 +116,35 @@ async fn over_nats(dir: &Path, time: Duration) -> Result<Figures> {
         .import(Import::new("payments", calls.clone()).contract::<PaymentsApi>())
         .import(Import::new("inventory", calls.clone()).contract::<InventoryApi>())
         .import(Import::new("shipping", calls).contract::<ShippingApi>());
-    measure(caller.start().await?, &callees, time).await
+    measure(caller.start().await?, &callees, Some(&nats), time).await
 }
 
-/// Runs sagas, counts their effects by the positions of the journals, and stops the nodes.
-async fn measure(caller: Node, callees: &[Node], time: Duration) -> Result<Figures> {
+/// Runs sagas, counts their messages and, by the positions of the journals, their effects. Then it stops the nodes.
+async fn measure(
+    caller: Node,
+    callees: &[Node],
+    nats: Option<&Nats>,
+    time: Duration,
+) -> Result<Figures> {
     // The first saga also records what an import records once.
     caller.send(Place {}).await?;
     let offset = |node: &Node| node.position().offset.0;
     let offsets = || (offset(&caller), callees.iter().map(offset).sum::<u64>());
     let customer = Customer { node: caller.clone(), sagas: Arc::default() };
-    let before = offsets();
+    let messages = || nats.map(Nats::messages).transpose();
+    let (before, messages_before) = (offsets(), messages()?);
     let figures = load::run(&vec![customer.clone(); CLIENTS], time).await?;
-    let after = offsets();
+    let (after, messages_after) = (offsets(), messages()?);
     for node in [&caller].into_iter().chain(callees) {
         node.shutdown().await;
     }
     let sagas = customer.sagas.load(Ordering::Relaxed) as f64;
     // Rounded, so that a single record of upkeep does not miss the target.
-    let per_saga = |effects: u64| (effects as f64 / sagas * 100.0).round() / 100.0;
+    let per_saga = |count: u64| (count as f64 / sagas * 100.0).round() / 100.0;
     Ok(Figures {
         effects_per_saga: Some(per_saga(after.0 - before.0)),
         callee_effects_per_saga: (!callees.is_empty()).then(|| per_saga(after.1 - before.1)),
+        messages_per_op: messages_after.zip(messages_before).map(|(to, from)| per_saga(to - from)),
         ..figures
     })
 }
