@@ -4,8 +4,10 @@ mod dead_letters;
 mod deferred;
 mod failures;
 mod golden;
+mod lag;
 mod other_service;
 mod outage;
+mod slow_database;
 
 use std::collections::BTreeMap;
 use std::future::ready;

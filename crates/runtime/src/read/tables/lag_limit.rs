@@ -74,7 +74,7 @@ impl LagLimit {
         let has_lost_rows = table.stored() < self.stored;
         if lag <= limit {
             (self.has_caught_up, self.excused) = (true, 0);
-        } else if table.gate.is_open_at(now) || !node.runs_here() || has_lost_rows {
+        } else if table.gate.is_open_at(now) || has_lost_rows {
             self.excused = peak;
         } else {
             self.excused =
@@ -82,7 +82,10 @@ impl LagLimit {
         }
         if self.has_caught_up {
             let allowed = Offset((folded.0 + self.excused).saturating_add(limit));
-            table.gate.allow(allowed, now + self.patience(lag, node.limits.stall_wait));
+            // The gate of a follower stays open, so that a new leader begins with its lag excused.
+            let expires =
+                node.runs_here().then(|| now + self.patience(lag, node.limits.stall_wait));
+            table.gate.allow(allowed, expires.unwrap_or_default());
         }
     }
 
