@@ -1,6 +1,7 @@
 //! Whole nodes with real databases and brokers, which each test starts for itself.
 
 mod backends;
+mod batched_calls;
 mod bridges;
 mod configuration;
 mod mongo_read_model;
