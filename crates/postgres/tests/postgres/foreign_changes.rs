@@ -56,11 +56,22 @@ async fn a_table_is_still_watched_after_an_operator_has_accepted_it() {
 }
 
 #[tokio::test]
+async fn a_change_by_a_user_without_rights_on_functions_is_noted() {
+    let server = server(&[]);
+    execute(&server, "alter default privileges revoke execute on functions from public").await;
+    let running = open(&server.url()).await.expect("opened");
+    let as_clerk = "create role clerk; grant usage on schema sales_1_7 to clerk; \
+                    grant insert on sales_1_7.sales to clerk; set role clerk";
+    execute(&server, &format!("{as_clerk}; insert into sales_1_7.sales values ('tea', 1)")).await;
+    assert!(running.foreign_change().await.expect("read").is_some());
+}
+
+#[tokio::test]
 async fn a_table_that_is_locked_at_the_start_is_watched_later() {
     let server = server(&[]);
     open(&server.url()).await.expect("opened");
     let as_earlier_release = "set search_path = sales_1_7; drop table catga_watched; \
-                              drop function if exists catga_note_change, catga_accept cascade";
+                              drop function if exists catga_note_change, catga_accept, catga_is_foreign cascade";
     execute(&server, as_earlier_release).await;
     let other = admin(&server).await;
     let lock = "begin; lock sales_1_7.sales in share update exclusive mode";

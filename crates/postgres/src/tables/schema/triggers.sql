@@ -1,8 +1,7 @@
 -- Gives the tables in `catga_watched` the triggers that they lack.
 do $$
 declare
-    action text := 'when (current_setting(''catga.folds'', true) is distinct from ''on'')
-                    execute procedure catga_note_change()';
+    action text := 'when (catga_is_foreign()) execute procedure catga_note_change()';
     watched record;
 begin
     -- Folds wait meanwhile.

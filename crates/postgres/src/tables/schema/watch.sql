@@ -35,6 +35,15 @@ begin
         execute format('alter function catga_note_change() set search_path = %I, pg_temp', current_schema());
         revoke all on function catga_note_change() from public;
     end if;
+    -- The server parses and plans the condition of a trigger for each statement, but this body once in a transaction.
+    if not exists (select from pg_proc where pronamespace = own and proname = 'catga_is_foreign') then
+        create function catga_is_foreign() returns boolean language plpgsql as $body$
+        begin
+            return coalesce(pg_catalog.current_setting('catga.folds', true), '') operator(pg_catalog.<>) 'on';
+        end $body$;
+        -- Each writer calls it, whatever the default privileges are.
+        grant execute on function catga_is_foreign() to public;
+    end if;
     if not exists (select from pg_proc where pronamespace = own and proname = 'catga_accept' and prosrc = accept) then
         execute format(
             'create or replace function catga_accept() returns trigger language plpgsql security definer
