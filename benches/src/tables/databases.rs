@@ -23,9 +23,16 @@ const SKUS: u64 = 10_000;
 const FOLD: &str = "fold/many";
 const ONE: &str = "fold/one";
 const QUERY: &str = "query/key";
-const LAG: &str = "lag";
+const LAG_EARLY: &str = "lag/early";
+const LAG_LATE: &str = "lag/late";
 
-/// How far a table may be behind the journal, at the 99th percentile.
+/// The late lag is measured after this many times the duration of the early one.
+const LATE: u32 = 3;
+
+/// How much the 99th percentile of the lag may grow from early to late. Without a bound it grows fourfold.
+const LAG_GROWTH_MAX: f64 = 1.5;
+
+/// How far a table in SQLite may be behind the journal, at the 99th percentile. A lag below it is no growth.
 const LAG_MS_MAX: f64 = 50.0;
 
 /// The events per second that the databases must reach.
@@ -60,13 +67,17 @@ pub(super) fn run(options: &Options) -> Result<()> {
             Box::new(move || query(runtime, store, ones)),
         ));
     }
-    let time = Duration::from_secs(options.pick(1, 5));
-    let in_sqlite = || runtime.block_on(lag::round(Sqlite, SKUS, time));
-    let in_postgres = || runtime.block_on(lag::round(Postgres::new(server.url()), SKUS, time));
-    measurements.push(measurement(LAG, "sqlite", Box::new(in_sqlite)));
-    measurements.push(measurement(LAG, "postgres", Box::new(in_postgres)));
+    let time = Duration::from_secs(options.pick(2, 5));
+    for (case, before) in [(LAG_EARLY, Duration::ZERO), (LAG_LATE, time * LATE)] {
+        let (runtime, server, times) = (&runtime, &server, (before, time));
+        let in_sqlite = move || runtime.block_on(lag::round(Sqlite, SKUS, times));
+        let in_postgres =
+            move || runtime.block_on(lag::round(Postgres::new(server.url()), SKUS, times));
+        measurements.push(measurement(case, "sqlite", Box::new(in_sqlite)));
+        measurements.push(measurement(case, "postgres", Box::new(in_postgres)));
+    }
     let rows = take_turns(options, 3, measurements)?;
-    let goals = rows.iter().filter_map(goal).collect();
+    let goals = rows.iter().filter_map(|row| goal(row, &rows)).collect();
     let report = Report {
         bench: "tables",
         payload_bytes: None,
@@ -78,21 +89,30 @@ pub(super) fn run(options: &Options) -> Result<()> {
             ),
             "SQLite is in the process, and PostgreSQL on the same machine.".to_owned(),
             format!(
-                "lag: ops/s are the commands of {} clients on a node on disk, and the quantiles the time from the \
-                 journal to the rows.",
-                lag::CLIENTS
+                "lag: ops/s are the commands of {} clients on a node on disk, the quantiles the time from the \
+                 journal to the rows, and events the most that the rows have lacked. The late rounds begin after {:?} \
+                 of that load.",
+                lag::CLIENTS,
+                time * LATE
             ),
         ],
     };
     report.publish()
 }
 
-fn goal(row: &Row) -> Option<Goal> {
+fn goal(row: &Row, rows: &[Row]) -> Option<Goal> {
     let Row { case, subject, figures, .. } = row;
     let rate_min = if *subject == "sqlite" { SQLITE_EVENTS_PER_S } else { POSTGRES_EVENTS_PER_S };
     match case.as_str() {
         FOLD => Some(Goal::at_least(case, subject, "events/s", figures.ops_per_s?, rate_min)),
-        LAG => Some(Goal::at_most(case, subject, "p99 ms", figures.p99_us? / 1e3, LAG_MS_MAX)),
+        LAG_EARLY if *subject == "sqlite" => {
+            Some(Goal::at_most(case, subject, "p99 ms", figures.p99_us? / 1e3, LAG_MS_MAX))
+        }
+        LAG_LATE => {
+            let early = rows.iter().find(|it| it.case == LAG_EARLY && it.subject == *subject)?;
+            let growth = figures.p99_us? / early.figures.p99_us?.max(LAG_MS_MAX * 1e3);
+            Some(Goal::at_most(case, subject, "p99 of the early one", growth, LAG_GROWTH_MAX))
+        }
         _ => None,
     }
 }

@@ -86,8 +86,13 @@ impl Writer for Seller {
     }
 }
 
-/// Returns the rate of the commands, and the quantiles of the lag.
-pub(super) async fn round(tables: impl TableBackend, skus: u64, time: Duration) -> Result<Figures> {
+/// Lets the clients write for `before`, and then measures for `time`. Returns the rate of the commands, the quantiles of
+/// the lag, and the most events that the rows have lacked.
+pub(super) async fn round(
+    tables: impl TableBackend,
+    skus: u64,
+    (before, time): (Duration, Duration),
+) -> Result<Figures> {
     let dir = directory()?;
     let mut limits = catga::Limits::default();
     limits.visible_wait = limits.deadline;
@@ -95,11 +100,16 @@ pub(super) async fn round(tables: impl TableBackend, skus: u64, time: Duration) 
     let builder = builder.service(|n| Reports { _sales: n.table() }).data_dir(dir.path());
     let node = builder.start().await.context("cannot start the node")?;
     let (sellers, mut samples) = (vec![Seller(node.clone(), skus); CLIENTS], JoinSet::new());
+    if !before.is_zero() {
+        load::run(&sellers, before).await?;
+    }
+    let mut behind = 0;
     // At a fixed rate, so that a long lag is sampled as often as a short one.
     let sample = async {
         let mut interval = tokio::time::interval(SAMPLE_INTERVAL);
         loop {
             interval.tick().await;
+            behind = node.projections().iter().map(|table| table.behind).fold(behind, u64::max);
             let (node, position, start) = (node.clone(), node.position(), Instant::now());
             samples.spawn(async move {
                 node.ask(Wait {}).after(position).await.map(|()| start.elapsed())
@@ -116,5 +126,6 @@ pub(super) async fn round(tables: impl TableBackend, skus: u64, time: Duration) 
     }
     node.shutdown().await;
     let (p50_us, p99_us) = (Some(lag.us(0.5)), Some(lag.us(0.99)));
-    Ok(Figures { ops_per_s: written.ops_per_s, p50_us, p99_us, ..Figures::default() })
+    let (events, ops_per_s) = (Some(behind), written.ops_per_s);
+    Ok(Figures { events, ops_per_s, p50_us, p99_us, ..Figures::default() })
 }
