@@ -63,6 +63,14 @@ impl Throttle {
         }
     }
 
+    /// As [`wait`](Self::wait), for events that the node records without a command. Otherwise a copy or a replay would
+    /// take a table so far behind that all callers are rejected.
+    pub(crate) async fn wait_in_background(&self, node: &NodeContext) {
+        if self.is_needed(node) {
+            Box::pin(self.wait(node, Duration::MAX)).await;
+        }
+    }
+
     fn gates(&self) -> &[Arc<TableGate>] {
         self.0.get().map_or(&[], Vec::as_slice)
     }

@@ -228,6 +228,9 @@ impl<'o> Recorder<'o> {
         mut next: SubscriberProgress,
     ) -> Result<Option<Offset>, StopReason> {
         let commands = &self.owner.commands;
+        if !own.events.is_empty() {
+            commands.admission.throttle.wait_in_background(&commands.node).await;
+        }
         commands.gate.admit_delivered(&own.events).await?;
         // The handler may have loaded a stream without its renamed events.
         if !(own.events.is_empty() && own.conditions.is_empty())

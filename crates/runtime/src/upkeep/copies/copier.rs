@@ -211,6 +211,7 @@ impl Copy {
         mut effects: Vec<LocalEffect>,
     ) -> Result<(), Fault> {
         let Some(first) = effects.first_mut() else { return Ok(()) };
+        agenda.commands.admission.throttle.wait_in_background(&agenda.commands.node).await;
         first.writes.require(ImportRecord::key(&self.link.application), Some(recorded_at));
         first.writes.conditions.push(cursor.unmoved(&self.cursor));
         let effects = effects.iter_mut().map(|LocalEffect { at, context, writes, cause }| {

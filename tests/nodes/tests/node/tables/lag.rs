@@ -136,6 +136,32 @@ fn commands_are_slowed_to_the_pace_of_a_table() {
     }
 }
 
+/// Answers each sale with another, as fast as it can.
+struct Reseller;
+
+#[service]
+impl Reseller {
+    #[subscriber(name = "resell", each = "cluster", from = "start")]
+    async fn resell(&self, event: &Sold, tx: &mut Tx) -> Result<(), Fault> {
+        if event.cents < 6 * LIMIT as i64 {
+            tx.append(Sold { sku: event.sku.clone(), cents: event.cents + 1 });
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn a_subscriber_that_outruns_a_table_gets_no_caller_rejected() {
+    catga_testkit::run(1, async |host| {
+        let database = SlowDatabase::new(&host, SLOW);
+        let builder = shop(&database, DEFERRED, LIMIT).service(|_| Reseller);
+        let node = builder.host(host.clone()).start().await.expect("starts");
+        let clients = Clients { count: 1, ..Clients::of(&host, &node, &database) };
+        let seen = clients.write(2 * SECOND).await;
+        assert!((LIMIT..=BOUND).contains(&seen.lag) && seen.rejected == 0, "{seen:?}");
+    });
+}
+
 #[test]
 fn without_the_limit_a_table_falls_behind() {
     catga_testkit::run(1, async |host| {
