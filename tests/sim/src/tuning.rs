@@ -44,6 +44,10 @@ impl Tuning {
         let mut limits = catga::Limits::default();
         // Many checks wait for a dead letter.
         limits.delivery_attempts = 3;
+        // In half of the runs, commands wait for a table that is only a few effects behind.
+        if self.cached_bytes == 0 {
+            limits.table_lag = 8;
+        }
         if self.key_retention.is_some() {
             limits.keys = self.keys << (now.as_millis() % 3);
         }
