@@ -89,7 +89,7 @@ pub(super) fn check_size(what: &str, bytes: usize, client: &Client) -> Result<()
     }
 }
 
-/// The response in place of one that the handler will never give.
+/// The response to a call whose `CallHandler` has stopped without one.
 pub(super) fn stopped() -> CallResponse {
     in_doubt(FaultCode::InDoubt, "the node has stopped".to_owned())
 }

@@ -4,7 +4,7 @@ use bytes::BufMut;
 
 use super::block::{self, ChangeRange};
 
-/// Keys with their new values, in any order. Of several changes of a key, the one that was added first counts.
+/// Changes of the index, in any order. Of several changes of a key, the one that was added first counts.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     /// Encoded as in a [block].

@@ -59,7 +59,12 @@ impl Admission {
         gate.count();
         let (node, table) = (&self.node.name, gate.table);
         if self.backlog.is_warning_due(self.node.host.now()) {
-            tracing::warn!(%node, table, "overloaded: rejecting new commands, since a table cannot keep up");
+            tracing::warn!(
+                %node,
+                table,
+                "overloaded: rejecting new commands, since a table cannot keep up; speed up its database or its \
+                 statements, or let it fall behind with `limits.table_lag = 0`"
+            );
         }
         let message = format!(
             "`{name}` is rejected while table `{table}` is too far behind (`limits.table_lag`); try again later"
