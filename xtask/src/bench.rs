@@ -9,8 +9,8 @@ use anyhow::Result;
 
 use crate::step::{self, cargo};
 
-/// The benchmark of the shipped order service and its peers. It installs them itself.
-const RACE: &str = "race";
+/// The benchmarks of the shipped order service and its peers. They install them themselves.
+const RACES: [&str; 2] = ["race", "pgo"];
 
 /// The benchmark that includes other mediators.
 const WITH_MEDIATORS: &str = "local";
@@ -40,8 +40,9 @@ const INSIDE: &str = "catga-benches";
 const OUTSIDE: &str = "catga-bench-outside";
 
 /// Checked here, so that a wrong name fails before the build.
-const NAMES: [&str; 15] = [
+const NAMES: [&str; 16] = [
     "race",
+    "pgo",
     "local",
     "journal",
     "edge",
@@ -87,7 +88,7 @@ impl Args {
 
     /// The programs that have the selected subjects.
     fn programs(&self) -> &'static [&'static str] {
-        if self.name == RACE {
+        if RACES.contains(&&*self.name) {
             return &[OUTSIDE];
         }
         let wants =
@@ -200,7 +201,7 @@ mod tests {
         assert_eq!(programs(OF_GROWTH, Some("order-cluster")), [OUTSIDE]);
         assert_eq!(programs(OF_GROWTH, Some("catga")), [INSIDE]);
         assert_eq!(programs(OF_GROWTH, None), [OUTSIDE, INSIDE]);
-        assert_eq!(programs(RACE, None), [OUTSIDE]);
+        assert_eq!(RACES.map(|race| programs(race, None)), [[OUTSIDE]; 2]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ pub struct Goal {
     pub case: String,
     pub subject: &'static str,
     pub clients: Option<usize>,
-    /// Such as `≤ 30 ns over direct: 12`.
+    /// Such as `of etcd 1.26, goal ≥ 2.50`.
     what: String,
     reached: bool,
 }
@@ -16,7 +16,7 @@ impl Goal {
             case: case.to_owned(),
             subject,
             clients: None,
-            what: format!("{what} {} ≤ {}", short(value), short(limit)),
+            what: format!("{what} {}, goal ≤ {}", short(value), short(limit)),
             reached: value <= limit,
         }
     }
@@ -27,7 +27,7 @@ impl Goal {
             case: case.to_owned(),
             subject,
             clients: None,
-            what: format!("{what} {} ≥ {}", short(value), short(limit)),
+            what: format!("{what} {}, goal ≥ {}", short(value), short(limit)),
             reached: value >= limit,
         }
     }

@@ -5,6 +5,7 @@
 mod customers;
 mod growth;
 mod process;
+mod profile_guided;
 mod race;
 
 use anyhow::{Result, bail};
@@ -16,13 +17,19 @@ use harness::{Options, build};
 enum Bench {
     /// Keyed orders at three nodes, in turns with etcd and PostgreSQL
     Race(Options),
+    /// The same race, with a second build that has profile-guided optimization
+    Pgo(Options),
     /// Memory, disk, starts and reads, up to ten million orders
     Growth(Options),
 }
 
 fn main() -> Result<()> {
     match Bench::parse() {
-        Bench::Race(options) => race::run(&options),
+        Bench::Race(options) => race::run("race", build::programs, &options),
+        Bench::Pgo(options) => {
+            let both = || Ok([vec![profile_guided::program()?], build::programs()?].concat());
+            race::run("pgo", both, &options)
+        }
         Bench::Growth(options) => match &build::programs()?[..] {
             [program] => growth::run(program, &options),
             several => bail!("this benchmark measures one program, not {}", several.len()),

@@ -41,16 +41,16 @@ impl NodeProcess {
         number: usize,
         members: &[SocketAddr],
     ) -> Result<Self> {
-        Self::spawn_member(program, dir, number, members)?.ready().await
+        Self::spawn_member(Command::new(program), dir, number, members)?.ready().await
     }
 
-    /// Starts all members of a new cluster.
+    /// Starts all members of a new cluster, each by a `command` of the program.
     pub(crate) async fn cluster(
-        program: &Path,
+        command: impl Fn() -> Command,
         dir: &Path,
         members: &[SocketAddr],
     ) -> Result<Vec<Self>> {
-        let spawn = |number| Self::spawn_member(program, dir, number, members);
+        let spawn = |number| Self::spawn_member(command(), dir, number, members);
         let mut nodes = Vec::new();
         for node in (1..=members.len()).map(spawn).collect::<Result<Vec<_>>>()? {
             nodes.push(node.ready().await?);
@@ -59,13 +59,12 @@ impl NodeProcess {
     }
 
     fn spawn_member(
-        program: &Path,
+        mut command: Command,
         dir: &Path,
         number: usize,
         members: &[SocketAddr],
     ) -> Result<Self> {
         let urls: Vec<_> = members.iter().map(|address| format!("http://{address}")).collect();
-        let mut command = Command::new(program);
         command.env("CLUSTER_MEMBERS", urls.join(","));
         Self::spawn(command, dir, number, members[number - 1])
     }

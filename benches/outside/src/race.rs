@@ -12,7 +12,7 @@ mod postgres;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail, ensure};
 use harness::{Figures, Goal, Measurement, Options, Report, Row, busy, take_turns};
 use tokio::runtime::Builder;
 
@@ -27,6 +27,9 @@ const ROUNDS: usize = 3;
 
 /// The length of a round that only shows that the benchmark works.
 const QUICK_SECONDS: u64 = 2;
+
+/// Returns the builds of the order service. That may take long.
+type Programs = fn() -> Result<Vec<PathBuf>>;
 
 /// The load of a round, and its goals.
 #[derive(Clone, Copy)]
@@ -67,7 +70,7 @@ enum Subject {
 
 impl Subject {
     /// Returns the selected subjects with their names. Several builds of the order service are named by their paths.
-    fn selected(options: &Options) -> Result<Vec<(&'static str, Self)>> {
+    fn selected(programs: Programs, options: &Options) -> Result<Vec<(&'static str, Self)>> {
         let mut subjects = Vec::new();
         let advice = |name| format!("cannot measure {name}; `--only` can leave it out");
         // The peers come first, so that a missing program is reported before the long build.
@@ -79,7 +82,7 @@ impl Subject {
             subjects.push((POSTGRES, Self::Postgres(postgres)));
         }
         if options.wants(ORDERS) {
-            let programs = harness::build::programs()?;
+            let programs = programs()?;
             for program in &programs {
                 let name = match programs.len() {
                     1 => ORDERS,
@@ -107,9 +110,10 @@ impl Subject {
     }
 }
 
-/// Runs the benchmark.
-pub(crate) fn run(options: &Options) -> Result<()> {
-    let subjects = Subject::selected(options)?;
+/// Runs the benchmark, and writes its results under the name `bench`.
+pub(crate) fn run(bench: &'static str, programs: Programs, options: &Options) -> Result<()> {
+    check(options)?;
+    let subjects = Subject::selected(programs, options)?;
     let mut notes = vec![
         "Closed loop; an op is an order with a new idempotency key, a put, or an insert of such an order. cpu is that \
          of all three servers, bytes are those that one writes, and rss is the peak of the largest."
@@ -118,7 +122,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     ];
     notes.extend(options.quick.then(|| format!("Rounds of {QUICK_SECONDS} s prove no goal.")));
     let (rows, goals) = (Vec::new(), Vec::new());
-    let mut report = Report { bench: "race", payload_bytes: None, rows, goals, notes };
+    let mut report = Report { bench, payload_bytes: None, rows, goals, notes };
     // The subjects are selected already.
     let options = &Options { only: Vec::new(), ..options.clone() };
     for case in CASES.into_iter().filter(|case| !(options.quick && case.name == "long")) {
@@ -140,6 +144,18 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
     }
     report.publish()
+}
+
+/// Refuses a selection that names what does not exist, before the long build.
+fn check(options: &Options) -> Result<()> {
+    let subjects = [ORDERS, ETCD, POSTGRES];
+    if let Some(unknown) = options.only.iter().find(|it| !subjects.contains(&it.as_str())) {
+        bail!("there is no subject `{unknown}`; the subjects are {}", subjects.join(", "));
+    }
+    let has_case = CASES.iter().any(|it| options.wants_case(it.name, Some(it.clients)));
+    let cases = CASES.map(|it| format!("`{}` with {}", it.name, it.clients)).join(", ");
+    ensure!(has_case, "no case matches --cases and --clients; the cases are {cases} clients");
+    Ok(())
 }
 
 /// Adds the ratios to the rows of the order service, and returns their goals.

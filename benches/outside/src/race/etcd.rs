@@ -1,9 +1,9 @@
 //! Puts by gRPC from h2load, at three servers of etcd with their default settings.
 
-use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs};
 
 use anyhow::Result;
 use catga_servers::Program;
@@ -15,6 +15,8 @@ use super::load_tool::{latencies, output};
 use super::meter::{Answers, Meter};
 use super::metrics::Metrics;
 use crate::process::{free_addresses, temporary_dir};
+
+const UNSUPPORTED_ARCH: &str = "ETCD_UNSUPPORTED_ARCH";
 
 const SERVER: Program = Program {
     name: "etcd",
@@ -97,6 +99,8 @@ impl Etcd {
             etcd.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
             // It reads each setting from a variable too.
             etcd.arg("--data-dir").arg(dir.join(&name)).env_clear();
+            // Without this one, etcd 3.4 refuses to start on Arm.
+            etcd.envs(env::var_os(UNSUPPORTED_ARCH).map(|arch| (UNSUPPORTED_ARCH, arch)));
             ExternalServer::start(&mut etcd, &dir.join(name + ".log"))
         };
         (0..members.len()).map(start).collect()

@@ -4,6 +4,7 @@
 //! cannot be compared with those of h2load and pgbench.
 
 use std::path::Path;
+use std::process::Command;
 use std::time::Instant;
 
 use anyhow::Result;
@@ -17,7 +18,7 @@ use crate::process::{NodeProcess, free_addresses, temporary_dir};
 
 pub(super) async fn round(program: &Path, case: Case) -> Result<Figures> {
     let (dir, members) = (temporary_dir()?, &free_addresses::<3>()?);
-    let mut nodes = NodeProcess::cluster(program, dir.path(), members).await?;
+    let mut nodes = NodeProcess::cluster(|| Command::new(program), dir.path(), members).await?;
     let metrics =
         Metrics { members, is_leader: "catga_is_leader", applied: "catga_applied_offset" };
     let target = metrics.target(case, &[]).await?;
