@@ -21,7 +21,8 @@ use crate::shop::{PayOrder, PlaceOrder, Shop};
 
 const NAME: &str = env!("CARGO_PKG_NAME");
 
-/// Faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed.
+/// Faster than the system's allocator. A debug build does not optimize it, so there it would be slower.
+#[cfg(not(debug_assertions))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
