@@ -36,6 +36,7 @@ begin
         revoke all on function catga_note_change() from public;
     end if;
     -- The server parses and plans the condition of a trigger for each statement, but this body once in a transaction.
+    -- That favours statements with one row, as most folds have.
     if not exists (select from pg_proc where pronamespace = own and proname = 'catga_is_foreign') then
         create function catga_is_foreign() returns boolean language plpgsql as $body$
         begin
