@@ -56,6 +56,7 @@ export const FINDINGS = [
   { code: "subscriber-without-owner", class: "needs-operator", severity: "warning", title: "A subscriber has no owner" },
   { code: "subscribers-overlap", class: "needs-operator", severity: "warning", title: "Two subscribers overlap" },
   { code: "table-dead-letters", class: "needs-operator", severity: "warning", title: "The table {table} has dead letters" },
+  { code: "table-slow", class: "needs-operator", severity: "warning", title: "The table {table} slows all commands" },
   { code: "traces-off", class: "needs-operator", severity: "warning", title: "Traces are off on {node}" },
   { code: "view-incomplete", class: "needs-operator", severity: "warning", title: "A view lacks events on {node}" },
   { code: "work-failing", class: "needs-operator", severity: "warning", title: "The {kind} {name} keeps failing on {node}" },

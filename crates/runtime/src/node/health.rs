@@ -152,7 +152,7 @@ fn degradations(node: &Node) -> Vec<Finding> {
     findings.extend(memory::findings(node));
     findings.extend(nearly_full::findings(node));
     findings.extend(inner.projections.warnings());
-    findings.extend(inner.tables.warnings());
+    findings.extend(inner.tables.warnings(inner.context.host.now()));
     findings.extend(commands.releases.namesakes.get().into_iter().flat_map(|it| it.findings()));
     findings.extend(commands.indexes.findings());
     findings.extend(inner.dependencies.warnings());

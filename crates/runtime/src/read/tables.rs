@@ -21,6 +21,7 @@ mod lag_limit;
 mod notes;
 mod opening;
 mod outside;
+mod pace;
 mod projector;
 mod queries;
 mod requests;
@@ -177,11 +178,18 @@ impl TableState {
         self.stored.store(offset.0, Ordering::Release);
     }
 
-    fn add_findings(&self, found: &mut Vec<Finding>) {
+    fn add_findings(&self, now: Duration, found: &mut Vec<Finding>) {
         let name = self.definition.name;
         if let Some(why) = self.stopped.get() {
             let message = format!("table `{name}` stopped at {}: {}", why.position, why.reason);
             found.push(FindingCode::TableStopped.finding(message).with("table", name));
+        }
+        if self.gate.throttles_for_long(now) {
+            let message = format!(
+                "table `{name}` cannot keep up, so commands wait for it or are rejected; speed up its database or its \
+                 statements, or let it fall behind with `limits.table_lag = 0`"
+            );
+            found.push(FindingCode::TableSlow.finding(message).with("table", name));
         }
         found.extend(self.dead_letters().finding(name));
         if let Some(how) = &*self.foreign_change.lock() {
@@ -281,9 +289,9 @@ impl Tables {
         self.0.iter().filter_map(|it| Some((it.definition.name, it.queries.get()?.file_bytes()?)))
     }
 
-    pub(crate) fn warnings(&self) -> Vec<Finding> {
+    pub(crate) fn warnings(&self, now: Duration) -> Vec<Finding> {
         let mut found = Vec::new();
-        self.0.iter().for_each(|table| table.add_findings(&mut found));
+        self.0.iter().for_each(|table| table.add_findings(now, &mut found));
         found
     }
 }

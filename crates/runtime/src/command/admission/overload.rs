@@ -56,7 +56,7 @@ impl Admission {
     }
 
     fn reject_for_table(&self, name: &str, gate: &TableGate) -> Fault {
-        gate.count();
+        gate.count(self.node.host.now());
         let (node, table) = (&self.node.name, gate.table);
         if self.backlog.is_warning_due(self.node.host.now()) {
             tracing::warn!(

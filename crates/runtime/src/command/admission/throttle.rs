@@ -18,15 +18,25 @@ use crate::base::context::NodeContext;
 #[derive(Debug, Default)]
 pub(crate) struct Throttle(OnceLock<Vec<Arc<TableGate>>>);
 
+/// Waits with shorter breaks than this count as one period, and a period of this length is a finding.
+const LASTING: Duration = Duration::from_secs(10);
+
 /// How far one table lets the journal grow.
 #[derive(Debug, Default)]
 pub(crate) struct TableGate {
     pub(super) table: &'static str,
-    allowed: Watermark,
+    /// An offset. It moves back when the table becomes slower.
+    allowed: AtomicU64,
+    /// The number of effects beyond that offset from which commands are rejected.
+    margin: AtomicU64,
     /// From this time on, the gate is open at any offset.
     expires: Mutex<Duration>,
+    /// Counts the changes of the gate, to wake the commands that wait.
+    changes: Watermark,
     /// The commands that have waited or were rejected.
     throttled: AtomicU64,
+    /// The first and the last time of the newest period with such commands.
+    period: Mutex<Option<(Duration, Duration)>>,
 }
 
 impl Throttle {
@@ -45,7 +55,7 @@ impl Throttle {
     pub(super) fn overrun(&self, node: &NodeContext) -> Option<&TableGate> {
         let mut gates = self.gates().iter().map(Arc::as_ref);
         gates.find(|gate| {
-            gate.excess(node) > node.limits.table_lag && gate.closed_until(node).is_some()
+            gate.excess(node) > gate.margin.load(Relaxed) && gate.closed_until(node).is_some()
         })
     }
 
@@ -55,10 +65,18 @@ impl Throttle {
     pub(super) async fn wait(&self, node: &NodeContext, deadline: Duration) {
         let (now, applied) = (node.host.now(), node.journal.applied().get());
         let latest = now + node.limits.queue_wait.min(deadline.saturating_sub(now) / 2);
-        for gate in self.gates().iter().filter(|gate| gate.allowed.get() < applied) {
-            if let Some(expires) = gate.closed_until(node) {
-                gate.count();
-                let _ = node.deadlines.by(latest.min(expires), gate.allowed.reach(applied)).await;
+        for gate in self.gates() {
+            let holds = || gate.closed_until(node).filter(|_| gate.allowed() < applied);
+            let mut seen = gate.changes.get();
+            if holds().is_some() {
+                gate.count(now);
+            }
+            while let Some(expires) = holds() {
+                let changed = gate.changes.reach(seen.next());
+                if node.deadlines.by(latest.min(expires), changed).await.is_err() {
+                    break;
+                }
+                seen = gate.changes.get();
             }
         }
     }
@@ -82,15 +100,26 @@ impl TableGate {
         Self { table, ..Self::default() }
     }
 
-    /// Closes the gate beyond `offset`, until the time `expires`.
-    pub(crate) fn allow(&self, offset: Offset, expires: Duration) {
-        *self.expires.lock() = expires;
-        self.allowed.advance(offset);
+    /// Closes the gate beyond `offset`, until the time `expires`. `margin` effects further, it rejects commands.
+    pub(crate) fn allow(&self, offset: Offset, margin: u64, expires: Duration) {
+        self.allowed.store(offset.0, Relaxed);
+        self.margin.store(margin, Relaxed);
+        self.expire_at(expires);
     }
 
-    /// Opens the gate, also for the commands that have arrived up to `applied`.
-    pub(crate) fn open(&self, applied: Offset) {
-        self.allow(applied, Duration::ZERO);
+    /// Opens the gate, also for the commands that wait.
+    pub(crate) fn open(&self) {
+        self.expire_at(Duration::ZERO);
+    }
+
+    /// Only the projector of the table changes its gate.
+    fn expire_at(&self, expires: Duration) {
+        *self.expires.lock() = expires;
+        self.changes.advance(self.changes.get().next());
+    }
+
+    pub(crate) fn allowed(&self) -> Offset {
+        Offset(self.allowed.load(Relaxed))
     }
 
     pub(crate) fn is_open_at(&self, now: Duration) -> bool {
@@ -101,13 +130,23 @@ impl TableGate {
         self.throttled.load(Relaxed)
     }
 
-    pub(super) fn count(&self) {
+    /// True if the gate has held back commands for some time, and still does.
+    pub(crate) fn throttles_for_long(&self, now: Duration) -> bool {
+        self.period
+            .lock()
+            .is_some_and(|(first, last)| first + LASTING <= last && now < last + LASTING)
+    }
+
+    pub(super) fn count(&self, now: Duration) {
         self.throttled.fetch_add(1, Relaxed);
+        let mut period = self.period.lock();
+        let continued = period.filter(|(_, last)| now < *last + LASTING);
+        *period = Some((continued.map_or(now, |(first, _)| first), now));
     }
 
     /// The number of effects beyond the allowed offset.
     fn excess(&self, node: &NodeContext) -> u64 {
-        node.journal.applied().get().0.saturating_sub(self.allowed.get().0)
+        node.journal.applied().get().0.saturating_sub(self.allowed().0)
     }
 
     /// None if the gate is open. That of a follower always is: it would only starve its own callers, while those of

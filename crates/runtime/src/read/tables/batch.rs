@@ -52,6 +52,13 @@ impl Batch {
         self.upto = upto;
     }
 
+    /// Drops what follows the first `effects`. True if the batch has that many.
+    pub(super) fn cut_to(&mut self, effects: u64) -> bool {
+        let end = Offset(self.after.0.saturating_add(effects));
+        self.end_at(self.upto.min(end));
+        self.upto == end
+    }
+
     /// The error of the database at `step`, if it has failed.
     pub(super) fn error_at(&self, step: Step) -> Option<&String> {
         self.failed.get(&step)

@@ -48,16 +48,13 @@ impl Demand {
         if is_working { self.working.reopen() } else { self.working.close() }
     }
 
-    /// Waits until the effect at `next` is due. At half of `limits.table_lag` it is, so that no command waits for a
-    /// table that only gathers.
-    pub(super) async fn gather(&self, next: Offset, node: &NodeContext) {
+    /// Waits until the effect at `next` is due. At half of `lag_limit` it is, so that no command waits for a table that
+    /// only gathers.
+    pub(super) async fn gather(&self, next: Offset, lag_limit: u64, node: &NodeContext) {
         if self.is_eager() {
             return;
         }
-        let enough = match node.limits.table_lag {
-            0 => Offset(u64::MAX),
-            limit => Offset(next.0.saturating_add(limit / 2)),
-        };
+        let enough = Offset(next.0 + lag_limit / 2);
         let applied = node.journal.applied();
         let gathered = timeout(&*node.host, GATHER_TIME, applied.reach(enough));
         if unless(self.wanted.reach(next), gathered).await.is_some() {

@@ -141,9 +141,10 @@ impl TableProjector {
                 }
             }
             let advanced = self.advance(&commands, &mut check).await;
-            self.table.demand.set_working(!matches!(advanced, Err(Setback::Outage(_))));
+            let is_outage = matches!(advanced, Err(Setback::Outage(_)));
+            self.table.demand.set_working(!is_outage);
             if advanced.is_err() {
-                self.lag_limit.failed(&self.table, &commands.node);
+                self.lag_limit.failed(&self.table, is_outage);
             }
             match advanced {
                 Ok(()) => {
@@ -177,7 +178,8 @@ impl TableProjector {
         let next = commands.node.journal.applied().reach(self.folded.next());
         let is_open = timeout(&*commands.node.host, IDLE_POLL_INTERVAL, next).await;
         if let Ok(true) = is_open {
-            self.table.demand.gather(self.folded.next(), &commands.node).await;
+            let lag_limit = self.lag_limit.effects(&commands.node);
+            self.table.demand.gather(self.folded.next(), lag_limit, &commands.node).await;
         }
         self.folder.work.set_waiting(true);
         self.lag_limit.begin(&self.table, self.folded, &commands.node);
@@ -205,6 +207,7 @@ impl TableProjector {
     /// Reads the available events, up to one batch.
     async fn next_batch(&self, commands: &Commands, check: &mut MissCheck) -> Result<Batch, Fault> {
         let (journal, mut batch) = (&*commands.node.journal, Batch::new(self.folded));
+        let effects_max = self.lag_limit.batch_effects(&commands.node);
         // Retention may forget events without rows after the stored position, so they are no miss.
         let wants = |event: &RecordedEvent| self.folder.needs(event);
         loop {
@@ -222,7 +225,8 @@ impl TableProjector {
                 Err(_) if batch.upto > self.folded => return Ok(batch),
                 Err(fault) => return Err(fault),
             }
-            if batch.is_full() || batch.upto >= journal.applied().get() {
+            if batch.cut_to(effects_max) || batch.is_full() || batch.upto >= journal.applied().get()
+            {
                 return Ok(batch);
             }
             yield_now().await;

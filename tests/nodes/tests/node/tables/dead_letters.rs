@@ -11,7 +11,7 @@ async fn start_v2(dir: &Path, held_max: usize) -> Node {
     builder.limits(limits).data_dir(dir).start().await.expect("starts")
 }
 
-fn findings(node: &Node) -> Vec<&'static str> {
+pub(super) fn findings(node: &Node) -> Vec<&'static str> {
     node.health().findings.iter().map(|it| it.code).filter(|it| *it != "nearly-full").collect()
 }
 

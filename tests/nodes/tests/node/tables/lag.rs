@@ -8,6 +8,7 @@ use catga_testkit::VirtualHost;
 use catga_tests::TestCluster;
 use futures_util::future::join_all;
 
+use super::dead_letters::findings;
 use super::outage::Seller;
 use super::slow_database::{Mood, SlowDatabase};
 use super::*;
@@ -134,6 +135,62 @@ fn commands_are_slowed_to_the_pace_of_a_table() {
             assert!(throttled(&node) > 0);
         });
     }
+}
+
+#[test]
+fn by_default_a_slow_table_is_only_seconds_behind_and_is_a_finding() {
+    for table in [EAGER, DEFERRED] {
+        catga_testkit::run(1, async |host| {
+            // 50 events a second, so the default count of effects would take five minutes.
+            let database = SlowDatabase::new(&host, Mood::Works(SECOND / 50));
+            let builder = shop(&database, table, Limits::default().table_lag);
+            let node = builder.host(host.clone()).start().await.expect("starts");
+            sell(&node, "tea", &[]).await;
+            host.sleep(SECOND).await;
+            let clients = Clients::of(&host, &node, &database);
+            clients.write(5 * SECOND).await;
+            assert_eq!(findings(&node), [""; 0]);
+            let onset = clients.write(90 * SECOND).await;
+            assert!(onset.lag <= 2000, "{onset:?}");
+            let seen = clients.write(10 * SECOND).await;
+            // Each client may wait twice in vain during a transaction.
+            assert!(
+                seen.lag <= 3 * 50 + 2 * CLIENTS && seen.sold >= 400 && seen.rejected == 0,
+                "{seen:?}"
+            );
+            assert_eq!(findings(&node), ["table-slow"]);
+            host.sleep(10 * SECOND).await;
+            assert_eq!(findings(&node), [""; 0]);
+        });
+    }
+}
+
+#[test]
+fn a_small_transaction_that_takes_long_does_not_lower_the_limit() {
+    catga_testkit::run(1, async |host| {
+        let database = SlowDatabase::new(&host, Mood::Works(SECOND / 2));
+        let builder = shop(&database, EAGER, Limits::default().table_lag);
+        let node = builder.host(host.clone()).start().await.expect("starts");
+        sell(&node, "tea", &[]).await;
+        host.sleep(SECOND).await;
+        database.set(Mood::Works(Duration::from_micros(50)));
+        let clients = Clients { count: 300, ..Clients::of(&host, &node, &database) };
+        assert_eq!(clients.write(2 * PAUSE).await.sold, 600);
+        assert_eq!(throttled(&node), 0);
+    });
+}
+
+#[test]
+fn lost_connections_do_not_add_to_the_lag() {
+    catga_testkit::run(1, async |host| {
+        let database = SlowDatabase::new(&host, SLOW);
+        let node = start(&host, &database, EAGER).await;
+        for _ in 0..5 {
+            let seen = Clients::of(&host, &node, &database).write(SECOND).await;
+            assert!(seen.lag <= BOUND, "{seen:?}");
+            database.set(Mood::Disconnects(Duration::from_millis(5)));
+        }
+    });
 }
 
 /// Answers each sale with another, as fast as it can.
@@ -275,7 +332,7 @@ fn a_database_that_hangs_counts_as_down_and_the_lag_returns_to_the_limit_afterwa
         assert!(seen.lag > 2 * BOUND && seen.rejected == 0, "{seen:?}");
         assert_eq!(throttled(&node), CLIENTS);
         database.set(SLOW);
-        clients.write(20 * SECOND).await;
+        clients.write(40 * SECOND).await;
         let seen = clients.write(SECOND).await;
         assert!(seen.lag <= BOUND, "{seen:?}");
     });

@@ -17,6 +17,8 @@ pub(super) enum Mood {
     Works(Duration),
     Fails(TableError),
     Hangs,
+    /// The next transaction loses its connection. Then each statement takes this long.
+    Disconnects(Duration),
     /// Each transaction is fenced by that of another node.
     Loses,
 }
@@ -56,6 +58,10 @@ impl SlowDatabase {
                 Mood::Works(time) => {
                     self.host.sleep(time * statements as u32).await;
                     return Ok(());
+                }
+                Mood::Disconnects(time) => {
+                    self.set(Mood::Works(time));
+                    return Err(TableError::Unavailable("the connection is closed".to_owned()));
                 }
                 Mood::Fails(error) => return Err(error),
                 Mood::Loses if self.stored() != self.transaction.lock().0 => {
