@@ -18,12 +18,13 @@ const CLIENTS: [usize; 2] = [64, 1];
 /// The length of each such load. Together they pass several checkpoints.
 const LOAD: Duration = Duration::from_secs(10);
 
-/// Builds the program twice, and returns the path of the second build.
+/// Builds the program twice, and returns the path of the second build. It has the profile `release`, like its rival.
 pub(crate) fn program() -> Result<PathBuf> {
     let host = rustc_print("host-tuple")?;
     let tools = Path::new(&rustc_print("sysroot")?).join("lib/rustlib").join(&host).join("bin");
-    let merge = tools.join("llvm-profdata");
-    ensure!(merge.is_file(), "llvm-profdata is missing: run `rustup component add llvm-tools`");
+    let merge = env::var_os("LLVM_PROFDATA").map_or(tools.join("llvm-profdata"), PathBuf::from);
+    let advice = "run `rustup component add llvm-tools`, or name the program in LLVM_PROFDATA";
+    ensure!(merge.is_file(), "{} is missing: {advice}", merge.display());
 
     let target = build::clone()?.join("target/pgo");
     let (counts, profile) = (target.join("counts"), target.join("orders.profdata"));
@@ -39,10 +40,10 @@ pub(crate) fn program() -> Result<PathBuf> {
 fn build_with(flag: &str, host: &str, target: &Path) -> Result<PathBuf> {
     let mut cargo = build::cargo(&build::clone()?);
     // With `--target`, build scripts and macros do not get the flag.
-    cargo.args(["build", "--profile", "dist", "--package", "order-cluster", "--target", host]);
+    cargo.args(["build", "--release", "--package", "order-cluster", "--target", host]);
     // Unlike `RUSTFLAGS`, this variable keeps the spaces of a path.
     build::run(cargo.arg("--target-dir").arg(target).env("CARGO_ENCODED_RUSTFLAGS", flag))?;
-    Ok(target.join(host).join("dist/order-cluster"))
+    Ok(target.join(host).join("release/order-cluster"))
 }
 
 /// Runs three nodes under load. Each writes its file into `counts` when it ends in order.
