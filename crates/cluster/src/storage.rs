@@ -3,7 +3,7 @@
 //! | subject | modules |
 //! |---|---|
 //! | identity, lock and layout | [`data_dir`] |
-//! | opening the journal on it | [`open`] |
+//! | opening the journal on it | [`open`]; [`stagger`] sets the pace of a member's checkpoints |
 //! | entries and votes | [`log`]; [`trim`] purges them, after which a follower that needs them gets a snapshot |
 //! | full disks | [`disk_space`], [`full_peers`] |
 //! | corrupt history | [`repair`] |
@@ -17,4 +17,5 @@ pub(crate) mod log;
 pub(crate) mod open;
 pub(crate) mod repair;
 pub(crate) mod restore;
+mod stagger;
 pub(crate) mod trim;

@@ -12,6 +12,7 @@ use catga_journal::{
 };
 use tokio::sync::oneshot;
 
+use super::stagger;
 use crate::{
     DataDir, LogStorage, PeerTransport, RaftLog, SnapshotFiles, StorageContext, StorageOptions,
     Store,
@@ -102,6 +103,7 @@ pub(crate) async fn open_journal<L: Log>(
     disk.segment_bytes = history_segment_bytes.unwrap_or(disk.segment_bytes);
     if context.transport.is_some() {
         disk = disk.with_repair().with_cluster(id.unwrap_or_default());
+        disk.pace.bytes = stagger::checkpoint_bytes(pace.bytes, replica.node.as_str());
     }
     let replica = replica.with_incarnation(incarnation).with_disk(disk);
     let opened = Replica::open(Arc::clone(host), replica, async |applier| {

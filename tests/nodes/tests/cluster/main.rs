@@ -3,6 +3,7 @@
 mod backup;
 mod bootstrap;
 mod certificate_rotation;
+mod checkpoints;
 mod direct_appends;
 mod failing_files;
 mod frozen_nodes;
