@@ -17,7 +17,8 @@ const TRANSACTIONS_BEHIND: u64 = 2;
 /// Beyond its limit, a table must gain one effect on the journal for this many that it folds.
 const FOLDED_PER_GAIN: u64 = 2;
 
-/// The same after an outage, whose lag may be hours. A load that the table can bear is not slowed meanwhile.
+/// The same after an outage, whose lag may be hours. A load that the table can bear is not slowed meanwhile. A greater
+/// one is an overload, as when the outage was only the first slow transaction.
 const FOLDED_PER_GAIN_IF_EXCUSED: u64 = 10;
 
 /// What a projector remembers to place the gate of its table.
@@ -34,6 +35,8 @@ pub(super) struct LagLimit {
     began_at: Duration,
     folded: Offset,
     stored: Offset,
+    /// The end of the last batch that had no room for further events.
+    pub(super) full_at: Offset,
 }
 
 impl LagLimit {
@@ -64,7 +67,8 @@ impl LagLimit {
         self.has_failed = false;
         if folded > self.folded {
             let took = node.host.now().saturating_sub(self.began_at);
-            self.pace.measure(took, folded.0 - self.folded.0, table.stored() > self.stored);
+            let (is_transaction, is_full) = (table.stored() > self.stored, folded == self.full_at);
+            self.pace.measure(took, folded.0 - self.folded.0, is_transaction, is_full);
         }
         self.move_gate(table, folded, node);
     }
@@ -94,8 +98,8 @@ impl LagLimit {
         } else if was_open {
             most
         } else {
-            let per_gain =
-                if self.is_excused { FOLDED_PER_GAIN_IF_EXCUSED } else { FOLDED_PER_GAIN };
+            let bears_load = self.is_excused && !table.gate.throttles_for_long(now);
+            let per_gain = if bears_load { FOLDED_PER_GAIN_IF_EXCUSED } else { FOLDED_PER_GAIN };
             let progress = folded.0.saturating_sub(self.folded.0);
             let earned = progress - progress.div_ceil(per_gain);
             table.gate.allowed().0.saturating_add(earned).clamp(at_limit, most)

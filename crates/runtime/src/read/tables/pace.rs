@@ -32,9 +32,16 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Notes that the table has passed `effects` in the time `took`. Without rows, that needs no transaction.
-    pub(super) fn measure(&mut self, took: Duration, effects: u64, is_transaction: bool) {
-        let is_small = effects < EFFECTS_MIN;
+    /// Notes that the table has passed `effects` in the time `took`. Without rows, that needs no transaction. A few
+    /// large effects can fill one.
+    pub(super) fn measure(
+        &mut self,
+        took: Duration,
+        effects: u64,
+        is_transaction: bool,
+        is_full: bool,
+    ) {
+        let is_small = effects < EFFECTS_MIN && !is_full;
         // Every journal has such effects now and then. They say nothing about rows.
         if is_small && !is_transaction {
             return;
@@ -55,5 +62,20 @@ impl Pace {
         let growth = next.div_ceil(effects.max(1)) as u32;
         let same_size = took * TOLERANCE;
         GRACE + (same_size * growth).min(stall_wait).max(same_size)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_few_effects_show_a_slow_table_only_if_they_fill_a_transaction() {
+        let capacities = [false, true].map(|is_full| {
+            let mut pace = Pace::default();
+            pace.measure(TRANSACTION_TIME / 4, 40, true, is_full);
+            pace.capacity
+        });
+        assert_eq!(capacities, [u64::MAX, 160]);
     }
 }

@@ -186,6 +186,9 @@ impl TableProjector {
         let moved = match is_open {
             Ok(true) => {
                 let batch = self.next_batch(commands, check).await?;
+                if batch.is_full() {
+                    self.lag_limit.full_at = batch.upto;
+                }
                 self.write(batch, commands).await?
             }
             Ok(false) => return Err(Setback::Closed),

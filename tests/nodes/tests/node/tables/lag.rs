@@ -339,6 +339,20 @@ fn a_database_that_hangs_counts_as_down_and_the_lag_returns_to_the_limit_afterwa
 }
 
 #[test]
+fn an_overload_that_began_like_an_outage_ends_as_soon_as_any_other() {
+    catga_testkit::run(1, async |host| {
+        let database = SlowDatabase::new(&host, Mood::Hangs);
+        let node = start(&host, &database, EAGER).await;
+        let clients = Clients::of(&host, &node, &database);
+        assert!(clients.write(5 * SECOND / 2).await.lag > 12 * LIMIT);
+        database.set(SLOW);
+        // A tenth of the table's pace would gain only 700 effects.
+        clients.write(35 * SECOND).await;
+        assert!(clients.lag() <= BOUND, "{}", clients.lag());
+    });
+}
+
+#[test]
 fn a_table_that_is_built_slows_no_command() {
     catga_testkit::run(1, async |host| {
         let database = SlowDatabase::new(&host, outage());
