@@ -282,9 +282,7 @@ impl Endpoint {
         if let (Some(route), Some(report)) = (&self.saga, report)
             && is_running
         {
-            let generated = || node.sagas().key_of_call(report.message_id).into();
-            let key = headers.context().key.clone().unwrap_or_else(generated);
-            return accepted(&route.path, &key, parts).map_err(CallError::Fault);
+            return self.accept_saga(&route.path, report, headers, parts).map_err(CallError::Fault);
         }
         match replied.answer {
             Ok(()) => self.respond(&*exchange, parts).await,
@@ -293,6 +291,18 @@ impl Endpoint {
             }
             Err(failure) => Err(failure.into()),
         }
+    }
+
+    /// Tells the caller of a running saga where to ask for its answer.
+    fn accept_saga(
+        &self,
+        path: &str,
+        report: &Report,
+        headers: &CallHeaders,
+        parts: &Parts,
+    ) -> Result<Response, Fault> {
+        let generated = || self.observer.node.sagas().key_of_call(report.message_id).into();
+        accepted(path, &headers.context().key.clone().unwrap_or_else(generated), parts)
     }
 
     /// Authenticates and authorizes the request, and sets the caller of the call.

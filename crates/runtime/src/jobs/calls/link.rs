@@ -1,6 +1,7 @@
 //! The way to one imported application: it admits each call, and knows whether the callee is down.
 
 mod attempts;
+mod pace;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

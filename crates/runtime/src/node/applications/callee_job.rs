@@ -126,8 +126,28 @@ impl<'a> CalleeJob<'a> {
                 return Ok(answer);
             }
         }
+        let (answer, is_late) = self.attempt(running, &payload, (is_plain, is_durable)).await;
+        let is_recorded = answer.as_ref().is_ok_and(|it| it.recorded_at.is_some());
+        if let Some(entered) = entered.filter(|_| !is_recorded) {
+            let late = answer.as_ref().ok().filter(|_| is_late);
+            late.into_iter().for_each(|it| entered.keep_failure(it.clone()));
+            let counted = late.filter(|it| it.postponed.is_none_or(|wait| wait.is_zero()));
+            turns.end(counted.map(|it| it.fault().map_or(FaultCode::Internal, Fault::code))).await;
+        }
+        answer
+    }
+
+    /// Runs the handler and records its answer. Also returns whether the handler has ended after the deadline.
+    async fn attempt(
+        self,
+        running: &RunningJobs,
+        payload: &[u8],
+        (is_plain, is_durable): (bool, bool),
+    ) -> (Result<CallAnswer, Fault>, bool) {
+        let key = self.headers.context.key.as_deref().unwrap_or_default();
+        let (node, name) = (&*self.node.context, self.message.message.name);
         let answer = {
-            let run = pin!(self.run(&payload, (is_plain, is_durable)));
+            let run = pin!(self.run(payload, (is_plain, is_durable)));
             match is_plain || is_durable {
                 true => running.supervise(node, (name, key), run).await,
                 false => Ok(run.await),
@@ -141,14 +161,7 @@ impl<'a> CalleeJob<'a> {
             Ok(answer) => self.conclude(answer).await,
             Err(fault) => Err(fault),
         };
-        let is_recorded = answer.as_ref().is_ok_and(|it| it.recorded_at.is_some());
-        if let Some(entered) = entered.filter(|_| !is_recorded) {
-            let late = answer.as_ref().ok().filter(|_| is_late);
-            late.into_iter().for_each(|it| entered.keep_failure(it.clone()));
-            let counted = late.filter(|it| it.postponed.is_none_or(|wait| wait.is_zero()));
-            turns.end(counted.map(|it| it.fault().map_or(FaultCode::Internal, Fault::code))).await;
-        }
-        answer
+        (answer, is_late)
     }
 
     async fn turn(&self, turns: &mut JobTurns<'_>) -> Result<Turn, Fault> {

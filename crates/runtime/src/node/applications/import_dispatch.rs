@@ -187,32 +187,38 @@ impl Callee {
                 }
                 None => self.send(request, repeat, within).await,
             };
-            let result = match answer.said {
-                Said::Reply(reply) => StepResult::Reply(reply),
-                Said::Rejection(error) => StepResult::Rejection(error),
-                Said::Fault(fault) => StepResult::Fault(fault),
-                other => StepResult::Fault(link.unreadable(&format_args!("it is {other:?}"))),
-            };
-            answer.postponed.into_iter().filter(|it| !it.is_zero()).for_each(CallSite::postpone);
-            catga_core::count_side_effects(answer.has_side_effects.into());
-            match &result {
-                StepResult::Fault(fault) if fault.code() == FaultCode::DependencyUnavailable => {
-                    let is_down = answer.postponed.is_none() && !CallSite::has_called();
-                    is_down.then(|| CallSite::postpone(POSTPONEMENT));
-                    let is_postponed = is_down || answer.postponed > Some(Duration::ZERO);
-                    if is_postponed && CallSite::current() == CallSite::Attempt {
-                        link.postponed.inc();
-                    }
-                }
-                _ if repeat == Repeat::Command => {
-                    CallSite::note_call();
-                    // The answer tells whether the command itself is a side effect.
-                    catga_core::count_side_effects(-1);
-                }
-                _ => {}
-            }
-            result
+            self.conclude(answer, repeat)
         })
+    }
+
+    /// Returns the result in `answer`, and tells the calling job what the call has done.
+    fn conclude(&self, answer: CallAnswer, repeat: Repeat) -> StepResult {
+        let link = &self.link;
+        let result = match answer.said {
+            Said::Reply(reply) => StepResult::Reply(reply),
+            Said::Rejection(error) => StepResult::Rejection(error),
+            Said::Fault(fault) => StepResult::Fault(fault),
+            other => StepResult::Fault(link.unreadable(&format_args!("it is {other:?}"))),
+        };
+        answer.postponed.into_iter().filter(|it| !it.is_zero()).for_each(CallSite::postpone);
+        catga_core::count_side_effects(answer.has_side_effects.into());
+        match &result {
+            StepResult::Fault(fault) if fault.code() == FaultCode::DependencyUnavailable => {
+                let is_down = answer.postponed.is_none() && !CallSite::has_called();
+                is_down.then(|| CallSite::postpone(POSTPONEMENT));
+                let is_postponed = is_down || answer.postponed > Some(Duration::ZERO);
+                if is_postponed && CallSite::current() == CallSite::Attempt {
+                    link.postponed.inc();
+                }
+            }
+            _ if repeat == Repeat::Command => {
+                CallSite::note_call();
+                // The answer tells whether the command itself is a side effect.
+                catga_core::count_side_effects(-1);
+            }
+            _ => {}
+        }
+        result
     }
 
     /// Sends the command of a delivery, a send or a step, whose cause counts for the sagas that it begins.

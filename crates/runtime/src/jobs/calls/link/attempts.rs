@@ -1,6 +1,7 @@
 //! Repeats one request until it has an answer.
 
-use std::future::pending;
+use std::future::poll_fn;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use catga_calls::{CallError, CallRequest, header};
@@ -10,15 +11,13 @@ use catga_journal::failpoints::Failpoint;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
+use super::pace::Pace;
 use super::{Link, NODES_TRIED, PATIENCE, Repeat};
 use crate::base::context::NodeContext;
 use crate::base::error_marks::AT_WORK;
 use crate::jobs::calls::answer::{CallAnswer, Said};
 use crate::jobs::calls::permits::CallKind;
 use crate::jobs::calls::request;
-
-/// The pause of a call that must wait for the [budget](super::Hedging) of further attempts.
-const HEDGE_PAUSE: Duration = Duration::from_millis(250);
 
 /// The pauses after attempts that have failed.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
@@ -36,6 +35,16 @@ pub(super) struct Attempts {
     pub(super) last_error: Option<Fault>,
 }
 
+/// How a call goes on after one attempt.
+enum Next {
+    Answer(CallAnswer),
+    /// Waits for the other attempts, and makes no further one: the callee is at work.
+    Stop,
+    /// Waits for the other attempts, since one of them may have been admitted.
+    Wait(Fault),
+    Retry(Fault),
+}
+
 impl Attempts {
     /// Makes attempts until one has a final answer, or the time is over.
     pub(super) async fn make(
@@ -45,14 +54,8 @@ impl Attempts {
         (kind, repeat, within): (CallKind, Repeat, Duration),
     ) -> Option<CallAnswer> {
         let (host, mut running) = (&node.host, FuturesUnordered::new());
-        let (mut next_at, until) = (Some(host.now()), host.now().saturating_add(within));
-        let (mut patience, mut may_repeat) = (PATIENCE, repeat != Repeat::Never);
-        let (hedging, is_command) = (&link.hedging, repeat == Repeat::Command);
-        let budget = if is_command { &hedging.commands } else { &hedging.queries };
-        let (mut hedges, mut number, mut watched_until) = (0, 0, None);
-        // A silent query is only slow then. One late repetition covers a loss that the transport has missed.
-        let is_query = (kind, repeat) == (CallKind::Direct, Repeat::Query);
-        let is_watched = || is_query && link.transport.reports_loss(&link.application);
+        let mut pace = Pace::new(link, (kind, repeat), host.now());
+        let (until, is_command) = (host.now().saturating_add(within), repeat == Repeat::Command);
         let mut probing = None;
         let answer = loop {
             let seems_down = || self.failures > NODES_TRIED || link.is_down();
@@ -61,102 +64,49 @@ impl Attempts {
                 probing = Some(permit);
             }
             let now = host.now();
-            if now >= until || (next_at.is_none() && running.is_empty()) {
+            if now >= until || (pace.next_at.is_none() && running.is_empty()) {
                 break None;
             }
-            let is_due = next_at.is_some_and(|at| at <= now);
-            let is_free = || is_command && hedging.is_free(number, request.body.len());
-            let is_hedge = is_due && !running.is_empty() && !is_free();
-            if is_hedge && watched_until > Some(now) && is_watched() {
-                next_at = watched_until;
-            } else if is_hedge && !budget.take() {
-                next_at = Some(now + HEDGE_PAUSE);
-            } else if is_due {
-                (hedges, number) = (hedges + u32::from(is_hedge), hedging.next_number());
-                if is_command && (self.is_in_doubt || !running.is_empty()) {
+            let is_alone = running.is_empty();
+            if let Some(ticket) = pace.admit(now, is_alone, request.body.len()) {
+                if is_command && (self.is_in_doubt || !is_alone) {
                     request.headers.set(header::REPEATED, true);
                 }
-                let left = (until - now).min(request::DEADLINE_MAX * 2);
-                request
-                    .headers
-                    .set(header::DEADLINE, (left - RETURN_TIME_MAX.min(left / 10)).as_millis());
+                let left = set_deadline(&mut request, until - now);
                 let response = link.transport.call(host, &link.application, request.clone());
-                running.push(response.map(move |response| (response, hedges, number)));
-                patience = if running.len() > 1 { patience * 2 } else { patience };
-                watched_until = is_watched().then(|| now + left - left / 10);
-                next_at = may_repeat.then(|| now + patience);
+                running.push(response.map(move |response| (response, ticket)));
+                pace.note_begun(now, is_alone, left);
             }
-            let ended = async {
-                match running.next().await {
-                    Some(ended) => ended,
-                    None => pending().await,
-                }
-            };
-            let wake_at = next_at.map_or(until, |at| at.min(until));
-            let Ok((ended, useful, of_attempt)) = node.deadlines.by(wake_at, ended).await else {
+            let ended = poll_fn(|cx| {
+                ready!(running.poll_next_unpin(cx)).map_or(Poll::Pending, Poll::Ready)
+            });
+            let wake_at = pace.next_at.map_or(until, |at| at.min(until));
+            let Ok((ended, ticket)) = node.deadlines.by(wake_at, ended).await else {
                 continue;
             };
             let read = |it| CallAnswer::read(&request.name, it).map_err(CallError::Unknown);
             let answer = ended.and_then(read);
             if answer.is_ok() {
-                budget.answered(useful);
-                hedging.note_response(of_attempt);
+                pace.note_response(ticket);
             }
-            self.has_response |= answer.is_ok();
-            let error = match answer {
-                // A node that was killed in its turn may be back, and only that node can go on with the job.
-                Ok(CallAnswer { said: Said::NotRepeated, .. })
-                    if kind == CallKind::Job
-                        && running.is_empty()
-                        && self.failures < NODES_TRIED =>
-                {
-                    Fault::new(FaultCode::InDoubt, AT_WORK).with_outcome(Outcome::NotExecuted)
-                }
-                Ok(CallAnswer { said: Said::NotRepeated, .. }) => {
-                    (may_repeat, next_at) = (false, None);
+            self.has_response |= matches!(answer, Ok(_) | Err(CallError::TooLarge(_)));
+            match self.next(answer, kind, running.is_empty(), || host.now() + PATIENCE < until) {
+                Next::Answer(answer) => break Some(answer),
+                Next::Stop => {
+                    pace.stop();
                     self.last_error = Some(Fault::new(FaultCode::InDoubt, AT_WORK));
-                    continue;
                 }
-                // Another attempt may have been admitted.
-                Ok(CallAnswer { said: Said::Fault(fault), recorded_at: None, .. })
-                    if fault.code() == FaultCode::Overloaded && !running.is_empty() =>
-                {
-                    self.is_in_doubt |= fault.outcome() == Outcome::Unknown;
-                    self.last_error = Some(fault);
-                    continue;
+                Next::Wait(fault) => self.note(fault),
+                Next::Retry(fault) => {
+                    self.note(fault);
+                    // The attempt for which the callee has refused a repetition has not arrived.
+                    if is_command && !self.is_in_doubt && running.is_empty() {
+                        pace.resume();
+                    }
+                    pace.repeat_at(host.now() + BACKOFF.delay(self.failures, host.random()));
+                    self.failures += 1;
                 }
-                Ok(CallAnswer {
-                    said: Said::Fault(fault),
-                    recorded_at: None,
-                    is_external: false,
-                    ..
-                }) if is_of_one_node(&fault) => fault,
-                // The callee has no permit, and no handler has got the call.
-                Ok(CallAnswer {
-                    said: Said::Fault(fault),
-                    recorded_at: None,
-                    postponed: None,
-                    ..
-                }) if fault.code() == FaultCode::Overloaded
-                    && kind == CallKind::Direct
-                    && host.now() + PATIENCE < until =>
-                {
-                    fault
-                }
-                Ok(answer) => break Some(answer),
-                Err(CallError::TooLarge(why)) => {
-                    self.has_response = true;
-                    break Some(Fault::new(FaultCode::CommandTooLarge, why).into());
-                }
-                Err(CallError::NotSent(why)) => Fault::new(FaultCode::DependencyUnavailable, why),
-                Err(error) => Fault::new(FaultCode::InDoubt, error.to_string()),
-            };
-            self.is_in_doubt |= error.outcome() == Outcome::Unknown;
-            // The attempt for which the callee has refused a repetition has not arrived.
-            may_repeat |= is_command && !self.is_in_doubt && running.is_empty();
-            let pause = BACKOFF.delay(self.failures, host.random());
-            next_at = may_repeat.then(|| host.now() + pause);
-            (self.failures, self.last_error) = (self.failures + 1, Some(error));
+            }
         };
         self.is_in_doubt |= !running.is_empty();
         let was_not_sent =
@@ -164,6 +114,67 @@ impl Attempts {
         self.is_in_doubt &= !(was_not_sent && Failpoint::NotSentHidesDoubt.is_active());
         answer
     }
+
+    fn note(&mut self, fault: Fault) {
+        self.is_in_doubt |= fault.outcome() == Outcome::Unknown;
+        self.last_error = Some(fault);
+    }
+
+    /// `was_last` is true if no other attempt is running.
+    fn next(
+        &self,
+        answer: Result<CallAnswer, CallError>,
+        kind: CallKind,
+        was_last: bool,
+        has_time: impl Fn() -> bool,
+    ) -> Next {
+        match answer {
+            // A node that was killed in its turn may be back, and only that node can go on with the job.
+            Ok(CallAnswer { said: Said::NotRepeated, .. })
+                if kind == CallKind::Job && was_last && self.failures < NODES_TRIED =>
+            {
+                Next::Retry(
+                    Fault::new(FaultCode::InDoubt, AT_WORK).with_outcome(Outcome::NotExecuted),
+                )
+            }
+            Ok(CallAnswer { said: Said::NotRepeated, .. }) => Next::Stop,
+            Ok(CallAnswer { said: Said::Fault(fault), recorded_at: None, .. })
+                if fault.code() == FaultCode::Overloaded && !was_last =>
+            {
+                Next::Wait(fault)
+            }
+            Ok(CallAnswer {
+                said: Said::Fault(fault),
+                recorded_at: None,
+                is_external: false,
+                ..
+            }) if is_of_one_node(&fault) => Next::Retry(fault),
+            // The callee has no permit, and no handler has got the call.
+            Ok(CallAnswer {
+                said: Said::Fault(fault), recorded_at: None, postponed: None, ..
+            }) if fault.code() == FaultCode::Overloaded
+                && kind == CallKind::Direct
+                && has_time() =>
+            {
+                Next::Retry(fault)
+            }
+            Ok(answer) => Next::Answer(answer),
+            Err(CallError::TooLarge(why)) => {
+                Next::Answer(Fault::new(FaultCode::CommandTooLarge, why).into())
+            }
+            Err(CallError::NotSent(why)) => {
+                Next::Retry(Fault::new(FaultCode::DependencyUnavailable, why))
+            }
+            Err(error) => Next::Retry(Fault::new(FaultCode::InDoubt, error.to_string())),
+        }
+    }
+}
+
+/// Gives the callee a little less than the time `left`. Returns that time, within its limit.
+fn set_deadline(request: &mut CallRequest, left: Duration) -> Duration {
+    let left = left.min(request::DEADLINE_MAX * 2);
+    request.headers.set(header::DEADLINE, (left - RETURN_TIME_MAX.min(left / 10)).as_millis());
+    left
 }
 
 /// True if another node, or the same one after an election, would not fail in this way.
