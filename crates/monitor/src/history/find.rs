@@ -2,6 +2,7 @@
 
 use catga_core::sorted::VecSet;
 use catga_core::{Fault, MessageId, Offset, Position, RecordedEvent, SessionId, StreamName};
+use catga_host::BoxFuture;
 use catga_journal::{EffectSearch, Filter, Search};
 use catga_runtime::{
     FoundSaga, Node, SagaFilter, SagaScope, SagaState, SearchText, Trails, payload_json,
@@ -80,43 +81,47 @@ pub async fn find_id(
 ///
 /// # Errors
 /// When the journal cannot be read, or `from` is of another list.
-pub async fn find_id_from(
-    node: &Node,
-    id: &str,
-    from: &str,
+pub fn find_id_from<'a>(
+    node: &'a Node,
+    id: &'a str,
+    from: &'a str,
     categories: Vec<String>,
-    budget: &ScanBudget,
-) -> Result<FoundIds, Fault> {
-    let mut found = FoundIds { complete: true, ..FoundIds::default() };
-    let (text, bare) = (SearchText::new(id), SearchText::bare(id));
-    if from.is_empty() {
-        found.add_keys(node, id, categories, &budget.part(16)).await?;
-        found.add_message(node, bare, &budget.part(2)).await?;
-        found.add_open_sagas(node, bare, budget).await?;
-        found.add_correlated(node, bare, &budget.part(4)).await?;
-    }
-    // The cursor is an offset, followed by `/` and the name of a send until all sends are read.
-    let (before, mut send) = match from.split_once('/') {
-        Some((before, send)) => (before, Some(send.to_owned())),
-        None => (from, from.is_empty().then(String::new)),
-    };
-    found.add_sends(node, &text, &mut send, &budget.part(4)).await?;
-    let part = budget.part(if from.is_empty() { 3 } else { 1 });
-    let before = found.add_history(node, &text, before, &part).await?;
-    if from.is_empty() && before.is_some() {
-        found.add_old(node, bare, budget).await?;
-    }
-    found.next = send.map(|it| format!("{}/{it}", before.as_deref().unwrap_or("0"))).or(before);
-    found.complete &= found.next.is_none();
-    // A key such as `17-2-5` reads as a position too.
-    let is_other = !found.streams.is_empty() || !found.sagas.is_empty() || !found.events.is_empty();
-    // The id of an event and the `seen` of a group are a position and a number.
-    let numbered = bare.rsplit_once('.').filter(|(_, number)| number.parse::<u64>().is_ok());
-    let position = numbered.map_or(bare, |it| it.0).to_lowercase().parse::<Position>().ok();
-    let position = position.filter(|it| !is_other || it.incarnation == node.position().incarnation);
-    found.position =
-        found.position.or(position.filter(|_| from.is_empty()).map(|it| it.to_string()));
-    Ok(found)
+    budget: &'a ScanBudget,
+) -> BoxFuture<'a, Result<FoundIds, Fault>> {
+    Box::pin(async move {
+        let mut found = FoundIds { complete: true, ..FoundIds::default() };
+        let (text, bare) = (SearchText::new(id), SearchText::bare(id));
+        if from.is_empty() {
+            found.add_keys(node, id, categories, &budget.part(16)).await?;
+            found.add_message(node, bare, &budget.part(2)).await?;
+            found.add_open_sagas(node, bare, budget).await?;
+            found.add_correlated(node, bare, &budget.part(4)).await?;
+        }
+        // The cursor is an offset, followed by `/` and the name of a send until all sends are read.
+        let (before, mut send) = match from.split_once('/') {
+            Some((before, send)) => (before, Some(send.to_owned())),
+            None => (from, from.is_empty().then(String::new)),
+        };
+        found.add_sends(node, &text, &mut send, &budget.part(4)).await?;
+        let part = budget.part(if from.is_empty() { 3 } else { 1 });
+        let before = found.add_history(node, &text, before, &part).await?;
+        if from.is_empty() && before.is_some() {
+            found.add_old(node, bare, budget).await?;
+        }
+        found.next = send.map(|it| format!("{}/{it}", before.as_deref().unwrap_or("0"))).or(before);
+        found.complete &= found.next.is_none();
+        // A key such as `17-2-5` reads as a position too.
+        let is_other =
+            !found.streams.is_empty() || !found.sagas.is_empty() || !found.events.is_empty();
+        // The id of an event and the `seen` of a group are a position and a number.
+        let numbered = bare.rsplit_once('.').filter(|(_, number)| number.parse::<u64>().is_ok());
+        let position = numbered.map_or(bare, |it| it.0).to_lowercase().parse::<Position>().ok();
+        let position =
+            position.filter(|it| !is_other || it.incarnation == node.position().incarnation);
+        found.position =
+            found.position.or(position.filter(|_| from.is_empty()).map(|it| it.to_string()));
+        Ok(found)
+    })
 }
 
 fn message_id(text: &str) -> Option<MessageId> {

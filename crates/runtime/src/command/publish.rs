@@ -5,6 +5,7 @@ use catga_core::{
     Outcome, Source, StreamPlace, count_side_effects, new_event,
 };
 use catga_engine::RecordWrite;
+use catga_host::BoxFuture;
 
 use super::Commands;
 use super::admission::{AdmittedCommand, PayloadHashes};
@@ -19,34 +20,49 @@ impl Commands {
     pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
         self.streams.note_appended(EventIdentity::of::<E>());
         let (event, _) = new_event(event)?;
-        self.gate.admit_published(&event).await?;
-        let stream = event.stream.clone();
-        let place = E::place_in_stream().ok_or_else(|| Fault::not_folded(&stream, E::NAME))?;
-        if place == StreamPlace::First {
-            let absent = vec![Condition::StreamAbsent { stream: stream.clone() }];
-            return match self.append_on(event, Vec::new(), absent).await {
+        self.append_at(event, E::NAME, E::place_in_stream()).await
+    }
+
+    /// Boxed, so that a program does not compile it for each of its events.
+    fn append_at(
+        &self,
+        event: NewEvent,
+        name: &'static str,
+        place: Option<StreamPlace>,
+    ) -> BoxFuture<'_, Result<(), Fault>> {
+        Box::pin(async move {
+            self.gate.admit_published(&event).await?;
+            let stream = event.stream.clone();
+            let place = place.ok_or_else(|| Fault::not_folded(&stream, name))?;
+            if place == StreamPlace::First {
+                let absent = vec![Condition::StreamAbsent { stream: stream.clone() }];
+                return match self.append_on(event, Vec::new(), absent).await {
+                    Err(fault) if fault.code() == FaultCode::Contention => {
+                        Err(Fault::stream_exists(&stream, name))
+                    }
+                    appended => appended,
+                };
+            }
+            if place == StreamPlace::Later {
+                let until = self.node.host.now() + self.node.limits.deadline;
+                let read = self
+                    .node
+                    .deadlines
+                    .by(until, Box::pin(has_begun(&*self.node.journal, &stream)));
+                if !read.await.map_err(|_| too_late())?? {
+                    return Err(Fault::stream_absent(&stream));
+                }
+            }
+            // No stream can end before the engine has the agenda.
+            let conditions =
+                Vec::from_iter(self.node.has(Feature::Agenda).then(|| not_ended(&stream)));
+            match self.append_on(event, Vec::new(), conditions).await {
                 Err(fault) if fault.code() == FaultCode::Contention => {
-                    Err(Fault::stream_exists(&stream, E::NAME))
+                    Err(Fault::stream_ended(&stream))
                 }
                 appended => appended,
-            };
-        }
-        if place == StreamPlace::Later {
-            let until = self.node.host.now() + self.node.limits.deadline;
-            let read =
-                self.node.deadlines.by(until, Box::pin(has_begun(&*self.node.journal, &stream)));
-            if !read.await.map_err(|_| too_late())?? {
-                return Err(Fault::stream_absent(&stream));
             }
-        }
-        // No stream can end before the engine has the agenda.
-        let conditions = Vec::from_iter(self.node.has(Feature::Agenda).then(|| not_ended(&stream)));
-        match self.append_on(event, Vec::new(), conditions).await {
-            Err(fault) if fault.code() == FaultCode::Contention => {
-                Err(Fault::stream_ended(&stream))
-            }
-            appended => appended,
-        }
+        })
     }
 
     /// Appends an event to its stream, and writes `records` with it.

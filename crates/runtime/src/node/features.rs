@@ -7,6 +7,7 @@ use catga_core::{
     Aggregate, Command, Decryption, Fault, NewEvent, Offset, StreamEvent, StreamKey, StreamName,
     ViewSet,
 };
+use catga_host::BoxFuture;
 use futures_util::future::join_all;
 
 use super::Node;
@@ -225,8 +226,14 @@ impl Node {
 
     /// Erases the person whose id an operator has typed.
     #[doc(hidden)]
-    pub async fn erase_person(&self, id: &str, reason: &str) -> Result<(), Fault> {
-        erase(&self.0.commands, &find_person(&self.0.commands, id).await?, reason).await
+    pub fn erase_person<'a>(
+        &'a self,
+        id: &'a str,
+        reason: &'a str,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move {
+            erase(&self.0.commands, &find_person(&self.0.commands, id).await?, reason).await
+        })
     }
 
     /// Loads the people that `decryption` lacks. Returns false if it lacks none.

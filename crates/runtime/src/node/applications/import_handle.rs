@@ -2,6 +2,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use catga_core::{CallSite, Fault, FaultCode, Format, NO_CONTEXT, Personal, Wire};
+use catga_host::BoxFuture;
 use serde::Serialize;
 
 use super::CheckedImport;
@@ -118,9 +119,14 @@ impl ImportHandle {
     /// Fails if a [hand-over](Self::hand_over) would leave named sends to the module here, and `prefixes` is empty or
     /// has one that matches no send.
     #[doc(hidden)]
-    pub async fn check_named_sends(&self, prefixes: &[&str]) -> Result<(), BackupError> {
-        let (import, agenda) = self.find()?;
-        Box::pin(check_named_sends(&agenda, &import.link, prefixes)).await
+    pub fn check_named_sends<'a>(
+        &'a self,
+        prefixes: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<(), BackupError>> {
+        Box::pin(async move {
+            let (import, agenda) = self.find()?;
+            check_named_sends(&agenda, &import.link, prefixes).await
+        })
     }
 
     fn find(&self) -> Result<(Arc<CheckedImport>, Arc<Agenda>), Fault> {
@@ -166,30 +172,33 @@ struct Comparison {
 }
 
 impl Comparison {
-    async fn of(import: &CheckedImport, agenda: &Agenda) -> Result<Self, Fault> {
-        let (link, journal) = (&import.link, agenda.commands.node.current_journal().await?);
-        let (offset, mut record) = ImportRecord::bound(link, agenda).await?;
-        let description = link.describe(agenda).await?;
-        let incarnation = description.position.incarnation;
-        let former = record.incarnation.replace(incarnation).filter(|it| *it != incarnation);
-        let (mut lost, common) = (Lost::default(), former.map(|it| description.common_offset(it)));
-        if let Some(common) = common {
-            lost.steps = lost_steps(journal, &link.application, (incarnation, common)).await?;
-        }
-        record.missed_upto = description.forgotten_upto;
-        let mut writes = record.writes(link, Some(offset));
-        if let Some(copy) = &import.copy {
-            let resumption = Resumption::find(
-                copy,
-                agenda,
-                incarnation,
-                (common.unwrap_or(u64::MAX), record.begins_after),
-            )
-            .await?;
-            lost.copied_effects = resumption.lost;
-            writes.events.extend(resumption.event);
-        }
-        Ok(Self { lost, writes })
+    fn of<'a>(import: &'a CheckedImport, agenda: &'a Agenda) -> BoxFuture<'a, Result<Self, Fault>> {
+        Box::pin(async move {
+            let (link, journal) = (&import.link, agenda.commands.node.current_journal().await?);
+            let (offset, mut record) = ImportRecord::bound(link, agenda).await?;
+            let description = link.describe(agenda).await?;
+            let incarnation = description.position.incarnation;
+            let former = record.incarnation.replace(incarnation).filter(|it| *it != incarnation);
+            let (mut lost, common) =
+                (Lost::default(), former.map(|it| description.common_offset(it)));
+            if let Some(common) = common {
+                lost.steps = lost_steps(journal, &link.application, (incarnation, common)).await?;
+            }
+            record.missed_upto = description.forgotten_upto;
+            let mut writes = record.writes(link, Some(offset));
+            if let Some(copy) = &import.copy {
+                let resumption = Resumption::find(
+                    copy,
+                    agenda,
+                    incarnation,
+                    (common.unwrap_or(u64::MAX), record.begins_after),
+                )
+                .await?;
+                lost.copied_effects = resumption.lost;
+                writes.events.extend(resumption.event);
+            }
+            Ok(Self { lost, writes })
+        })
     }
 }
 
