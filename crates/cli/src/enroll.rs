@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use catga::DomainError;
 use catga::enrolment::{EnrolmentError, JoinRequest, JoinToken, NodeCertificate};
 use catga::host::{read_text, saved_text};
 use clap::Args;
@@ -57,9 +58,7 @@ pub(crate) async fn run(program: &Program, arguments: Enroll) -> Done {
     let answer = NodeApi::new(&at, TIMEOUT).await?.send(&call).await?;
     let answer = match expect(answer, StatusCode::OK) {
         // A cluster id that the program has set itself cannot be wrong.
-        Err(why)
-            if program.cluster.is_none() && why.detail == EnrolmentError::NotSigned.to_string() =>
-        {
+        Err(why) if program.cluster.is_none() && why.code == EnrolmentError::NotSigned.code() => {
             Err(format!(
                 "{why}; it was signed for the cluster `{cluster}`: set CLUSTER_ID as on the nodes"
             )

@@ -1,12 +1,15 @@
 //! What all commands share: the help, the verbs, `--at` and tables.
 
+use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use catga::Routes;
 use catga::axum::http::StatusCode;
 use catga::axum::routing::get;
 use catga::axum::{self, Router};
+use catga::enrolment::JoinToken;
 use catga::prelude::*;
 use tokio::net::{TcpListener, TcpSocket};
 
@@ -111,4 +114,19 @@ async fn table_fits_the_terminal_and_keeps_its_ids_whole() {
     assert_eq!(piped.lines().count(), 2);
     assert_eq!(in_terminal(&format!("COLUMNS=300 {show}"), at), piped);
     assert!(in_terminal("catga history list", at).contains(page));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn enroll_names_its_cluster_whatever_words_the_node_has_for_a_wrong_signature() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (dir, hour) = (dir.path(), Duration::from_hours(1));
+    catga_cli::certificates::make(dir, "shop", ["node1"], hour, false).expect("a CA");
+    let ca = fs::read(dir.join("ca.pem")).expect("its certificate");
+    let token = JoinToken::make(&ca).expect("a token").reveal();
+    let problem = r#"{"code": "catga.join-token.not-signed", "detail": "other words"}"#;
+    let at = stand_in(Router::new().fallback((StatusCode::FORBIDDEN, problem))).await;
+
+    let into = dir.to_string_lossy();
+    let output = catga(&["enroll", "--at", &at, "--name", "node2", "--into", &into, &token], dir);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("set CLUSTER_ID"), "{output:?}");
 }
