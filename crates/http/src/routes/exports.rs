@@ -9,7 +9,7 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
-use catga_calls::{CallRequest, CallResponse, check_message};
+use catga_calls::{CallRequest, CallResponse, Roster, check_message};
 use catga_core::{Fault, FaultCode};
 use catga_runtime::Node;
 
@@ -24,9 +24,6 @@ use crate::request::{body, preconditions};
 use crate::{Problem, ShardAccess};
 
 pub(super) const PATH: &str = "/catga/call/{name}";
-
-/// The query by which an importer waits for events.
-const LONG_POLL: &str = "catga.events";
 
 /// Builds the route. Only a program that calls [`Routes::exports`] links its code.
 pub(super) type MountExports = fn(&Assembly, Option<ShardAccess>) -> Router;
@@ -95,7 +92,7 @@ fn mount(assembly: &Assembly, shards: Option<ShardAccess>) -> Router {
         guard: Guard::of_applications(&assembly.access),
         shards,
         metrics: metrics(path),
-        poll_metrics: metrics(&path.replace("{name}", LONG_POLL)),
+        poll_metrics: metrics(&path.replace("{name}", Roster::LONG_POLL)),
         drain: assembly.settings.drain.clone(),
         body_wait: assembly.settings.body_wait,
     });
@@ -118,7 +115,7 @@ impl ExportRoute {
             }
             Err(problem) => problem.into_response(),
         };
-        let is_poll = head.uri.path().rsplit('/').next() == Some(LONG_POLL);
+        let is_poll = head.uri.path().rsplit('/').next() == Some(Roster::LONG_POLL);
         let metrics = if is_poll { &self.poll_metrics } else { &self.metrics };
         metrics.record(&mut response, started, Some(trace), None);
         response
@@ -138,7 +135,7 @@ impl ExportRoute {
         let (code, why) = tokio::select! {
             biased;
             // It would delay the shutdown.
-            () = self.drain.begun(), if name == LONG_POLL => {
+            () = self.drain.begun(), if name == Roster::LONG_POLL => {
                 (FaultCode::ShuttingDown, "this node is shutting down: call another node")
             }
             answer = self.node.exports().answer(&caller, request) => match answer {

@@ -6,7 +6,7 @@ use super::Link;
 use crate::base::placement::ShardIdentity;
 
 /// The name of the query.
-pub(crate) const NAME: &str = "catga.contract";
+pub(crate) const NAME: &str = catga_calls::Roster::CONTRACT;
 
 /// A higher version may be a date, whose past schemas no search finds.
 const VERSIONS_SEARCHED: u32 = 1024;

@@ -8,7 +8,7 @@ use crate::command::sends::RemoteCause;
 use crate::command::stored::StoredContext;
 
 /// The name of the query.
-pub(crate) const NAME: &str = "catga.events";
+pub(crate) const NAME: &str = catga_calls::Roster::LONG_POLL;
 
 /// The most bytes of a [`Part`].
 pub(super) const PART_BYTES: usize = 512 << 10;
