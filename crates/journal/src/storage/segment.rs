@@ -20,6 +20,7 @@ mod scan;
 mod single_frame;
 mod slot_file;
 mod writer;
+mod zeros;
 
 #[cfg(test)]
 mod fuzz;
@@ -41,6 +42,7 @@ pub use scan::{Scan, Tail};
 pub use single_frame::{read_whole, remove_unfinished, write_whole, write_whole_noted};
 pub use slot_file::SlotFile;
 pub use writer::SegmentWriter;
+pub use zeros::is_zeroed;
 
 /// The format version of headers and frames.
 const FORMAT: u32 = 1;

@@ -129,7 +129,7 @@ impl Content {
     pub(super) fn hash(&self, hasher: &mut impl Hasher) {
         hasher.write_u64(self.len);
         for (number, block) in &*self.blocks {
-            if block.iter().any(|byte| *byte != 0) {
+            if **block != [0; BLOCK as usize] {
                 hasher.write_u64(*number);
                 hasher.write(&block[..]);
             }

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use catga_host::{Files, Open};
-use catga_journal::segment::{SegmentError, Tail};
+use catga_journal::segment::{SegmentError, Tail, is_zeroed};
 
 use super::StorageError;
 use super::replay::{CUT_SHORT, Replay, ScannedSegment};
@@ -135,7 +135,7 @@ fn is_blank(files: &dyn Files, path: &Path) -> io::Result<bool> {
     while at < len {
         let mut chunk = vec![0; usize::try_from((len - at).min(CHUNK)).unwrap_or_default()];
         file.read_at(&mut chunk, at)?;
-        if chunk.iter().any(|byte| *byte != 0) {
+        if !is_zeroed(&chunk) {
             return Ok(false);
         }
         at += chunk.len() as u64;

@@ -1,7 +1,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::frame::{ALIGN, FRAME_BYTES, FrameHead};
-use super::{Frame, FrameKind, SegmentError, SegmentReader};
+use super::{Frame, FrameKind, SegmentError, SegmentReader, is_zeroed};
 
 const READ: usize = 256 << 10;
 
@@ -223,7 +223,7 @@ impl Scan {
 
     /// The number of buffered bytes, if all of them are zero.
     fn zeros(&self) -> Option<u64> {
-        self.ahead.iter().all(|byte| *byte == 0).then_some(self.ahead.len() as u64)
+        is_zeroed(&self.ahead).then_some(self.ahead.len() as u64)
     }
 
     fn read_ahead(&mut self, at: u64, bytes: usize, len: u64) -> Result<(), SegmentError> {

@@ -5,7 +5,7 @@ use catga_host::{Files, Open};
 
 use super::frame::{ALIGN, FRAME_BYTES, frame_end, put};
 use super::head::HEAD_BYTES;
-use super::{AtPath, FrameKind, Head, SegmentError, SegmentReader};
+use super::{AtPath, FrameKind, Head, SegmentError, SegmentReader, is_zeroed};
 
 const BATCH_BYTES: usize = FRAME_BYTES + 8;
 
@@ -266,7 +266,7 @@ impl SegmentWriter {
             let bytes = usize::try_from(len - at).unwrap_or(PIECE).min(PIECE);
             file.read_at(&mut piece[..bytes], at).at(&self.reader.path)?;
             // Data that was zeroed before may be zero in the page cache only.
-            if at < self.zeroed_to || piece[..bytes].iter().any(|byte| *byte != 0) {
+            if at < self.zeroed_to || !is_zeroed(&piece[..bytes]) {
                 piece.fill(0);
                 self.zeroed_to = self.zeroed_to.max(at + bytes as u64);
                 file.write_at(&piece[..bytes], at).at(&self.reader.path)?;
