@@ -58,14 +58,13 @@ pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
         let stem = ["file", "path", "toml"].iter().find_map(|end| name.strip_suffix(end));
         // `CARGO_CONFIG` has a distance of 2.
         let distance_max = if name.starts_with("catga") { 2 } else { 1 };
-        strsim::osa_distance(stem.unwrap_or(name), "catgaconfig") <= distance_max
+        is_within(distance_max, stem.unwrap_or(name), "catgaconfig")
     })
 }
 
 /// Returns a warning for each variable that resembles `CATGA_HOLD_JOBS`, unless that is set.
 pub(crate) fn misspellings_of_hold(variables: &Variables) -> Vec<String> {
-    let is_near =
-        |name: &str| strsim::osa_distance(name.trim_start_matches("catga"), "holdjobs") <= 1;
+    let is_near = |name: &str| is_within(1, name.trim_start_matches("catga"), "holdjobs");
     misspellings(variables, HOLD, "hold jobs", is_near)
 }
 
@@ -84,12 +83,13 @@ pub(crate) fn misspellings_of_settings(
 ) -> Vec<String> {
     let framework = SETTINGS.all().into_iter();
     let framework = framework.map(|it| (SettingKey::parse(it.path()), it.variable().to_owned()));
-    let mut unset: Vec<_> =
-        framework.chain(known.iter().map(|key| (key.clone(), key.variable()))).collect();
-    unset.retain(|(key, _)| {
+    let all = framework.chain(known.iter().map(|key| (key.clone(), key.variable())));
+    let is_unset = |(key, _): &(SettingKey, String)| {
+        let of_file = key.of_file();
         let mut given = entries.iter().filter(|entry| !matches!(entry.origin, Origin::File(..)));
-        !given.any(|entry| entry.key == *key || entry.key == key.of_file())
-    });
+        !given.any(|entry| entry.key == *key || entry.key == of_file)
+    };
+    let unset: Vec<_> = all.filter(is_unset).map(Spellings::of).collect();
     let is_read = |name: &String| {
         entries.iter().any(|entry| matches!(&entry.origin, Origin::Variable(it) if it == name))
     };
@@ -98,32 +98,59 @@ pub(crate) fn misspellings_of_settings(
     let unread = variables.iter().filter(|(name, value)| !is_read(name) && !is_of_service(value));
     let warning = |(name, _): (&String, _)| {
         let folded = folded_name(name);
-        let (key, variable) =
-            unset.iter().find(|(key, variable)| resembles(&folded, key, variable))?;
+        let Spellings { key, variable, .. } = match folded.strip_prefix("catga") {
+            Some(rest) => {
+                unset.iter().find(|it| rest == it.folded_variable || rest == it.folded_key)?
+            }
+            None => unset.iter().find(|it| it.is_near(&folded))?,
+        };
         let name = name.escape_default();
         Some(format!("the variable {name} has no effect; to set `{key}`, name it {variable}"))
     };
     unread.filter_map(warning).collect()
 }
 
-/// True if the [folded](folded_name) `name` was probably meant for the setting `key` with this `variable`.
-fn resembles(name: &str, key: &SettingKey, variable: &str) -> bool {
-    let (is_short, variable) = (!variable.contains("__"), folded_name(variable));
-    if let Some(rest) = name.strip_prefix("catga") {
-        return rest == variable || rest == folded_name(&key.names.concat());
+/// The names of a setting. They are [folded](folded_name) once, since a pod may have thousands of variables.
+struct Spellings {
+    key: SettingKey,
+    variable: String,
+    folded_key: String,
+    folded_variable: String,
+    /// None if a name without `CATGA` is not taken for this setting.
+    typos_max: Option<usize>,
+}
+
+impl Spellings {
+    fn of((key, variable): (SettingKey, String)) -> Self {
+        let (folded_key, folded_variable) =
+            (folded_name(&key.names.concat()), folded_name(&variable));
+        // `POSTGRES_CONNECTION` may belong to the program, but without `Journal__In` the orders stay on the local disk.
+        let is_ours = !variable.contains("__") || folded_variable.starts_with("journal");
+        // Shorter names are close to those of other programs, as `CLUSTER_ID` is to `CLUSTER_IP`.
+        let typos_max = is_ours.then_some(usize::from(folded_variable.len() >= 10));
+        Self { key, variable, folded_key, folded_variable, typos_max }
     }
-    // Shorter names are close to those of other programs, as `CLUSTER_ID` is to `CLUSTER_IP`.
-    let typos_max = usize::from(variable.len() >= 10);
-    // `POSTGRES_CONNECTION` may belong to the program, but without `Journal__In` the orders stay on the local disk.
-    (is_short || variable.starts_with("journal"))
-        && strsim::osa_distance(name, &variable) <= typos_max
+
+    /// True if the folded `name` was probably meant for this setting.
+    fn is_near(&self, name: &str) -> bool {
+        self.typos_max.is_some_and(|most| is_within(most, name, &self.folded_variable))
+    }
+}
+
+/// True if at most `typos` turn `right` into `name`.
+fn is_within(typos: usize, name: &str, right: &str) -> bool {
+    // Most names differ too much in length. A character has up to four bytes.
+    name.len().abs_diff(right.len()) <= typos * if name.is_ascii() { 1 } else { 4 }
+        && strsim::osa_distance(name, right) <= typos
 }
 
 /// The setting of a short name, such as `PORT` or `ADMIN_TOKEN_FILE`.
 fn alias(name: &str) -> Option<SettingKey> {
+    if name.contains("__") {
+        return None;
+    }
     let name = name.to_ascii_uppercase();
-    let mut aliases = SETTINGS.all().into_iter().filter(|it| !it.variable().contains("__"));
-    aliases.find_map(|setting| match name.strip_prefix(setting.variable())? {
+    SETTINGS.all().into_iter().find_map(|setting| match name.strip_prefix(setting.variable())? {
         "" => Some(SettingKey::parse(setting.path())),
         "_FILE" if setting.declaration.kind.is_secret() => {
             Some(SettingKey::parse(setting.path()).of_file())
