@@ -168,6 +168,14 @@ impl<'de> Deserializer<'de> for Feed<'_> {
         }
     }
 
+    /// A `Uuid` would also take a list, and the search would try each of its 16 bytes.
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Noted> {
+        match self.0 {
+            Sample::Nested(..) => Err(note(Complaint::Misfit)),
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Noted> {
         match self.0 {
             Sample::Hole(_) => offer(Kind::Wrapper, &[ANY_KEY]),
@@ -219,7 +227,7 @@ impl<'de> Deserializer<'de> for Feed<'_> {
     }
 
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char string bytes byte_buf unit unit_struct
         seq tuple tuple_struct map identifier ignored_any
     }
 }

@@ -132,3 +132,14 @@ fn the_enum_is_found_within_other_types() {
     assert_eq!(paths::<Owner>(), expected);
     assert_eq!(paths::<u32>(), [const { None }; 4]);
 }
+
+#[test]
+fn a_uuid_takes_as_few_places_as_a_text() {
+    fn places<T: DeserializeOwned>() -> usize {
+        let mut search = Search { read: read::<T>, seen: VecSet::new(), places: 0 };
+        assert_eq!(search.explore(Sample::HOLE, 0), None);
+        search.places
+    }
+    assert_eq!(places::<Uuid>(), places::<String>());
+    assert_eq!(path::<(Uuid, Amount)>(), Some(String::new()));
+}
