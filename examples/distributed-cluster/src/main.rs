@@ -69,6 +69,8 @@ struct Options {
 }
 
 /// Faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed.
+/// A debug build does not optimize it, so there it would be slower.
+#[cfg(not(debug_assertions))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
