@@ -1,3 +1,4 @@
+use std::pin::Pin;
 use std::sync::Arc;
 
 use tokio::runtime::Handle;
@@ -40,13 +41,19 @@ use crate::blocking::block_on;
 /// If `test` panics; the seed is then printed to stderr. Or in an asynchronous test.
 #[track_caller]
 pub fn run<T>(seed: u64, test: impl AsyncFnOnce(Arc<VirtualHost>) -> T) -> T {
+    run_boxed(seed, Box::pin(async move { test(VirtualHost::new(seed)).await }))
+}
+
+/// Compiled once for all tests that return a `T`.
+#[track_caller]
+fn run_boxed<T>(seed: u64, test: Pin<Box<dyn Future<Output = T> + '_>>) -> T {
     assert!(
         Handle::try_current().is_err(),
         "`run` creates its own runtime: call it in a plain `#[test]`, or use \
          `VirtualHost::new` in a `#[tokio::test(start_paused = true)]`"
     );
     let _on_panic = PrintSeed(seed);
-    block_on(async { test(VirtualHost::new(seed)).await })
+    block_on(test)
 }
 
 /// Prints the seed after a panic, so that the run can be repeated.

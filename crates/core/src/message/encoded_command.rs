@@ -25,13 +25,23 @@ impl EncodedCommand {
     /// # Errors
     /// When it is invalid, or would be decoded as another value.
     pub fn of<C: Message>(command: &C) -> Result<Self, Fault> {
-        // Not `invalid-message`, which would blame the caller of the handler.
-        check(command).map_err(|fault| {
-            Fault::internal(quoting(&format!("command `{}` is invalid", C::NAME), &fault.message()))
-        })?;
-        let read = read_back::<C::Format, C>(command);
-        let read = read.map_err(|error| error.fault(format_args!("command `{}`", C::NAME)))?;
-        let rust_name = type_name::<C>();
-        Ok(Self { name: C::NAME.into(), schema: C::VERSION, payload: read.bytes, rust_name })
+        if let Err(fault) = check(command) {
+            return Err(invalid(C::NAME, &fault));
+        }
+        match read_back::<C::Format, C>(command) {
+            Ok(read) => Ok(Self {
+                name: Cow::Borrowed(C::NAME),
+                schema: C::VERSION,
+                payload: read.bytes,
+                rust_name: type_name::<C>(),
+            }),
+            Err(error) => Err(error.fault(format_args!("command `{}`", C::NAME))),
+        }
     }
+}
+
+/// Not `invalid-message`, which would blame the caller of the handler.
+#[cold]
+fn invalid(command: &str, fault: &Fault) -> Fault {
+    Fault::internal(quoting(&format!("command `{command}` is invalid"), &fault.message()))
 }

@@ -22,7 +22,7 @@ use catga_core::{
 };
 use catga_host::{Host, StopSignals};
 
-use self::assembly::Assembly;
+use self::assembly::{Assembly, MakeService};
 pub use self::help::OPERATOR_PROGRAM;
 pub use self::module::Module;
 pub use self::overrides::{AnyBackend, Overridable};
@@ -87,6 +87,15 @@ impl Default for Builder {
             handlers: Arc::new(Identity),
             steps: Vec::new(),
         }
+    }
+}
+
+impl<B, E: Layer, H: Layer> Builder<B, E, H> {
+    fn with_service<S: Service>(mut self, make: MakeService<S>) -> Self {
+        let (edge, handlers) = (self.edge.clone(), self.handlers.clone());
+        self.options.unused_layers.add_service();
+        self.steps.push(Box::new(move |assembly| assembly.add_service(make, edge, handlers)));
+        self
     }
 }
 
@@ -201,20 +210,18 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Adds a service.
     #[must_use]
     pub fn service<S: Service>(self, make: impl FnOnce(&mut Wiring) -> S + Send + 'static) -> Self {
-        self.try_service(move |wiring| Ok::<_, std::convert::Infallible>(make(wiring)))
+        self.with_service(Box::new(move |wiring| Ok(Arc::new(make(wiring)))))
     }
 
     /// Adds a service with a fallible constructor. If it fails, the node does not start.
     #[must_use]
     pub fn try_service<S: Service, X: fmt::Display>(
-        mut self,
+        self,
         make: impl FnOnce(&mut Wiring) -> Result<S, X> + Send + 'static,
     ) -> Self {
-        let (edge, handlers) = (self.edge.clone(), self.handlers.clone());
-        self.options.unused_layers.add_service();
-        let make = move |wiring: &mut Wiring| make(wiring).map(Arc::new);
-        self.steps.push(Box::new(move |assembly| assembly.add_service(make, edge, handlers)));
-        self
+        self.with_service(Box::new(move |wiring| {
+            make(wiring).map(Arc::new).map_err(|error| error.to_string())
+        }))
     }
 
     /// Adds a subscriber that belongs to no service.

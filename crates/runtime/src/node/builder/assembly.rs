@@ -5,7 +5,6 @@ mod timed_dispatch;
 
 use std::any::{TypeId, type_name};
 use std::collections::{HashMap, HashSet};
-use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use catga_config::Settings;
@@ -56,6 +55,9 @@ use crate::upkeep::engine_upgrade::EngineUpgrade;
 use crate::upkeep::single_node_upgrade::SingleNodeUpgrade;
 use crate::upkeep::view_copies::ViewCopies;
 use crate::{Node, OpenListener, SagaHook, StartFault, Wiring};
+
+/// Boxed, so that the registration is compiled for each service, and not for each closure that makes it.
+pub(super) type MakeService<S> = Box<dyn FnOnce(&mut Wiring) -> Result<Arc<S>, String> + Send>;
 
 /// The parts of a node before its journal is open.
 #[derive(Default)]
@@ -108,9 +110,9 @@ type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Arc<Agenda>, &Metrics) + Send
 type RegisterEphemeral = Box<dyn FnOnce(&mut Registry, &NodeContext) + Send>;
 
 impl Assembly {
-    pub(super) fn add_service<S: Service, X: fmt::Display, E: Layer, H: Layer>(
+    pub(super) fn add_service<S: Service, E: Layer, H: Layer>(
         &mut self,
-        make: impl FnOnce(&mut Wiring) -> Result<Arc<S>, X>,
+        make: MakeService<S>,
         edge: Arc<E>,
         handlers: Arc<H>,
     ) {
@@ -122,9 +124,9 @@ impl Assembly {
         }
     }
 
-    fn register<S: Service, X: fmt::Display, E: Layer, H: Layer>(
+    fn register<S: Service, E: Layer, H: Layer>(
         &mut self,
-        make: impl FnOnce(&mut Wiring) -> Result<Arc<S>, X>,
+        make: MakeService<S>,
         edge: Arc<E>,
         handlers: Arc<H>,
     ) {
@@ -141,10 +143,10 @@ impl Assembly {
                 handlers,
                 views,
             }),
-            Err(error) => self.wiring.faults.push(StartFault::ServiceFailed {
-                service: type_name::<S>(),
-                reason: error.to_string(),
-            }),
+            Err(reason) => self
+                .wiring
+                .faults
+                .push(StartFault::ServiceFailed { service: type_name::<S>(), reason }),
         }
     }
 

@@ -1,6 +1,5 @@
 //! The options of the builder for tenants, balanced nodes, bridges, schedules, backups, singletons and tests.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -207,13 +206,8 @@ impl<B, E: Layer, H: Layer> Builder<B, E, H> {
         make: impl FnOnce(&mut Wiring) -> Arc<S> + Send + 'static,
         hook: Arc<dyn SagaHook>,
     ) -> Self {
-        let (edge, handlers) = (self.edge.clone(), self.handlers.clone());
-        self.options.unused_layers.add_service();
-        self.steps.push(Box::new(move |assembly| {
-            assembly.saga_hook = Some(hook);
-            assembly.add_service(|wiring| Ok::<_, Infallible>(make(wiring)), edge, handlers);
-        }));
-        self
+        self.steps.push(Box::new(move |assembly| assembly.saga_hook = Some(hook)));
+        self.with_service(Box::new(move |wiring| Ok(make(wiring))))
     }
 }
 
