@@ -11,6 +11,8 @@
 //! Two fields of the admitted command select the rare branches. `joined` is set if a send or a saga runs the command,
 //! and `orderer` while the handler runs on a balanced follower. Skip both at first.
 
+#![warn(clippy::too_many_lines)]
+
 pub(crate) mod admission;
 pub(crate) mod balance;
 pub(crate) mod catalog;

@@ -2,6 +2,8 @@
 //!
 //! It is compiled once for all routes. An [`Exchange`] does what depends on the type of the message.
 
+#![warn(clippy::too_many_lines)]
+
 mod exchange;
 mod guest;
 mod live;

@@ -3,6 +3,8 @@
 //! A direct call, a job or a read goes in; it is repeated until it has an answer or its time is over.
 //! `docs/internals/calls.md` has the rules.
 
+#![warn(clippy::too_many_lines)]
+
 pub(crate) mod answer;
 mod counts;
 pub(crate) mod decryption;

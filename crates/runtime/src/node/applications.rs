@@ -4,6 +4,8 @@
 //! [`server`] takes the requests for all [`Export`]s, and passes each to its [`audience`]. That runs [messages](exported),
 //! and [settles](callee_job) jobs.
 
+#![warn(clippy::too_many_lines)]
+
 mod audience;
 mod callee_job;
 mod export;

@@ -1,5 +1,7 @@
 //! The caller's API: the futures of `send`, `ask` and `append`, their options, and the client of a contract.
 
+#![warn(clippy::too_many_lines)]
+
 pub(super) mod appending;
 mod asking;
 mod client;
