@@ -25,7 +25,8 @@ const POLICY =
   "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 
 export function launch(): Promise<Browser> {
-  const names = ['chromium', 'chromium-browser', 'google-chrome'];
+  // The first has no user interface, which the others draw for each flow.
+  const names = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'];
   const dirs = [
     process.env.CHROMIUM_BIN ?? '',
     ...(process.env.PATH ?? '').split(delimiter),

@@ -4,8 +4,9 @@ use std::env;
 
 use anyhow::Result;
 
-use crate::install::{find_or_install, install};
+use crate::install::{find_or_install, has, install, install_packages};
 use crate::program::Program;
+use crate::user::is_root;
 
 /// Node.js, in a version that Vite supports. That of Debian 12 is too old.
 pub const NODE: Program = Program {
@@ -21,9 +22,12 @@ pub const NODE: Program = Program {
 pub(crate) const NODE_CHECK: &str = "--eval=const [major, minor] = process.versions.node.split('.'); \
                                      process.exit(major * 100 + Number(minor) >= 2019 ? 0 : 1)";
 
+/// Chromium without its user interface, which each test would draw anew. Ubuntu has no such package.
+const HEADLESS_SHELL: &str = "chromium-headless-shell";
+
 pub(crate) const CHROMIUM: Program = Program {
     name: "Chromium",
-    programs: &["chromium", "chromium-browser", "google-chrome"],
+    programs: &["chromium", "chromium-browser", "google-chrome", HEADLESS_SHELL],
     variable: "CHROMIUM_BIN",
     directories: &[],
     debian: "chromium",
@@ -35,7 +39,10 @@ pub(crate) const CHROMIUM: Program = Program {
 /// # Errors
 /// When it cannot be installed. The error says what to do.
 pub fn install_chromium_if_missing() -> Result<()> {
-    find_or_install(find_chromium, || install(&CHROMIUM))
+    find_or_install(find_chromium, || {
+        let has_shell = is_root() && has("apt-get") && install_packages(&[HEADLESS_SHELL]).is_ok();
+        if has_shell { Ok(()) } else { install(&CHROMIUM) }
+    })
 }
 
 fn find_chromium() -> Result<()> {
