@@ -4,7 +4,7 @@ use std::env;
 
 use anyhow::Result;
 
-use crate::install::{find_or_install, has, install, install_packages};
+use crate::install::{find_or_install, install};
 use crate::program::Program;
 use crate::user::is_root;
 
@@ -40,8 +40,8 @@ pub(crate) const CHROMIUM: Program = Program {
 /// When it cannot be installed. The error says what to do.
 pub fn install_chromium_if_missing() -> Result<()> {
     find_or_install(find_chromium, || {
-        let has_shell = is_root() && has("apt-get") && install_packages(&[HEADLESS_SHELL]).is_ok();
-        if has_shell { Ok(()) } else { install(&CHROMIUM) }
+        let shell = Program { debian: HEADLESS_SHELL, ..CHROMIUM };
+        if is_root() && install(&shell).is_ok() { Ok(()) } else { install(&CHROMIUM) }
     })
 }
 
