@@ -1,7 +1,9 @@
 //! The declarations of all findings, by their class and the severity of their alert.
 //!
-//! Each has its text in `docs/operate/health.md`, its code, its parameters, its lifetime, and its title in the
-//! dashboard. A viewer sees only `pub` parameters, so they must name declarations of the program, and never data.
+//! Each has a code, parameters, a [`Lifetime`], and its title in the dashboard. Its comment becomes its text in
+//! `docs/operate/health.md`. The findings of one [`FindingClass`] and severity share an alert. A viewer sees only
+//! `pub` parameters, so they must name declarations of the program, and never data.
+//!
 //! After a change, run `UPDATE_MANUAL=1 cargo test -p catga-runtime --lib findings`, and `cargo xtask dashboard`.
 
 use super::code::{Declaration, Lifetime, findings};
