@@ -67,6 +67,8 @@ pub struct Delivery {
 ///    one that was read before.
 /// 5. *Outages.* A read on a broken connection ends, with or without an error. It never skips a message.
 /// 6. *Bookmarks.* A read that resumes at a bookmark of other messages fails, and such a bookmark is not recognized.
+/// 7. *Name.* The journal stores the text of `Display` up to the first ` at `, so that a renamed inbox finds its offsets.
+///    That part must never change. Addresses belong after it.
 pub trait Topic: fmt::Display + Send + Sync + 'static {
     /// Checks the options when the node starts, without connecting.
     ///

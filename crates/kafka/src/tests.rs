@@ -20,6 +20,13 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 type Mock = MockCluster<'static, DefaultProducerContext>;
 
+#[test]
+fn the_stored_name_of_a_topic_is_unchanged() {
+    assert!(
+        Kafka::new("localhost:9092").topic("orders").to_string().starts_with("topic orders at ")
+    );
+}
+
 fn on_mock(partitions: i32) -> (Mock, KafkaTopic) {
     // Before the mock starts OpenSSL, which would then be freed at exit, under the threads of other clients.
     openssl_sys::init();

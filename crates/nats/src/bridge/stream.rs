@@ -80,3 +80,14 @@ impl From<JetStreamStream> for Source {
 }
 
 catga_host::format_as!(Display for JetStreamStream, |it| "stream {} at {}", it.name, it.servers.0);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_name_of_a_stream_is_unchanged() {
+        let stream = JetStream::new("nats://localhost:4222").stream("orders");
+        assert!(stream.to_string().starts_with("stream orders at "));
+    }
+}

@@ -168,6 +168,11 @@ pub(crate) fn has_foreign_id(error: &str) -> bool {
     error.contains(FOREIGN_ID)
 }
 
+/// Names the message of a topic. If it has no key, the ids of its sends derive from this name.
+pub(crate) fn name_of_message(partition: &str, offset: u64) -> String {
+    format!("message `{partition}@{offset}`")
+}
+
 /// The name of a topic's message, with which its `error` begins, and the partition in that name.
 pub(crate) fn message_name(error: &str) -> Option<(&str, &str)> {
     let name = &error[..=error.find("`: ")?];

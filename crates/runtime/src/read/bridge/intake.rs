@@ -21,6 +21,7 @@ use crate::base::race::race;
 use crate::base::supervisor::{BACKOFF, Interrupted, Work, WorkKind};
 use crate::command::catalog::{Handler, Handlers, JoinedError};
 use crate::command::commit::Writes;
+use crate::command::sends::ids::OF_MESSAGE;
 
 /// How often a full dead letter queue is checked for room, and a waiting message for a skip.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(200);
@@ -50,7 +51,7 @@ pub(crate) struct Intake<'a> {
 pub(super) struct MessageOrigin<'a> {
     /// The work of the queue or the partition.
     pub(super) work: &'a Work,
-    /// Names the message in errors, and is the same in each delivery.
+    /// Names the message in errors, and is the same in each delivery. For a topic, ids derive from it too.
     pub(super) name: String,
     /// How often its partition has begun again. It keeps the ids of the sends of two messages with one offset apart.
     pub(super) halts: u32,
@@ -133,12 +134,12 @@ impl Intake<'_> {
         }
         let (handlers, context, saga_key) = (self.handlers, &context, inbox.saga_key_of(message));
         let unique = match (&key, origin.fence) {
-            (Some(key), _) => format!("inbox/{}/{}", inbox.name, key.as_str()),
+            (Some(key), _) => format!("{OF_MESSAGE}{}/{}", inbox.name, key.as_str()),
             (None, Some(_)) => match origin.halts {
-                0 => format!("inbox/{}/{}", inbox.name, origin.name),
-                halts => format!("inbox/{}/{}/{halts}", inbox.name, origin.name),
+                0 => format!("{OF_MESSAGE}{}/{}", inbox.name, origin.name),
+                halts => format!("{OF_MESSAGE}{}/{}/{halts}", inbox.name, origin.name),
             },
-            (None, None) => format!("inbox/{}/{:x}", inbox.name, self.host().random()),
+            (None, None) => format!("{OF_MESSAGE}{}/{:x}", inbox.name, self.host().random()),
         };
         let (mut attempts, mut outage_since, mut retried, mut watched) = (0, None, None, None);
         loop {

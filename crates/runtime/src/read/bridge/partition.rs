@@ -13,6 +13,7 @@ use super::former_bookmarks::{FormerBookmarks, is_proven};
 use super::intake::{MessageOrigin, MessageOutcome};
 use super::partition_record::{PartitionRecord, record_writes};
 use super::{FailedMessage, Intake, with_call_timeout};
+use crate::base::error_marks::name_of_message;
 use crate::base::race::{race, yield_now};
 use crate::command::commit::Writes;
 use crate::command::stored::read;
@@ -174,7 +175,7 @@ impl<'a> PartitionIntake<'a> {
     async fn take(&mut self, entry: &Entry, after: Bookmark) -> Result<(), Interruption> {
         let (lane, host) = (self.connection.lane.clone(), self.intake.host());
         lane.set_behind(entry.behind.saturating_add(1));
-        let name = format!("message `{}@{}`", self.partition, entry.offset);
+        let name = name_of_message(&self.partition, entry.offset);
         let (fence, writes) = (Some((&self.key, self.written)), self.writes(after, false));
         let (work, halts) = (&lane.work, self.halts);
         let origin =
