@@ -1,6 +1,7 @@
 //! What the table declares about each finding.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use catga_core::Timestamp;
 
@@ -78,6 +79,11 @@ impl FindingCode {
         Finding { code, class, parameters, message: message.into(), since, is_blocking }
     }
 
+    /// A finding about `count` items. The dashboard takes the `example` from its message.
+    pub(crate) fn counted(self, items: &str, count: impl Display, example: &str) -> Finding {
+        self.finding(format!("{items}: {count}, such as {example}"))
+    }
+
     /// True if a finding with `code` has the severity `info`, so that no operator must act.
     pub fn is_notice(code: &str) -> bool {
         Declaration::of(code).is_some_and(|it| it.is_notice)
@@ -87,5 +93,18 @@ impl FindingCode {
     pub fn is_public(code: &str, parameter: &str) -> bool {
         let mut declared = Declaration::of(code).into_iter().flat_map(|it| it.parameters);
         declared.any(|(visibility, name)| *name == parameter && visibility.trim() == "pub")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_dashboard_finds_the_example_of_a_count() {
+        let finding = FindingCode::SagasStuck.counted("stuck sagas", 2, "`a`: why");
+        assert_eq!(finding.message, "stuck sagas: 2, such as `a`: why");
+        let page = include_str!("../../../../../dashboard/src/views/overview/problems.ts");
+        assert!(page.contains(r"/^[^:]+: \d+, such as .+?: (.+)/s"));
     }
 }

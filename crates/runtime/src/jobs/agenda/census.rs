@@ -25,9 +25,6 @@ use crate::{Finding, FindingCode};
 /// The name of this check in the store of findings.
 const CHECK: &str = "census";
 
-/// By these words the dashboard finds the example in a message. Never change them.
-const EXAMPLE: &str = ", such as ";
-
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// The pause per counted record, so that counting takes a few percent of a core at most.
@@ -179,8 +176,7 @@ impl Census {
             metrics.sends.get_or_create(&[("state", state)]).set(count as i64);
         }
         let warnings = self.problems.iter().map(|(code, (count, first))| {
-            code.finding(format!("{}: {count}{EXAMPLE}{first}", counted_jobs(*code)))
-                .dated(self.since.get(code).copied())
+            code.counted(counted_jobs(*code), count, first).dated(self.since.get(code).copied())
         });
         let findings = warnings.chain(self.of_schedules.iter().cloned()).collect();
         agenda.node.findings.replace(CHECK, findings);
@@ -203,16 +199,5 @@ fn counted_jobs(problem: FindingCode) -> &'static str {
             "sends, schedules and sagas of an interrupted hand-over, which must be repeated, or of a restored backup \
              that are held until `resume`"
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::EXAMPLE;
-
-    #[test]
-    fn the_dashboard_knows_the_mark_of_an_example() {
-        let page = include_str!("../../../../../dashboard/src/views/overview/problems.ts");
-        assert!(page.contains(&format!(r": \d+{EXAMPLE}.+?: ")));
     }
 }

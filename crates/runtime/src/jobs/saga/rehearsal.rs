@@ -159,8 +159,7 @@ async fn update_warning(agenda: &Agenda) -> Option<Vec<String>> {
     };
     let (store, code) = (&agenda.node.findings, FindingCode::RehearsalFailed);
     if let Some(first) = findings.first() {
-        let text = format!("sagas and sends that this build cannot run: {failed}, such as {first}");
-        store.raise(code.finding(text));
+        store.raise(code.counted("sagas and sends that this build cannot run", failed, first));
     } else {
         store.clear(code);
     }

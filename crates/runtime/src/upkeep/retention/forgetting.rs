@@ -91,9 +91,9 @@ impl Retention {
         holds.remove_former_reports(&*commands.node.journal, &mut batch.writes).await?;
         batch.commit(commands, &holds).await?;
         if let Some(example) = example {
-            commands.node.findings.raise(FindingCode::ForgettingOverdue.finding(format!(
-                "streams that should have been forgotten a week ago: {overdue}, such as {example}"
-            )));
+            let streams = "streams that should have been forgotten a week ago";
+            let finding = FindingCode::ForgettingOverdue.counted(streams, overdue, &example);
+            commands.node.findings.raise(finding);
         } else {
             commands.node.findings.clear(FindingCode::ForgettingOverdue);
         }
