@@ -1,6 +1,9 @@
 //! Samples the recorded events of some types, and compares them with the streams and tags that this build would give them.
 //!
 //! The sample has the oldest events, and the newest ones of each stretch of the later history.
+//!
+//! It is a sample because the reader that would miss an event takes it: the first load of an aggregate then has its
+//! finding. A pass over the whole history would report the same change only after such loads.
 
 use std::collections::{BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,5 +1,8 @@
 //! Reports a field that a release may have renamed without a past schema. It is no error, since a removed field and an
 //! added one look the same. What was recorded in the current version since the node started is not compared.
+//!
+//! The values are compared where they are read anyway. A pass over the history would not see stored commands, answers
+//! and results, nor the fields within personal data.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
