@@ -3,6 +3,8 @@
 //! Each shard is an ordinary import of its callers and of the other shards. This module adds the [declaration] of the
 //! keys, the [dispatch] that chooses, the [identity] in the journal of a shard, and the query that [asks all](ask_all).
 
+#![warn(clippy::too_many_lines)]
+
 mod ask_all;
 mod declaration;
 mod dispatch;
