@@ -4,6 +4,9 @@
 //! `docs/operate/health.md`. The findings of one [`FindingClass`] and severity share an alert. A viewer sees only
 //! `pub` parameters, so they must name declarations of the program, and never data.
 //!
+//! The class says who must act. The severity is `critical`, `warning`, or `info` if no action is needed. A title
+//! may name the parameters, and `{node}`.
+//!
 //! After a change, run `UPDATE_MANUAL=1 cargo test -p catga-runtime --lib findings`, and `cargo xtask dashboard`.
 
 use super::code::{Declaration, Lifetime, findings};
