@@ -174,7 +174,7 @@ pub(crate) fn name_of_message(partition: &str, offset: u64) -> String {
 }
 
 /// The name of a topic's message, with which its `error` begins, and the partition in that name.
-pub(crate) fn message_name(error: &str) -> Option<(&str, &str)> {
+pub(crate) fn split_message_name(error: &str) -> Option<(&str, &str)> {
     let name = &error[..=error.find("`: ")?];
     Some((name, name.split_once('`')?.1.rsplit_once('@')?.0))
 }

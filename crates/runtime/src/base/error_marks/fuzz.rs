@@ -10,7 +10,7 @@ fn no_wording_changes_the_marks_of_an_error() {
         let words: String = input.iter().map(part).collect();
         crate::base::error_cause::cause(&(words.clone() + &String::from_utf8_lossy(input)));
         assert!(Marks::of(&words).wait <= WAIT_MAX);
-        assert!(message_name(&words).is_none_or(|(name, _)| words.starts_with(name)));
+        assert!(split_message_name(&words).is_none_or(|(name, _)| words.starts_with(name)));
         assert!(split_name(&words).is_none_or(|(parts, _)| parts.join("`") == words));
         let (code, wait) = (FaultCode::Internal, Duration::from_millis(5));
         let text = Fault::new(code, words.as_str()).with_retry_after(wait).to_string();

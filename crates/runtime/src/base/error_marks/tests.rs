@@ -65,7 +65,7 @@ fn a_callee_ends_its_message_with_the_state_of_the_saga() {
 #[test]
 fn the_error_of_a_failed_message_says_where_it_came_from() {
     let stored = "message `orders/0@7`: an earlier message had its id";
-    assert_eq!(message_name(stored), Some(("message `orders/0@7`", "orders/0")));
+    assert_eq!(split_message_name(stored), Some(("message `orders/0@7`", "orders/0")));
     assert_eq!(name_of_message("orders/0", 7), "message `orders/0@7`");
     assert!(has_foreign_id(stored) && has_foreign_id(OTHER_CONTENT));
 }

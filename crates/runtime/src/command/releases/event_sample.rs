@@ -2,8 +2,8 @@
 //!
 //! The sample has the oldest events, and the newest ones of each stretch of the later history.
 //!
-//! It is a sample because the reader that would miss an event takes it: the first load of an aggregate then has its
-//! finding. A pass over the whole history would report the same change only after such loads.
+//! It is a sample because the readers that would miss an event take it, so the first loads of an aggregate raise the
+//! finding. A pass over a long history would report the same change much later.
 
 use std::collections::{BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};

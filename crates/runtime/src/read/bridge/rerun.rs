@@ -43,7 +43,7 @@ impl MessageEffect<'_> {
         // The inbox may have had another name.
         let origin = |name: &str| format!("{OF_MESSAGE}{}/{name}", event.meta.stream.key());
         let key = inbox.key_of(message, Some(command), &self.handlers.catalog);
-        Ok(match (&key, &inbox.source, error_marks::message_name(error)) {
+        Ok(match (&key, &inbox.source, error_marks::split_message_name(error)) {
             _ if error_marks::has_foreign_id(error) => None,
             (Some(key), ..) => Some(origin(key.as_str())),
             (None, Source::Topic(_), Some((name, partition))) => {
