@@ -1,22 +1,11 @@
-//! The journal as an event store: appends, hot and long streams, the history, keys of callers and of people,
-//! forgetting and compaction.
+//! The journal as an event store: appends, hot and long streams, the history, and idempotency keys.
 
 mod accounts;
 pub(crate) mod appends;
-mod carts;
-mod causes;
-mod compaction;
 mod deposits;
-pub(crate) mod ended;
 mod history;
 pub(crate) mod keys;
 mod long_stream;
-mod people;
-mod read_back;
-// Not a dependency: the testkit enables the test clock of tokio, which all subjects would then run on.
-#[allow(unreachable_pub, reason = "the testkit exports it")]
-#[path = "../../crates/testkit/src/skipping_host.rs"]
-mod skipping_host;
 mod snapshot;
 
 use std::ops::Range;
@@ -49,13 +38,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         deposits::measure,
         long_stream::measure,
         snapshot::measure,
-        read_back::measure,
         history::measure,
-        causes::measure,
         keys::measure,
-        people::measure,
-        compaction::measure,
-        ended::measure,
     ] {
         let Results { rows, goals, notes } = measure(options)?;
         report.notes.extend(notes.into_iter().filter(|_| !rows.is_empty()));

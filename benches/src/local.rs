@@ -1,7 +1,7 @@
 //! Commands, queries and ephemeral events in one process, without recording.
 //!
-//! All subjects run the same [`work`] with their own dispatch; `direct` calls it. An operation of a
-//! case `-x100` consists of a hundred calls, and of `-x10` of ten.
+//! Both subjects run the same [`work`]: `catga` dispatches to it, and `direct` calls it. An operation of
+//! a case `-x100` consists of a hundred calls, and of `-x10` of ten.
 
 mod cases;
 mod catga;
@@ -9,13 +9,12 @@ mod direct;
 mod goals;
 mod mediator;
 mod messages;
-#[cfg(feature = "mediators")]
-mod peers;
 mod work;
 mod wrapped;
 
 use std::rc::Rc;
 use std::time::Duration;
+use std::vec;
 
 use anyhow::Result;
 use harness::{Figures, Measurement, Options, Report, take_turns};
@@ -29,8 +28,7 @@ const BATCH_CALLS: u64 = 1000;
 /// A subject with its cases, in the order of [`CASES`].
 struct Subject {
     name: &'static str,
-    settings: &'static str,
-    batches: Vec<Option<Batch>>,
+    batches: vec::IntoIter<Batch>,
 }
 
 /// Runs the benchmark.
@@ -56,45 +54,30 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         goals,
         notes: vec![
             "One operation of a case -x100 is a hundred calls, of -x10 ten; one thread.".to_owned(),
-            "medi-rs hands events to a queue and a worker; the others call in place.".to_owned(),
-            "mediator and noon are given their synchronous handlers, which are faster.".to_owned(),
         ],
     };
     report.publish()
 }
 
 fn subjects(runtime: &Rc<Runtime>) -> Result<Vec<Subject>> {
-    let subject = |name, settings, batches| Subject { name, settings, batches };
     let _context = runtime.enter();
     Ok(vec![
-        subject("catga", "", batches(runtime, catga::start(runtime)?)),
-        subject("direct", "", batches(runtime, direct::Direct)),
-        #[cfg(feature = "mediators")]
-        subject("mediator", "0.2.2", batches(runtime, peers::mediator::start())),
-        #[cfg(feature = "mediators")]
-        subject("mediator-rs", "0.1.5", batches(runtime, peers::mediator_rs::start())),
-        #[cfg(feature = "mediators")]
-        subject("medi-rs", "3.2.0", batches(runtime, peers::medi_rs::start()?)),
-        #[cfg(feature = "mediators")]
-        subject("noon", "0.1.1", batches(runtime, peers::noon::start())),
-        #[cfg(feature = "mediators")]
-        subject("hexeract", "0.6.0", batches(runtime, peers::hexeract::start()?)),
+        Subject { name: "catga", batches: batches(runtime, catga::start(runtime)?).into_iter() },
+        Subject { name: "direct", batches: batches(runtime, direct::Direct).into_iter() },
     ])
 }
 
 /// Returns one measurement per case and subject, grouped by case.
 fn measurements(time: Duration, mut subjects: Vec<Subject>) -> Vec<Measurement<'static>> {
     let mut measurements = Vec::new();
-    for (place, case) in CASES.iter().enumerate() {
+    for case in CASES {
         for subject in &mut subjects {
-            let Some(mut batch) = subject.batches[place].take() else {
-                continue;
-            };
+            let mut batch = subject.batches.next().expect("a subject has a batch for each case");
             let ops = BATCH_CALLS / case.calls;
             measurements.push(Measurement {
                 case: case.name.to_owned(),
                 subject: subject.name,
-                settings: subject.settings,
+                settings: "",
                 clients: None,
                 round: Box::new(move || Ok(round(&mut batch, ops, time))),
             });

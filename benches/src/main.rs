@@ -11,7 +11,6 @@ mod process_cluster;
 
 mod backends;
 mod cluster;
-mod dashboard;
 mod edge;
 mod events;
 mod failover;
@@ -66,8 +65,6 @@ enum Bench {
     Overload(Options),
     /// Calls, sagas and copies of events between applications over NATS; a client without a journal
     Services(Options),
-    /// How long the views of the dashboard wait for a large node
-    Dashboard(Options),
     /// A server for `edge`, which runs until its input closes
     #[command(hide = true)]
     Serve { subject: edge::Subject },
@@ -80,9 +77,6 @@ enum Bench {
     /// A node for the keys of `events`, which runs until its input closes
     #[command(hide = true)]
     Deposits(events::keys::DepositorArgs),
-    /// A node for the ended streams of `events`
-    #[command(hide = true)]
-    Ended(events::ended::EndedArgs),
     /// An instance of a serverless function for `start`, which runs until its input closes
     #[cfg(feature = "backends")]
     #[command(hide = true)]
@@ -118,14 +112,12 @@ fn main() -> Result<()> {
         Bench::Backends(options) => backends::run(&options),
         Bench::Overload(options) => overload::run(&options),
         Bench::Services(options) => services::run(&options),
-        Bench::Dashboard(options) => dashboard::run(&options),
         #[cfg(feature = "backends")]
         Bench::Function { subject } => start::function::serve(subject),
         #[cfg(feature = "services")]
         Bench::Client { nats } => services::client::call(&nats),
         Bench::Streams(args) => events::appends::serve(&args),
         Bench::Deposits(args) => events::keys::deposit(&args),
-        Bench::Ended(args) => events::ended::run(&args),
         Bench::Node(args) => process_cluster::run_node(&args),
         Bench::Serve { subject } => edge::serve(subject),
     }

@@ -8,9 +8,9 @@ mod routes;
 mod service;
 pub(crate) mod slow;
 
-pub(crate) use self::messages::{
-    CountOrders, CreateOrder, GetOrder, Order, OrderCreated, OrderError, OrderId,
-};
+#[cfg(feature = "services")]
+pub(crate) use self::messages::OrderCreated;
+pub(crate) use self::messages::{CountOrders, CreateOrder, GetOrder, Order, OrderError, OrderId};
 pub(crate) use self::routes::routes;
 pub(crate) use self::service::{start, start_on, with_service};
 pub(crate) use self::slow::{ComputeOrder, SlowOrders, WaitOrder};

@@ -5,7 +5,7 @@ mod driver;
 mod goals;
 mod restate;
 pub(crate) mod service;
-pub(crate) mod sleepers;
+mod sleepers;
 mod steps;
 mod timers;
 
@@ -58,6 +58,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// Returns a size for this run. A debug build only shows that the benchmark works.
-pub(crate) fn size(options: &Options, [debug, quick, full]: [u64; 3]) -> u64 {
+fn size(options: &Options, [debug, quick, full]: [u64; 3]) -> u64 {
     if cfg!(debug_assertions) { debug } else { options.pick(quick, full) }
 }

@@ -17,9 +17,6 @@ const ALL: &str = "all";
 /// The benchmarks of the shipped order service and its peers. They install them themselves.
 const RACES: [&str; 2] = ["race", "pgo"];
 
-/// The benchmark that includes other mediators.
-const WITH_MEDIATORS: &str = "local";
-
 /// The benchmark that includes other event stores.
 const OF_EVENTS: &str = "events";
 
@@ -60,25 +57,9 @@ const INSIDE: &str = "catga-benches";
 const OUTSIDE: &str = "catga-bench-outside";
 
 /// Checked here, so that a wrong name fails before the build.
-const NAMES: [&str; 18] = [
-    "race",
-    "pgo",
-    "local",
-    "journal",
-    "edge",
-    "events",
-    "growth",
-    "start",
-    "cluster",
-    "failover",
-    "tables",
-    "saga",
-    "backends",
-    "overload",
-    "services",
-    "dashboard",
-    "adoption",
-    "search",
+const NAMES: [&str; 17] = [
+    "race", "pgo", "local", "journal", "edge", "events", "growth", "start", "cluster", "failover",
+    "tables", "saga", "backends", "overload", "services", "adoption", "search",
 ];
 
 /// Options of `cargo xtask bench`.
@@ -193,9 +174,6 @@ fn command(args: &Args, program: &str, commit: &str) -> Command {
     if args.name == OF_EVENTS {
         command.args(["--features", "rivals"]);
     }
-    if args.name == WITH_MEDIATORS {
-        command.args(["--features", "mediators"]);
-    }
     if program == INSIDE && [OF_TABLES, OF_BACKENDS, OF_SERVICES].contains(&&*args.name) {
         command.args(["--features", &args.name]);
     }
@@ -249,7 +227,7 @@ mod tests {
         let arguments: Vec<_> = command.get_args().map(|arg| arg.to_string_lossy()).collect();
         assert_eq!(
             arguments.join(" "),
-            "run --profile release --package catga-benches --features mediators -- local --quick \
+            "run --profile release --package catga-benches -- local --quick \
              --only catga,direct --cases create --clients 1,64"
         );
         let commit = command.get_envs().find(|(key, _)| *key == "CATGA_BENCH_COMMIT");

@@ -18,16 +18,16 @@ pub(crate) fn runtime(workers: usize) -> Result<Runtime> {
 }
 
 /// Clients that send commands sequentially.
-pub(crate) struct Load<'a> {
-    pub(crate) runtime: &'a Runtime,
-    pub(crate) node: &'a Node,
-    pub(crate) clients: usize,
-    pub(crate) latency: SharedLatency,
+pub(super) struct Load<'a> {
+    pub(super) runtime: &'a Runtime,
+    pub(super) node: &'a Node,
+    pub(super) clients: usize,
+    pub(super) latency: SharedLatency,
 }
 
 impl Load<'_> {
     /// Sends for `time`, or until `ops` commands in total.
-    pub(crate) fn run(&self, time: Duration, ops: i64) -> Result<()> {
+    pub(super) fn run(&self, time: Duration, ops: i64) -> Result<()> {
         let until = Instant::now() + time;
         let left = Arc::new(AtomicI64::new(ops));
         self.runtime.block_on(async {

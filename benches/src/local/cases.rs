@@ -37,40 +37,39 @@ pub(super) const CASES: [Case; 12] = [
     case("business/create-x10", 10),
 ];
 
-/// The cases of a subject, in the order of [`CASES`]; `None` if it does not support one.
-pub(super) fn batches<M: Mediator>(runtime: &Rc<Runtime>, mediator: M) -> Vec<Option<Batch>> {
+/// The cases of a subject, in the order of [`CASES`].
+pub(super) fn batches<M: Mediator>(runtime: &Rc<Runtime>, mediator: M) -> Vec<Batch> {
     let run = Run { runtime: runtime.clone(), mediator: Rc::new(mediator) };
-    let events = |batch: Batch| M::EVENTS.then_some(batch);
     vec![
-        Some(run.prepared(1, work::a_command, async |m, command| {
+        run.prepared(1, work::a_command, async |m, command| {
             black_box(m.command(command).await);
-        })),
-        Some(run.prepared(1, work::a_query, async |m, query| {
+        }),
+        run.prepared(1, work::a_query, async |m, query| {
             black_box(m.query(query).await);
-        })),
-        events(run.prepared(1, work::an_event, async |m, event| m.event(event).await)),
-        Some(run.prepared(100, work::a_command, async |m, command| {
+        }),
+        run.prepared(1, work::an_event, async |m, event| m.event(event).await),
+        run.prepared(100, work::a_command, async |m, command| {
             black_box(m.command(command).await);
-        })),
-        events(run.prepared(100, work::an_event, async |m, event| m.event(event).await)),
-        Some(run.fresh(async |m| {
+        }),
+        run.prepared(100, work::an_event, async |m, event| m.event(event).await),
+        run.fresh(async |m| {
             black_box(m.create(work::an_order()).await);
-        })),
-        Some(run.fresh(async |m| {
+        }),
+        run.fresh(async |m| {
             black_box(m.pay(work::a_payment()).await);
-        })),
-        Some(run.fresh(async |m| {
+        }),
+        run.fresh(async |m| {
             black_box(m.get(work::a_get()).await);
-        })),
-        events(run.fresh(async |m| m.order_created(work::created(black_box(ORDER))).await)),
-        events(run.fresh(async |m| {
+        }),
+        run.fresh(async |m| m.order_created(work::created(black_box(ORDER))).await),
+        run.fresh(async |m| {
             let created = m.create(work::an_order()).await;
             m.order_created(work::created(created.order_id)).await;
-        })),
-        Some(run.fresh(shop)),
-        Some(run.fresh(async |m| {
+        }),
+        run.fresh(shop),
+        run.fresh(async |m| {
             black_box(m.create_ten().await);
-        })),
+        }),
     ]
 }
 

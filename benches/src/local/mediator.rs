@@ -4,11 +4,8 @@ use super::messages::{
 };
 use super::work;
 
-/// The interface of all subjects, which dispatch messages to handlers.
+/// The interface of both subjects, which dispatch messages to handlers.
 pub(super) trait Mediator: 'static {
-    /// Whether it supports events.
-    const EVENTS: bool = true;
-
     async fn command(&self, command: CoreCommand) -> Processed;
 
     async fn query(&self, query: CoreQuery) -> Found;
@@ -25,8 +22,7 @@ pub(super) trait Mediator: 'static {
     /// Publishes an event to three subscribers.
     async fn order_created(&self, event: OrderCreated);
 
-    /// Starts ten commands and awaits them, or runs them sequentially if the subject is
-    /// synchronous.
+    /// Starts ten commands and awaits them.
     async fn create_ten(&self) -> [Created; 10] {
         let one = || self.create(work::an_order());
         tokio::join!(one(), one(), one(), one(), one(), one(), one(), one(), one(), one()).into()

@@ -1,4 +1,4 @@
-//! The messages and handlers of all subjects.
+//! The messages and handlers of both subjects.
 
 use std::hint::black_box;
 

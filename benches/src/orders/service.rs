@@ -52,7 +52,7 @@ pub(crate) fn with_service<B: Backend>(builder: Builder<B>) -> Builder<B, impl L
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::orders::OrderCreated;
+    use crate::orders::messages::OrderCreated;
 
     #[tokio::test]
     async fn an_order_is_read_after_it_was_made() {

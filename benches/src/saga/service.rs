@@ -33,13 +33,6 @@ struct Sleep {
     until: Timestamp,
 }
 
-/// A saga of many steps that take no time.
-#[derive(Command, Serialize, Deserialize)]
-#[command(name = "steps.repeat")]
-pub(crate) struct Repeat {
-    pub(crate) steps: u64,
-}
-
 #[derive(Clone, Default)]
 pub(crate) struct Sagas {
     lateness: Arc<Mutex<Vec<Duration>>>,
@@ -49,13 +42,6 @@ pub(crate) struct Sagas {
 impl Sagas {
     async fn steps(&self, _cmd: RunSteps, saga: &Saga) -> Answer<u32> {
         run_steps(saga).await
-    }
-
-    async fn repeat(&self, cmd: Repeat, saga: &Saga) -> Answer<()> {
-        for step in 0..cmd.steps {
-            saga.run(&format!("step-{step}"), || ready(Answer::<()>::Ok(()))).await?;
-        }
-        Ok(())
     }
 
     async fn sleep(&self, cmd: Sleep, saga: &Saga) -> Answer<()> {

@@ -46,7 +46,7 @@ pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
 }
 
 /// Starts a node in `dir`, and returns it once it has `count` sleeping sagas.
-pub(crate) async fn fill(dir: &Path, count: u64) -> Result<Node> {
+async fn fill(dir: &Path, count: u64) -> Result<Node> {
     let builder = with_service(Catga::builder().data_dir(dir));
     let node = builder.service(|_| Sagas::default()).start().await?;
     let first = node.host().wall_ms() + SLEEP_MS;
