@@ -5,16 +5,19 @@
     reason = "an allocator is an unsafe trait; this one only counts and hands on"
 )]
 
+#[cfg(not(feature = "mimalloc"))]
+use std::alloc::System as Underlying;
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use mimalloc::MiMalloc;
+#[cfg(feature = "mimalloc")]
+use mimalloc::MiMalloc as Underlying;
 
 /// Counts allocations of all threads while `count` runs; otherwise only forwards, so that measured
 /// times are those of the underlying allocator.
 pub(crate) struct CountingAllocator {
-    inner: MiMalloc,
+    inner: Underlying,
 }
 
 /// Number and size of allocations.
@@ -30,7 +33,7 @@ static BYTES: AtomicU64 = AtomicU64::new(0);
 
 impl CountingAllocator {
     pub(crate) const fn new() -> Self {
-        Self { inner: MiMalloc }
+        Self { inner: Underlying }
     }
 
     /// Starts counting.

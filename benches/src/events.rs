@@ -52,8 +52,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// The row of a case that is measured once.
 fn single_row(case: &str, subject: &'static str, clients: usize, figures: Figures) -> Row {
-    let (case, clients) = (case.to_owned(), Some(clients));
-    Row { case, subject, clients, figures, rounds: 1, spread: 0.0, settings: "" }
+    Row { clients: Some(clients), ..Row::single(case, subject, figures) }
 }
 
 /// Has [`FILLERS`] clients `send` a command for each of the `numbers`.

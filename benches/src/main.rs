@@ -9,6 +9,8 @@ mod allocations;
 mod orders;
 mod process_cluster;
 
+#[cfg(feature = "databases")]
+mod adoption;
 mod backends;
 mod cluster;
 mod edge;
@@ -19,6 +21,7 @@ mod journal;
 mod local;
 mod overload;
 mod saga;
+mod search;
 mod services;
 mod start;
 mod tables;
@@ -63,8 +66,13 @@ enum Bench {
     Backends(Options),
     /// Ten times the commands that a node can complete
     Overload(Options),
-    /// Calls, sagas and copies of events between applications over NATS; a client without a journal
+    /// Calls, sagas and copies of events between applications over NATS; frozen nodes and shards
     Services(Options),
+    /// Commands from the transactions of PostgreSQL, concurrent subscribers, fair sends, an import of events
+    #[cfg(feature = "databases")]
+    Adoption(Options),
+    /// Searches among sagas: the cases `most-ended` and `all-open`
+    Search(Options),
     /// A server for `edge`, which runs until its input closes
     #[command(hide = true)]
     Serve { subject: edge::Subject },
@@ -85,9 +93,27 @@ enum Bench {
     #[cfg(feature = "services")]
     #[command(hide = true)]
     Client { nats: String },
+    /// A node for `services` with these settings in JSON, which runs until its input closes
+    #[cfg(feature = "services")]
+    #[command(hide = true)]
+    Accounts { settings: String },
 }
 
-/// All subjects log as in production.
+impl Bench {
+    /// False if it is measured without a log. `services` starts the log itself, for some of its cases.
+    fn begins_with_log(&self) -> bool {
+        match self {
+            Self::Search(_) | Self::Services(_) => false,
+            #[cfg(feature = "databases")]
+            Self::Adoption(_) => false,
+            #[cfg(feature = "services")]
+            Self::Accounts { .. } => false,
+            _ => true,
+        }
+    }
+}
+
+/// The log of a program in production.
 fn log() -> impl Subscriber + for<'a> LookupSpan<'a> + Send + Sync {
     tracing_subscriber::fmt()
         .with_max_level(LevelFilter::WARN)
@@ -95,10 +121,17 @@ fn log() -> impl Subscriber + for<'a> LookupSpan<'a> + Send + Sync {
         .finish()
 }
 
+fn start_log() {
+    log().init();
+}
+
 fn main() -> Result<()> {
     harness::build_time::wrap_compiler()?;
-    log().init();
-    match Bench::parse() {
+    let bench = Bench::parse();
+    if bench.begins_with_log() {
+        start_log();
+    }
+    match bench {
         Bench::Local(options) => local::run(&options),
         Bench::Journal(options) => journal::run(&options),
         Bench::Edge(options) => edge::run(&options),
@@ -112,10 +145,15 @@ fn main() -> Result<()> {
         Bench::Backends(options) => backends::run(&options),
         Bench::Overload(options) => overload::run(&options),
         Bench::Services(options) => services::run(&options),
+        #[cfg(feature = "databases")]
+        Bench::Adoption(options) => adoption::run(&options),
+        Bench::Search(options) => search::run(&options),
         #[cfg(feature = "backends")]
         Bench::Function { subject } => start::function::serve(subject),
         #[cfg(feature = "services")]
         Bench::Client { nats } => services::client::call(&nats),
+        #[cfg(feature = "services")]
+        Bench::Accounts { settings } => services::processes::run_node(&settings),
         Bench::Streams(args) => events::appends::serve(&args),
         Bench::Deposits(args) => events::keys::deposit(&args),
         Bench::Node(args) => process_cluster::run_node(&args),

@@ -1,5 +1,5 @@
 //! Calls between applications over NATS: direct calls, the steps of sagas, copies of events, and the first answer of a
-//! client without a journal.
+//! client without a journal. Also services with several nodes, and shards.
 
 #[cfg(feature = "services")]
 pub(crate) mod callee;
@@ -11,6 +11,8 @@ pub(crate) mod client;
 mod copies;
 #[cfg(feature = "services")]
 mod plan;
+#[cfg(feature = "services")]
+pub(crate) mod processes;
 #[cfg(feature = "services")]
 mod steps;
 

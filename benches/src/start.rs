@@ -61,8 +61,7 @@ fn of_example(options: &Options) -> Result<Vec<Row>> {
 
 /// The row of a case that takes minutes, or whose result does not vary.
 fn single_round(case: &str, figures: Figures) -> Row {
-    let case = case.to_owned();
-    Row { case, subject: "catga", clients: None, figures, rounds: 1, spread: 0.0, settings: "" }
+    Row::single(case, "catga", figures)
 }
 
 fn measurement<'a>(case: &str, round: impl FnMut() -> Result<Figures> + 'a) -> Measurement<'a> {

@@ -1,21 +1,21 @@
 //! Tables in SQL databases: folding many events, single events, queries by key, and the lag.
 
-#[cfg(feature = "tables")]
+#[cfg(feature = "databases")]
 mod databases;
-#[cfg(feature = "tables")]
+#[cfg(feature = "databases")]
 mod lag;
 
 use anyhow::Result;
 use harness::Options;
 
 /// Runs the benchmark.
-#[cfg(feature = "tables")]
+#[cfg(feature = "databases")]
 pub(crate) fn run(options: &Options) -> Result<()> {
     databases::run(options)
 }
 
 /// Says how to build it.
-#[cfg(not(feature = "tables"))]
+#[cfg(not(feature = "databases"))]
 pub(crate) fn run(_options: &Options) -> Result<()> {
     anyhow::bail!("this program has no databases: run `cargo xtask bench tables`")
 }

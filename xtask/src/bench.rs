@@ -17,38 +17,19 @@ const ALL: &str = "all";
 /// The benchmarks of the shipped order service and its peers. They install them themselves.
 const RACES: [&str; 2] = ["race", "pgo"];
 
-/// The benchmark that includes other event stores.
-const OF_EVENTS: &str = "events";
-
-/// The benchmark of databases for tables.
-const OF_TABLES: &str = "tables";
-
-/// The benchmark of logs on other servers.
-const OF_BACKENDS: &str = "backends";
-
 /// The benchmark that includes the cold start of a serverless function, which needs NATS.
 const OF_STARTS: &str = "start";
-
-/// The benchmark of calls between applications, over NATS.
-const OF_SERVICES: &str = "services";
 
 /// The benchmark that includes the shipped order service.
 const OF_GROWTH: &str = "growth";
 
-/// The benchmark for a service with its own PostgreSQL.
-const OF_ADOPTION: &str = "adoption";
+/// The benchmark that has the allocator of the system.
+const OF_SEARCH: &str = "search";
 
-/// Its program, which has only the features that such a service needs.
-const ADOPTION: &str = "catga-bench-adoption";
-
-/// The program of the benchmark `search`, which has the features of the budget.
-const SEARCH: &str = "catga-bench-search";
-
-/// The program for the cases of `services` whose nodes are processes.
-const SERVICES: &str = "catga-bench-services";
-
-/// How the names of these cases begin.
-const SERVICES_CASES: [&str; 5] = ["frozen/", "retry/", "share/", "disk/", "down/"];
+/// The features of [`INSIDE`] for benchmarks that start servers.
+const BACKENDS: &str = "backends";
+const DATABASES: &str = "databases";
+const SERVICES: &str = "services";
 
 /// The program that calls Catga as a library.
 const INSIDE: &str = "catga-benches";
@@ -65,7 +46,7 @@ const NAMES: [&str; 17] = [
 /// Options of `cargo xtask bench`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Name of the benchmark; `all` runs each except `pgo`, from one build
+    /// Name of the benchmark; `all` runs each except `pgo`, from one build of Catga
     #[arg(value_parser = PossibleValuesParser::new(NAMES.into_iter().chain([ALL])))]
     name: String,
     /// Run for a minute or two, with less precise results
@@ -94,15 +75,6 @@ impl Args {
         if RACES.contains(&&*self.name) {
             return &[OUTSIDE];
         }
-        if self.name == OF_ADOPTION {
-            return &[ADOPTION];
-        }
-        if self.name == "search" {
-            return &[SEARCH];
-        }
-        if self.name == OF_SERVICES {
-            return self.programs_of_services();
-        }
         let wants =
             |subject| self.only.as_ref().is_none_or(|it| it.split(',').any(|it| it == subject));
         match (self.name == OF_GROWTH && wants("order-cluster"), wants("catga")) {
@@ -112,30 +84,27 @@ impl Args {
         }
     }
 
-    fn programs_of_services(&self) -> &'static [&'static str] {
-        let selects = |list: &Option<String>, has: &dyn Fn(&str) -> bool| {
-            list.as_ref().is_none_or(|list| list.split(',').any(has))
-        };
-        let has_processes = |case: &str| SERVICES_CASES.iter().any(|it| case.starts_with(it));
-        let processes =
-            selects(&self.cases, &has_processes) && selects(&self.only, &|it| it != "local");
-        let inside = selects(&self.cases, &|case| !has_processes(case))
-            && selects(&self.only, &|it| ["nats", "http", "local"].contains(&it));
-        match (processes, inside) {
-            (true, true) => &[SERVICES, INSIDE],
-            (false, true) => &[INSIDE],
-            (_, false) => &[SERVICES],
+    /// The feature of [`INSIDE`] with the clients of the servers that the benchmark starts.
+    fn feature_of_servers(&self) -> Option<&'static str> {
+        match self.name.as_str() {
+            "adoption" | "events" | "tables" => Some(DATABASES),
+            "backends" => Some(BACKENDS),
+            "services" => Some(SERVICES),
+            OF_STARTS if !self.measures_only_builds() => Some(BACKENDS),
+            _ => None,
         }
+    }
+
+    /// The feature of [`INSIDE`] with the allocator of the benchmark.
+    fn feature_of_allocator(&self) -> Option<&'static str> {
+        (self.name != OF_SEARCH).then_some("mimalloc")
     }
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     let selects = args.only.is_some() || args.cases.is_some() || args.clients.is_some();
     ensure!(args.name != ALL || !selects, "--only, --cases and --clients need one benchmark");
-    if [ALL, OF_EVENTS, OF_TABLES, OF_BACKENDS, OF_STARTS, OF_SERVICES, OF_ADOPTION]
-        .contains(&&*args.name)
-        && !args.measures_only_builds()
-    {
+    if args.name == ALL || args.feature_of_servers().is_some() {
         // A benchmark needs few of them, and fails if it lacks one.
         for error in catga_servers::install_missing() {
             eprintln!("warning: {error:#}");
@@ -147,14 +116,17 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     args.programs().iter().try_for_each(|program| step::run(&mut command(args, program, &commit())))
 }
 
-/// Builds the programs together, since each set of features would compile Catga again.
 fn run_all(args: &Args) -> Result<()> {
-    let packages = [INSIDE, OUTSIDE, ADOPTION, SEARCH, SERVICES].map(|it| ["--package", it]);
-    step::run(cargo().args(["build", "--release", "--all-features"]).args(packages.concat()))?;
-    let (built, commit) = (Workspace::load()?.target.join("release"), commit());
+    step::run(&mut build_for_all(args))?;
+    let built = Workspace::load()?.target.join("release");
+    let commit = commit();
     let mut failed = Vec::new();
     for name in NAMES.into_iter().filter(|name| *name != "pgo") {
         let args = Args { name: name.to_owned(), ..args.clone() };
+        if name == OF_SEARCH {
+            // It is the last, so no other benchmark gets its allocator.
+            step::run(&mut build_for_all(&args))?;
+        }
         for program in args.programs() {
             let mut command = with_options(Command::new(built.join(program)), &args, &commit);
             if let Err(error) = step::run(&mut command) {
@@ -167,18 +139,27 @@ fn run_all(args: &Args) -> Result<()> {
     Ok(())
 }
 
+/// Builds both programs with all servers, since each set of features would compile Catga again.
+fn build_for_all(args: &Args) -> Command {
+    let mut command = cargo();
+    command.args(["build", "--release", "--package", INSIDE, "--package", OUTSIDE]);
+    let features = [BACKENDS, DATABASES, SERVICES].into_iter().chain(args.feature_of_allocator());
+    choose_features(&mut command, features);
+    command
+}
+
+fn choose_features(command: &mut Command, features: impl Iterator<Item = &'static str>) {
+    command.arg("--no-default-features");
+    command.args(features.flat_map(|feature| ["--features", feature]));
+}
+
 fn command(args: &Args, program: &str, commit: &str) -> Command {
     let mut command = cargo();
     let profile = if args.measures_only_builds() { "dev" } else { "release" };
     command.args(["run", "--profile", profile, "--package", program]);
-    if args.name == OF_EVENTS {
-        command.args(["--features", "rivals"]);
-    }
-    if program == INSIDE && [OF_TABLES, OF_BACKENDS, OF_SERVICES].contains(&&*args.name) {
-        command.args(["--features", &args.name]);
-    }
-    if args.name == OF_STARTS && !args.measures_only_builds() {
-        command.args(["--features", OF_BACKENDS]);
+    if program == INSIDE {
+        let features = args.feature_of_servers().into_iter().chain(args.feature_of_allocator());
+        choose_features(&mut command, features);
     }
     command.arg("--");
     with_options(command, args, commit)
@@ -211,6 +192,7 @@ fn commit() -> String {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::ffi::OsStr;
 
     use super::*;
 
@@ -227,8 +209,8 @@ mod tests {
         let arguments: Vec<_> = command.get_args().map(|arg| arg.to_string_lossy()).collect();
         assert_eq!(
             arguments.join(" "),
-            "run --profile release --package catga-benches -- local --quick \
-             --only catga,direct --cases create --clients 1,64"
+            "run --profile release --package catga-benches --no-default-features --features mimalloc \
+             -- local --quick --only catga,direct --cases create --clients 1,64"
         );
         let commit = command.get_envs().find(|(key, _)| *key == "CATGA_BENCH_COMMIT");
         assert_eq!(commit.and_then(|(_, value)| value), Some("abc123-dirty".as_ref()));
@@ -257,37 +239,38 @@ mod tests {
     }
 
     #[test]
-    fn a_case_of_services_builds_only_its_program() {
-        let args = |cases: &str| {
-            let (name, cases) = (OF_SERVICES.to_owned(), Some(cases.to_owned()));
-            Args { name, quick: false, only: None, cases, clients: None }
-        };
-        assert_eq!(args("retry/step").programs(), [SERVICES]);
-        assert_eq!(args("call/keyed").programs(), [INSIDE]);
-        assert_eq!(args("call/keyed,down/commands").programs(), [SERVICES, INSIDE]);
-        let command = command(&args("retry/step"), SERVICES, "abc123");
-        assert!(command.get_args().all(|arg| arg != "--features"));
-    }
-
-    #[test]
     fn names_match_the_benchmark_programs() {
         let outside = include_str!("../../benches/outside/src/main.rs");
-        let adoption = include_str!("../../benches/adoption/src/main.rs");
-        let search = include_str!("../../benches/search/src/main.rs");
         let inside = include_str!("../../benches/src/main.rs");
-        let lines = [outside, adoption, search, inside].into_iter().flat_map(str::lines);
+        let lines = [outside, inside].into_iter().flat_map(str::lines);
         let there = lines.filter_map(|line| line.strip_suffix("(Options),"));
         let there: BTreeSet<_> = there.map(|name| name.trim().to_lowercase()).collect();
         assert_eq!(there, NAMES.map(str::to_owned).into());
     }
 
+    fn without_options(name: &str) -> Args {
+        Args { name: name.to_owned(), quick: false, only: None, cases: None, clients: None }
+    }
+
+    fn features(command: &Command) -> Vec<&OsStr> {
+        let arguments: Vec<_> = command.get_args().collect();
+        arguments.windows(2).filter(|pair| pair[0] == "--features").map(|pair| pair[1]).collect()
+    }
+
     #[test]
-    fn database_clients_are_built_only_for_benchmarks_that_compare() {
-        let builds_them = |name: &str| {
-            let name = name.to_owned();
-            let args = Args { name, quick: false, only: None, cases: None, clients: None };
-            command(&args, INSIDE, "abc123").get_args().any(|arg| arg == "rivals")
-        };
-        assert!(builds_them("events") && !builds_them("cluster"));
+    fn a_benchmark_is_built_with_only_the_features_that_it_needs() {
+        let of = |name: &str, program: &str| command(&without_options(name), program, "abc123");
+        assert_eq!(features(&of("events", INSIDE)), [DATABASES, "mimalloc"]);
+        assert_eq!(features(&of("cluster", INSIDE)), ["mimalloc"]);
+        assert!(features(&of(OF_SEARCH, INSIDE)).is_empty());
+        assert!(features(&of(OF_GROWTH, OUTSIDE)).is_empty());
+    }
+
+    #[test]
+    fn only_the_last_of_all_benchmarks_has_the_allocator_of_the_system() {
+        let build = |name: &str| build_for_all(&without_options(name));
+        assert_eq!(features(&build(ALL)), [BACKENDS, DATABASES, SERVICES, "mimalloc"]);
+        assert_eq!(features(&build(OF_SEARCH)), [BACKENDS, DATABASES, SERVICES]);
+        assert_eq!(NAMES.last(), Some(&OF_SEARCH));
     }
 }

@@ -91,6 +91,14 @@ pub struct Row {
     pub settings: &'static str,
 }
 
+impl Row {
+    /// The row of a case that is measured once.
+    pub fn single(case: &str, subject: &'static str, figures: Figures) -> Self {
+        let case = case.to_owned();
+        Self { case, subject, clients: None, figures, rounds: 1, spread: 0.0, settings: "" }
+    }
+}
+
 impl Figures {
     /// Returns the results of `ops` operations in `seconds`.
     pub fn of(ops: u64, seconds: f64, latency: &Latency) -> Self {

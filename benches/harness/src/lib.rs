@@ -37,6 +37,6 @@ pub use goal::Goal;
 pub use latency::{Latency, Recorder, SharedLatency};
 pub use options::Options;
 pub use report::{Report, folder};
-pub use resident::{process_count, resident_mb};
+pub use resident::{peak_mb, process_count, resident_mb};
 pub use stat::Stat;
 pub use turns::{Measurement, progress, take_turns, take_turns_by};

@@ -3,9 +3,9 @@
 //! Each store is a server in its own process. Each writer has its own stream and one append in flight.
 
 mod catga_server;
-#[cfg(feature = "rivals")]
+#[cfg(feature = "databases")]
 mod postgres;
-#[cfg(feature = "rivals")]
+#[cfg(feature = "databases")]
 mod umadb;
 
 pub(crate) use self::catga_server::{ServerArgs, serve};
@@ -139,14 +139,14 @@ pub(super) fn measure(options: &Options) -> Result<Results> {
          before it is acknowledged. Each store is a server on this machine: Catga over HTTP/1.1 with JSON, UmaDB \
          over gRPC with a tag for each stream, PostgreSQL by a prepared insert with a unique key of stream and version."
     )];
-    #[cfg(feature = "rivals")]
+    #[cfg(feature = "databases")]
     {
         measurements.add(("umadb", umadb::VERSION), umadb::UmaDb::start(&[]))?;
         measurements.add(("umadb-tuned", umadb::VERSION), umadb::UmaDb::start(umadb::TUNED))?;
         measurements.add(("postgres", "fsync=on"), async { postgres::Postgres::start().await })?;
         notes.push(format!("umadb has its defaults, umadb-tuned `{}`.", umadb::TUNED.join(" ")));
     }
-    #[cfg(not(feature = "rivals"))]
+    #[cfg(not(feature = "databases"))]
     notes.push("MISSING: UmaDB and PostgreSQL; run `cargo xtask bench events`.".to_owned());
     measurements.all.sort_by_key(|measurement| measurement.clients);
     let rows = take_turns(options, rounds, measurements.all)?;

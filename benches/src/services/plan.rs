@@ -6,7 +6,7 @@ use anyhow::Result;
 use harness::{Figures, Goal, Options, Report};
 use tokio::runtime::Runtime;
 
-use super::{calls, client, copies, steps};
+use super::{calls, client, copies, processes, steps};
 
 /// The callers of direct calls and of sagas.
 pub(super) const CLIENTS: usize = 64;
@@ -25,6 +25,25 @@ pub(super) struct Plan<'a> {
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
+    let mut report = Report {
+        bench: "services",
+        payload_bytes: None,
+        rows: Vec::new(),
+        goals: Vec::new(),
+        // Only Linux reports its load, and the cases in this process also run elsewhere.
+        notes: harness::busy().into_iter().collect(),
+    };
+    let in_processes = processes::measure(options, &mut report);
+    // Only now, since the callers of frozen and killed nodes would fill the terminal with warnings.
+    crate::start_log();
+    let in_this_process = measure(options, &mut report);
+    // A case that fails does not discard the results of the others.
+    let published = report.publish();
+    in_processes.and(in_this_process).and(published)
+}
+
+/// Adds the selected cases whose nodes run in this process.
+fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let plan = Plan {
         options,
         runtime: Runtime::new()?,
@@ -35,16 +54,17 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let rows =
         [calls::rows(&plan)?, steps::rows(&plan)?, copies::rows(&plan)?, client::rows(&plan)?];
     let notes = [
-        "Each application is one node on disk. They and their callers share this process; NATS has its own.",
+        "call, saga, copy, client: each application is one node on disk. They and their callers share this process; \
+         NATS has its own.",
         "call: closed loop, each order with a new key. saga: an op is a saga of three commands.",
         "copy/idle: from the answer at the source to a subscriber of the importer.",
         "client: a process without a journal, from exec to its first acknowledged order.",
     ];
-    let (rows, notes) = (rows.concat(), notes.map(str::to_owned).into());
-    let mut report =
-        Report { bench: "services", payload_bytes: None, rows, goals: Vec::new(), notes };
-    report.goals = goals(&report);
-    report.publish()
+    report.rows.extend(rows.concat());
+    report.notes.extend(notes.map(str::to_owned));
+    let goals = goals(report);
+    report.goals.extend(goals);
+    Ok(())
 }
 
 type Figure = fn(&Figures) -> Option<f64>;

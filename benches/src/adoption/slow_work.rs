@@ -7,7 +7,8 @@ use catga::prelude::*;
 use harness::Figures;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::{Round, data_dir};
+use super::Round;
+use crate::process_cluster::directory;
 
 const WORK_TIME: Duration = Duration::from_millis(20);
 
@@ -108,8 +109,8 @@ impl Office {
 
 /// Its value is the time from the first publication until the subscriber has handled all streams. If it `records`,
 /// that includes the commit of an effect for each.
-pub(crate) async fn subscriber(records: bool) -> Result<Round> {
-    let dir = data_dir()?;
+pub(super) async fn subscriber(records: bool) -> Result<Round> {
+    let dir = directory()?;
     let (node, mut mails) = Office::start(dir.path()).await?;
     let start = Instant::now();
     let published = (0..STREAMS).map(async |order| match records {
@@ -126,8 +127,8 @@ pub(crate) async fn subscriber(records: bool) -> Result<Round> {
 }
 
 /// Its value is the place of another tenant's send among those that end after it was requested.
-pub(crate) async fn fair_sends(waiting: u64) -> Result<Round> {
-    let dir = data_dir()?;
+pub(super) async fn fair_sends(waiting: u64) -> Result<Round> {
+    let dir = directory()?;
     let (node, mut reports) = Office::start(dir.path()).await?;
     let mut sent = 0;
     while sent < waiting + reports.len() as u64 {

@@ -1,4 +1,4 @@
-//! Measures what a service with its own database needs of Catga, as `cargo xtask bench adoption` asks.
+//! What a service with its own database needs of Catga.
 //!
 //! Each round has a new node with its default settings, whose journal is on the disk of `target`.
 
@@ -7,21 +7,10 @@ mod own_database;
 mod slow_work;
 
 use anyhow::Result;
-use clap::Parser;
 use harness::{Figures, Goal, Options, Report, Row};
-use tempfile::TempDir;
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use tokio::runtime::Runtime;
 
 const SUBJECT: &str = "catga";
-
-/// Runs a benchmark.
-#[derive(Debug, Parser)]
-enum Bench {
-    /// Commands from the transactions of PostgreSQL, concurrent subscribers, fair sends, an import of events
-    Adoption(Options),
-}
 
 /// The result of a round.
 struct Round {
@@ -41,12 +30,15 @@ struct Cases {
     report: Report,
 }
 
-#[tokio::main]
-async fn main() -> Result<()> {
+/// Runs the benchmark.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    Runtime::new()?.block_on(measure(options.clone()))
+}
+
+async fn measure(options: Options) -> Result<()> {
     use Limit::{AtLeast, AtMost};
     use own_database::Work;
 
-    let Bench::Adoption(options) = Bench::parse();
     let size = options.pick(1, 10);
     let (rows, goals, notes) = (Vec::new(), Vec::new(), vec![harness::busy()?]);
     let report = Report { bench: "adoption", payload_bytes: None, rows, goals, notes };
@@ -102,8 +94,4 @@ impl Cases {
         });
         Ok(())
     }
-}
-
-fn data_dir() -> Result<TempDir> {
-    Ok(tempfile::tempdir_in(harness::folder()?)?)
 }

@@ -13,8 +13,8 @@ use harness::{Figures, Recorder, SharedLatency};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::accounts::{self, Credit, SHARDS, Totals, Transfer};
-use crate::application::Application;
+use super::accounts::{self, Credit, SHARDS, Totals, Transfer};
+use super::application::Application;
 
 const ACCOUNTS: u64 = 10_000;
 const NOTE_BYTES: usize = 200;

@@ -7,11 +7,11 @@ use harness::{Figures, Goal, Measurement, Options, Report, take_turns};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
-use crate::accounts::SHARDS;
-use crate::application::Application;
-use crate::customers::{Choice, Customers, Until, Work};
-use crate::node::Layout;
-use crate::process::{Process, Usage};
+use super::accounts::SHARDS;
+use super::application::Application;
+use super::customers::{Choice, Customers, Until, Work};
+use super::node::Layout;
+use super::process::{Process, Usage};
 
 pub(crate) const NOTE: &str = "share, disk, down: events are the answered calls. cpu and written bytes are those of \
                                the busiest node, divided by all these calls. MB is the largest history \

@@ -46,7 +46,7 @@ impl Shop {
 }
 
 /// Starts a node with the orders from 1 to `count`. One in `open` stays open.
-pub(crate) async fn filled(dir: &std::path::Path, count: u64, open: u64) -> anyhow::Result<Node> {
+pub(super) async fn filled(dir: &std::path::Path, count: u64, open: u64) -> anyhow::Result<Node> {
     let (charges, mut charged) = watch::channel(0);
     let node = Catga::builder().data_dir(dir).service(|_| Shop(charges)).start().await?;
     let place =

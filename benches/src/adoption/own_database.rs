@@ -14,7 +14,8 @@ use tempfile::TempDir;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_postgres::{Client, NoTls, Statement};
 
-use crate::{Round, data_dir};
+use super::Round;
+use crate::process_cluster::directory;
 
 const CLIENTS: u64 = 16;
 
@@ -25,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What a row begins.
 #[derive(Clone, Copy)]
-pub(crate) enum Work {
+pub(super) enum Work {
     /// A handler that records an event.
     Command,
     /// A saga of one step.
@@ -89,7 +90,7 @@ struct Service {
 impl Service {
     async fn create() -> Result<Self> {
         let service =
-            Self { server: catga_servers::Postgres::start(&["fsync=on"])?, dir: data_dir()? };
+            Self { server: catga_servers::Postgres::start(&["fsync=on"])?, dir: directory()? };
         let client = service.connect().await?;
         client.batch_execute(Postgres::COMMANDS_SQL).await?;
         client.batch_execute("create table orders (key text primary key)").await?;
@@ -143,7 +144,7 @@ impl Writer {
 }
 
 /// Its value is p99 of the milliseconds from a commit to the first step of its saga, on an idle node.
-pub(crate) async fn first_step(orders: u64) -> Result<Round> {
+pub(super) async fn first_step(orders: u64) -> Result<Round> {
     let service = Service::create().await?;
     let (node, mut begun) = service.start_node().await?;
     let (mut writer, mut latency) = (service.writer(Work::Saga).await?, Latency::new());
@@ -165,7 +166,7 @@ pub(crate) async fn first_step(orders: u64) -> Result<Round> {
 }
 
 /// Its value is the rate at which a starting node takes the rows, as a multiple of that of their inserts.
-pub(crate) async fn backlog(work: Work, orders: u64) -> Result<Round> {
+pub(super) async fn backlog(work: Work, orders: u64) -> Result<Round> {
     let service = Service::create().await?;
     let writers = try_join_all((0..CLIENTS).map(|_| service.writer(work))).await?;
     let (observer, start) = (service.connect().await?, Instant::now());

@@ -1,4 +1,4 @@
-//! Measures searches over HTTP among a million sagas, as `cargo xtask bench search` asks.
+//! An operator's searches over HTTP among a million sagas.
 
 mod shop;
 
@@ -7,38 +7,34 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use catga::http::{AdminToken, Routes, Server};
-use clap::Parser;
 use harness::connection::Connection;
-use harness::{Figures, Goal, Options, Report, Row, process_count};
+use harness::{Figures, Goal, Options, Report, Row, peak_mb};
 use serde_json::Value;
+
+use crate::process_cluster::directory;
+
+const SUBJECT: &str = "catga";
 
 const TOKEN: &str = "the-token-of-the-benchmark";
 
 const NOTE: &str = "ms is the first page, and events are the sagas that it has looked at. Seconds are the search \
                     until its match or its end. rss is the peak since the process began.";
 
-/// Runs a benchmark.
-#[derive(Debug, Parser)]
-enum Bench {
-    /// Searches among sagas: the cases `most-ended` and `all-open`
-    Search(Options),
-}
-
-fn main() -> Result<()> {
-    let Bench::Search(options) = Bench::parse();
+/// Runs the benchmark.
+pub(crate) fn run(options: &Options) -> Result<()> {
     let count = if cfg!(debug_assertions) { 3_000 } else { options.pick(100_000, 1_000_000) };
     let (rows, goals, notes) = (vec![], vec![], vec![harness::busy()?, NOTE.to_owned()]);
     let mut report = Report { bench: "search", payload_bytes: None, rows, goals, notes };
     for (case, open) in [("most-ended", 20), ("all-open", 1)] {
         if options.wants_case(case, None) {
-            tokio::runtime::Runtime::new()?.block_on(run(case, count, open, &mut report))?;
+            tokio::runtime::Runtime::new()?.block_on(measure(case, count, open, &mut report))?;
         }
     }
     report.publish()
 }
 
-async fn run(case: &str, count: u64, open: u64, report: &mut Report) -> Result<()> {
-    let dir = tempfile::tempdir_in(harness::folder()?)?;
+async fn measure(case: &str, count: u64, open: u64, report: &mut Report) -> Result<()> {
+    let dir = directory()?;
     let node = shop::filled(dir.path(), count, open).await?;
     let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
     let server = Server::new(node.clone(), Routes::new("Shop")).admin(AdminToken::new(TOKEN)?);
@@ -54,10 +50,9 @@ async fn run(case: &str, count: u64, open: u64, report: &mut Report) -> Result<(
         ("failing", "sagas?state=failing", false),
     ] {
         let figures = search(Connection::open(address).await?, path, exists).await?;
-        let (case, subject, settings) = (format!("{case}/{name}"), "catga", "");
-        report.goals.extend(figures.ms.map(|ms| Goal::at_most(&case, subject, "ms", ms, 1e3)));
-        let row = Row { case, subject, clients: None, figures, rounds: 1, spread: 0.0, settings };
-        report.rows.push(row);
+        let case = format!("{case}/{name}");
+        report.goals.extend(figures.ms.map(|ms| Goal::at_most(&case, SUBJECT, "ms", ms, 1e3)));
+        report.rows.push(Row::single(&case, SUBJECT, figures));
     }
     node.shutdown().await;
     Ok(())
@@ -76,6 +71,6 @@ async fn search(mut node: Connection, path: &str, exists: bool) -> Result<Figure
         next = page["next"].as_str().map(str::to_owned);
     }
     ensure!(is_found == exists, "{path} has the wrong result");
-    let rss_mb = Some(process_count(std::process::id(), "status", "VmHWM")? as f64 * 1024e-6);
+    let rss_mb = Some(peak_mb(std::process::id())?);
     Ok(Figures { seconds: Some(start.elapsed().as_secs_f64()), rss_mb, ..figures })
 }

@@ -11,9 +11,10 @@ use catga_servers::{Nats, Port};
 use harness::bytes_in;
 use tempfile::TempDir;
 
-use crate::accounts::{self, APPLICATION, AccountsApi, GetTotals, SHARDS, Totals};
-use crate::node::{HTTP_CALLER, KEYS, Layout, NATS_CALLER, Settings};
-use crate::process::Process;
+use super::accounts::{self, APPLICATION, AccountsApi, GetTotals, SHARDS, Totals};
+use super::node::{HTTP_CALLER, KEYS, Layout, NATS_CALLER, Settings};
+use super::process::Process;
+use crate::process_cluster::directory;
 
 pub(crate) struct Application {
     /// The first field, so that the nodes end before their server and their directory.
@@ -27,7 +28,7 @@ impl Application {
     /// Blocks until all nodes have started.
     pub(crate) fn start(layout: Layout, disk_bytes_per_s: Option<u64>) -> Result<Self> {
         let nats = Nats::start("jetstream: false")?;
-        let dir = tempfile::tempdir_in(harness::folder()?)?;
+        let dir = directory()?;
         let caller = Principal::new(HTTP_CALLER).with_grants(["catga:application"]);
         let api_key = ApiKeys::add(dir.path().join(KEYS), &caller)?;
         let ports = (0..layout.nodes()).map(|_| Port::reserve()).collect::<Result<Vec<_>>>()?;

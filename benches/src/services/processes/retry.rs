@@ -7,9 +7,9 @@ use catga::prelude::*;
 use harness::{Figures, Goal, Measurement, Options, Report, take_turns};
 use tokio::runtime::Runtime;
 
-use crate::accounts::{AccountsApi, Bank, Charge};
-use crate::application::Application;
-use crate::node::Layout;
+use super::accounts::{AccountsApi, Bank, Charge};
+use super::application::Application;
+use super::node::Layout;
 
 pub(crate) const NOTE: &str = "retry: ms is the mean time of a saga.";
 

@@ -11,8 +11,8 @@ use catga::http::{ApiKeys, Server};
 use catga::prelude::*;
 use catga::{Cluster, Routes};
 
-use crate::accounts::{self, APPLICATION, AccountsApi, Bank, SHARDS};
-use crate::disk::Disk;
+use super::accounts::{self, APPLICATION, AccountsApi, Bank, SHARDS};
+use super::disk::Disk;
 
 pub(crate) const NATS_CALLER: &str = "nats-caller";
 pub(crate) const HTTP_CALLER: &str = "http-caller";

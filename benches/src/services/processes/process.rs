@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use harness::{OwnedChild, Stat};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::node::{SHUT_DOWN, Settings, Status};
+use super::node::{SHUT_DOWN, Settings, Status};
 
 /// It is killed when dropped.
 pub(crate) struct Process(OwnedChild);
@@ -21,7 +21,7 @@ pub(crate) struct Usage {
 impl Process {
     pub(crate) fn spawn(settings: &Settings) -> Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(["node", &serde_json::to_string(settings)?]);
+        command.args(["accounts", &serde_json::to_string(settings)?]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         Ok(Self(OwnedChild(command.spawn().context("cannot start a node")?)))
     }

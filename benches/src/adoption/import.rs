@@ -8,9 +8,10 @@ use anyhow::{Result, ensure};
 use catga::Message;
 use catga::prelude::*;
 use futures_util::stream;
-use harness::{Figures, process_count};
+use harness::{Figures, peak_mb};
 
-use crate::{Round, data_dir};
+use super::Round;
+use crate::process_cluster::directory;
 
 const EVENTS_PER_STREAM: u64 = 4;
 
@@ -30,13 +31,13 @@ impl Account {
 }
 
 /// Its value is the peak memory at the end, as a multiple of that after half of the events.
-pub(crate) async fn run(events: u64) -> Result<Round> {
-    let dir = data_dir()?;
+pub(super) async fn run(events: u64) -> Result<Round> {
+    let dir = directory()?;
     let node = Catga::builder().data_dir(dir.path()).portable_events::<Account>().start().await?;
     let (start, mut half_mb) = (Instant::now(), Ok(f64::NAN));
     let lines = (0..events).map(|number| {
         if number == events / 2 {
-            half_mb = peak_mb();
+            half_mb = peak_mb(process::id());
         }
         let data = format!(r#"{{"account":{},"cents":{number}}}"#, number / EVENTS_PER_STREAM);
         let line = format!(
@@ -47,13 +48,10 @@ pub(crate) async fn run(events: u64) -> Result<Round> {
     });
     let done = node.import_events("former").stream(stream::iter(lines)).await?;
     ensure!(done.imported == events, "{} of {events} events were imported", done.imported);
-    let (ops_per_s, mb) = (Some(events as f64 / start.elapsed().as_secs_f64()), peak_mb()?);
+    let ops_per_s = Some(events as f64 / start.elapsed().as_secs_f64());
+    let mb = peak_mb(process::id())?;
     node.shutdown().await;
     let figures =
         Figures { events: Some(events), ops_per_s, rss_mb: Some(mb), ..Figures::default() };
     Ok(Round { value: mb / half_mb?, figures })
-}
-
-fn peak_mb() -> Result<f64> {
-    Ok(process_count(process::id(), "status", "VmHWM")? as f64 * 1024.0 / 1e6)
 }

@@ -10,9 +10,9 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::accounts::{Credit, GetTotals, Notify};
-use crate::application::Application;
-use crate::node::Layout;
+use super::accounts::{Credit, GetTotals, Notify};
+use super::application::Application;
+use super::node::Layout;
 
 pub(crate) const NOTE: &str = "frozen: ms is from SIGSTOP to the start of the last call that fails or takes over \
                                0.5 s. Events are the number of such calls, at 50 calls a second.";
@@ -48,9 +48,7 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> Result<()> {
         let results = Runtime::new()?.block_on(round(is_leader, time)).context(case)?;
         for (subject, figures) in results.into_iter().filter(|it| options.wants(it.0)) {
             report.goals.extend(figures.ms.map(|ms| Goal::at_most(case, subject, "ms", ms, 2e3)));
-            let (case, clients, settings) = (case.to_owned(), None, "");
-            let row = Row { case, subject, clients, figures, rounds: 1, spread: 0.0, settings };
-            report.rows.push(row);
+            report.rows.push(Row::single(case, subject, figures));
         }
     }
     Ok(())
