@@ -1,6 +1,5 @@
 /**
  * Prints how long the page takes to open Overview with an empty cache, and to draw a run of 10,000 steps.
- * `cargo xtask bench dashboard` measures how long a large node takes for their answers.
  */
 import { launch, Tab } from '../tests/browser';
 import { Cluster } from '../tests/cluster';
