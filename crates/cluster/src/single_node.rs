@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn node_that_replaces_the_first_member_does_not_start_alone() {
-        catga_testkit::run(1, async |machine| {
+        catga_virtual_host::run(1, async |machine| {
             let (host, name) = (machine as Arc<dyn Host>, NodeName::new("a"));
             let dir = DataDir::open(&host, "/data".as_ref(), &name).await.expect("a new directory");
             let first = Peer { name: name.clone(), id: 1, store: StoreId(1) };

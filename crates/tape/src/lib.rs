@@ -11,7 +11,7 @@
 //! use catga_host::Host;
 //! use catga_tape::{Options, simulated::Server};
 //!
-//! catga_testkit::run(1, async |host| {
+//! catga_virtual_host::run(1, async |host| {
 //!     let (host, name): (Arc<dyn Host>, _) = (host, NodeName::new("node1"));
 //!     let (store, courier) = Server::new(host.clone(), 1).connect(&host, name.clone());
 //!     let options = Options::new("shop", name).with_data_dir("/data");

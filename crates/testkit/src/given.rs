@@ -10,9 +10,9 @@ use catga_core::{
     Boundary, Context, MessageId, NewEvent, SessionId, StreamEvent, Timestamp, derive_uuid,
 };
 use catga_runtime::IncidentRun;
+use catga_virtual_host::START;
 use uuid::Uuid;
 
-use crate::clock::START;
 use crate::encoded_event::{EncodedEvent, PayloadDecoders};
 use crate::events::IntoEvents;
 use crate::past::{INCARNATION, PastEvents};

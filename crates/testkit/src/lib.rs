@@ -85,6 +85,30 @@
 //! [`run`](run()) gives a test a [`VirtualHost`]: a day passes at once, the wall clock can go backwards,
 //! the machine can crash. The same seed gives the same run, with the same [`Trace`].
 //!
+//! ```
+//! use std::time::Duration;
+//!
+//! use catga::prelude::*;
+//! # #[derive(Command, Serialize, Deserialize)]
+//! # #[command(name = "bell.ring", reply = Timestamp)]
+//! # struct Ring;
+//! # struct Bells;
+//! # #[service]
+//! # impl Bells {
+//! #     async fn ring(&self, _cmd: Ring, tx: &mut Tx) -> Answer<Timestamp> { Ok(tx.now()) }
+//! # }
+//! use catga_testkit::time;
+//!
+//! catga_testkit::run(7, async |host| {
+//!     let node = Catga::builder().host(host.clone()).service(|_| Bells).start().await?;
+//!     host.set_wall(time("2026-12-31T23:59:59Z"));
+//!     host.advance(Duration::from_secs(86_401)).await; // at once
+//!     assert_eq!(node.send(Ring).await, Ok(time("2027-01-02T00:00:00Z")));
+//!     Ok::<_, catga::Error>(())
+//! })
+//! # .expect("a bell that rings");
+//! ```
+//!
 //! A test with real sockets advances the clocks of a [`SkippingHost`] instead.
 //!
 //! # Simulated disks
@@ -98,8 +122,6 @@
 //! [Machines of one network](VirtualHost::in_network) connect over a [`SimNetwork`](network::SimNetwork),
 //! whose paths can be slow, or cut in one direction. Their processes can be [paused](VirtualHost::pause).
 
-mod blocking;
-mod clock;
 mod difference;
 mod value;
 
@@ -115,28 +137,14 @@ mod saga;
 mod shards;
 mod then;
 
-pub mod disk;
-pub mod network;
-mod process;
-mod run;
-mod skipping_host;
-mod tasks;
-mod trace;
-mod virtual_host;
-mod wait;
-
-pub use blocking::block_on;
-pub use clock::time;
+pub use catga_virtual_host::{
+    SkippingHost, Trace, VirtualHost, Wait, block_on, disk, network, run, time,
+};
 pub use events::{Events, IntoEvents};
 pub use given::{Enter, Given, given};
 pub use golden::Golden;
 pub use incident::Replayed;
 pub use personal::encrypted;
-pub use run::run;
 pub use saga::{SagaEnd, SagaTest};
 pub use shards::{ShardCalls, TestShards};
-pub use skipping_host::SkippingHost;
 pub use then::Then;
-pub use trace::Trace;
-pub use virtual_host::VirtualHost;
-pub use wait::Wait;

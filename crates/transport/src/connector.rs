@@ -198,7 +198,7 @@ impl Failures {
 
 #[cfg(test)]
 mod tests {
-    use catga_testkit::VirtualHost;
+    use catga_virtual_host::VirtualHost;
 
     use super::*;
 

@@ -200,7 +200,7 @@ mod tests {
     use std::sync::Barrier;
     use std::thread;
 
-    use catga_testkit::VirtualHost;
+    use catga_virtual_host::VirtualHost;
     use tempfile::{TempDir, tempdir};
 
     use super::*;

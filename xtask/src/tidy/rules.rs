@@ -74,6 +74,11 @@ pub(super) const RULES: &[Rule] = &[
         why: "the state machine must be deterministic: no I/O, clocks or randomness",
     },
     Rule {
+        of: &["catga-virtual-host"],
+        never: &[&["catga*", "!catga-vocabulary", "!catga-host"], CLIENTS],
+        why: "the tests of logs and journals use it, and must not wait for a build of the runtime",
+    },
+    Rule {
         of: &["catga-journal", "catga-tape", "catga-broker", "catga-calls"],
         never: &[&["catga", "catga-runtime", "catga-raft", "catga-http"], ADAPTERS, CLIENTS],
         why: "it defines interfaces, not clients",

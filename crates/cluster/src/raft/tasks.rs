@@ -106,7 +106,7 @@ mod tests {
     use std::future::pending;
 
     use catga_host::TokioHost;
-    use catga_testkit::VirtualHost;
+    use catga_virtual_host::VirtualHost;
     use openraft_rt::AsyncRuntime;
 
     use super::*;
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn machine_crash_cancels_tasks() {
-        catga_testkit::run(1, async |machine| {
+        catga_virtual_host::run(1, async |machine| {
             let host: Arc<dyn Host> = machine.clone();
             let tasks = Tasks::of(&host);
             let innermost = tasks.scope(spawn_within_a_task()).await;
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn crash_between_spawn_and_start_cancels_task() {
-        catga_testkit::run(1, async |machine: Arc<VirtualHost>| {
+        catga_virtual_host::run(1, async |machine: Arc<VirtualHost>| {
             let host: Arc<dyn Host> = machine.clone();
             let tasks = Tasks::of(&host);
             let held = Arc::new(());

@@ -281,7 +281,7 @@ mod tests {
 
     #[test]
     fn snapshot_must_cover_the_purged_log() {
-        catga_testkit::run(1, async |host| {
+        catga_virtual_host::run(1, async |host| {
             let files = host.disk().clone();
             let host = host.clone() as Arc<dyn Host>;
             files.create_dir(Path::new(DIR)).await.expect("a directory");

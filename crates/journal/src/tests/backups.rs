@@ -17,8 +17,8 @@ use std::time::Duration;
 use catga_core::{FaultCode, Offset, SessionId};
 use catga_engine::{Directive, ENGINE_VERSION, Effect};
 use catga_host::{Files, Host, Open};
-use catga_testkit::VirtualHost;
-use catga_testkit::disk::{Call, CrashStates, Fault, Lost, SimDisk};
+use catga_virtual_host::VirtualHost;
+use catga_virtual_host::disk::{Call, CrashStates, Fault, Lost, SimDisk};
 
 use super::random_effects::random_effect;
 use super::replica::{memory, options};
@@ -211,7 +211,7 @@ async fn in_memory(entries: &[Delivered]) -> Arc<Replica<ScriptedLog>> {
 #[test]
 fn backup_contains_acknowledged_effects_and_restores_as_a_new_incarnation() {
     for seed in 0..6 {
-        catga_testkit::run(seed, async |_| {
+        catga_virtual_host::run(seed, async |_| {
             let mut fixture = Fixture::new(seed).await;
             let backup = fixture.back_up().await;
             assert_eq!((backup.number, &*backup.cluster), (1, "shop"));
@@ -227,7 +227,7 @@ fn backup_contains_acknowledged_effects_and_restores_as_a_new_incarnation() {
 
 #[test]
 fn history_of_a_backup_is_read_in_place() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let mut fixture = Fixture::new(1).await;
         let backup = fixture.back_up().await;
         let mut expected = Vec::new();
@@ -254,7 +254,7 @@ fn history_of_a_backup_is_read_in_place() {
 
 #[test]
 fn next_backup_copies_only_new_pieces() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let mut fixture = Fixture::new(1).await;
         let first = fixture.back_up().await;
         let pieces = fixture.pieces();
@@ -279,7 +279,7 @@ fn next_backup_copies_only_new_pieces() {
 /// Nodes with equal histories share segments, though these have the records in other batches.
 #[test]
 fn backups_of_two_nodes_share_segments() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         let first = fixture.back_up().await;
         let host = machine(SimDisk::new(5), 5);
@@ -307,7 +307,7 @@ fn backups_of_two_nodes_share_segments() {
 
 #[test]
 fn old_backups_and_their_pieces_are_removed() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let mut fixture = Fixture::new(1).await;
         let mut numbers = Vec::new();
         for _ in 0..5 {
@@ -341,7 +341,7 @@ fn old_backups_and_their_pieces_are_removed() {
 #[test]
 fn backup_is_consistent_while_the_replica_continues() {
     for seed in 0..6 {
-        catga_testkit::run(seed, async |_| {
+        catga_virtual_host::run(seed, async |_| {
             let mut fixture = Fixture::new(seed).await;
             fixture.host.disk().set_sync_time(Duration::from_millis(1)..=Duration::from_millis(4));
             let before = fixture.host.disk().paths();
@@ -369,7 +369,7 @@ fn backup_is_consistent_while_the_replica_continues() {
 
 #[test]
 fn a_new_directory_of_backups_may_hold_hidden_files() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         fixture.files().create_dir(Path::new(DIR)).await.expect("made");
         let hidden = Path::new(DIR).join(".DS_Store");
@@ -382,7 +382,7 @@ fn a_new_directory_of_backups_may_hold_hidden_files() {
 
 #[test]
 fn concurrent_backups_and_foreign_directories_are_rejected() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         fixture.host.disk().set_sync_time(Duration::from_millis(1)..=Duration::from_millis(4));
         let first = fixture.try_back_up(Backups::new(DIR));

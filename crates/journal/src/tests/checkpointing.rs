@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use catga_core::{FaultCode, SessionId};
 use catga_host::Host;
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 
 use super::replica::options;
 use super::scripted::scripted_replica_on;
@@ -16,7 +16,7 @@ use crate::{CheckpointPace, DiskOptions, Journal, Log, verify_history};
 /// retries would keep the only thread busy for ever.
 #[test]
 fn checkpointer_pauses_when_the_log_makes_no_checkpoint() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut pace = CheckpointPace::default();
         (pace.bytes, pace.interval) = (1, Duration::ZERO);
         let disk = DiskOptions::new(host.files(), "/data".into()).with_pace(pace);
@@ -32,7 +32,7 @@ fn checkpointer_pauses_when_the_log_makes_no_checkpoint() {
 /// Compactions and backups make checkpoints too. If they are frequent, none of the checkpointer's own is ever due.
 #[test]
 fn log_is_trimmed_after_checkpoints_that_others_have_started() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let pace = CheckpointPace { log_kept_bytes: 1, ..CheckpointPace::default() };
         let disk = DiskOptions::new(host.files(), "/data".into()).with_pace(pace);
         let options = options().with_incarnation(7).with_disk(disk);
@@ -53,7 +53,7 @@ fn log_is_trimmed_after_checkpoints_that_others_have_started() {
 
 #[test]
 fn missing_history_is_reported_unless_peers_can_repair_it() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let open = async |is_repaired: bool| {
             let disk = DiskOptions::new(host.files(), "/data".into());
             let disk = if is_repaired { disk.with_repair() } else { disk };
@@ -77,7 +77,7 @@ fn missing_history_is_reported_unless_peers_can_repair_it() {
 
 #[test]
 fn verification_report_is_readable() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let disk = DiskOptions::new(host.files(), "/data".into());
         let options = options().with_incarnation(7).with_disk(disk);
         let replica =

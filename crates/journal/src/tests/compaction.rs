@@ -9,8 +9,8 @@ use std::time::Duration;
 use catga_core::{Condition, FaultCode, Offset, RecordedEvent, Timestamp};
 use catga_engine::{Effect, IdempotencyKey, Verdict};
 use catga_host::Host;
-use catga_testkit::VirtualHost;
-use catga_testkit::disk::{Call, CrashStates, Fault};
+use catga_virtual_host::VirtualHost;
+use catga_virtual_host::disk::{Call, CrashStates, Fault};
 
 use super::model::{DAY_MS, Model, Scripted, machine, on_disk, open, remove_all};
 use crate::conformance::effects::{event, open_session};
@@ -93,7 +93,7 @@ pub(super) fn catch_up(leader: &Scripted, follower: &Scripted) {
 
 #[test]
 fn a_range_has_its_forgotten_events_before_and_after_a_compaction() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let (mut model, _) = forgetful(&host, on_disk(&host)).await;
         let has = async |model: &Model, after, is_wanted: bool| {
             let range = (after, model.journal.applied().get());
@@ -110,7 +110,7 @@ fn a_range_has_its_forgotten_events_before_and_after_a_compaction() {
 
 #[test]
 fn forgotten_events_leave_the_disk_and_their_tags_still_decide() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let (mut model, all) = forgetful(&host, on_disk(&host)).await;
         let tagged = all.iter().find(|event| !event.tags.is_empty()).expect("a tag");
         assert!(history_has(&host, &tagged.payload));
@@ -133,7 +133,7 @@ fn forgotten_events_leave_the_disk_and_their_tags_still_decide() {
 
 #[test]
 fn old_answers_go_unless_their_keys_are_remembered() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
         let mut offsets = Vec::new();
         for (name, days, is_old) in
@@ -161,7 +161,7 @@ fn old_answers_go_unless_their_keys_are_remembered() {
 #[test]
 fn callers_of_forgotten_events_go_with_their_answers() {
     const CALLER: &str = "a caller whose event is forgotten";
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
         for days_ago in [20, 19, 0] {
             let mut effect = model.effect();
@@ -191,7 +191,7 @@ fn callers_of_forgotten_events_go_with_their_answers() {
 
 #[test]
 fn a_node_that_skips_a_generation_gets_the_same_segments() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = Model::new(open(&host, on_disk(&host)).await, 2).await;
         model.append(150).await;
         model.checkpoint().await;
@@ -220,7 +220,7 @@ fn a_node_that_skips_a_generation_gets_the_same_segments() {
 
 #[test]
 fn a_snapshot_brings_compacted_segments_to_a_node_with_the_originals() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let other = machine(2);
         let follower = open(&other, on_disk(&other)).await;
         let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
@@ -245,7 +245,7 @@ fn a_snapshot_brings_compacted_segments_to_a_node_with_the_originals() {
 
 #[test]
 fn a_node_that_compacts_during_a_transfer_installs_the_snapshot() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         // The leader cannot compact, since it cannot archive.
         host.disk().fail(Fault::of(Call::Write).every().on(|path| path.starts_with("/cold")));
         let options = ReplicaOptions { archive: Some("/cold".into()), ..on_disk(&host) };
@@ -267,7 +267,7 @@ fn a_node_that_compacts_during_a_transfer_installs_the_snapshot() {
 
 #[test]
 fn a_corrupt_segment_stays_until_a_peer_has_sent_its_next_generation() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let with_peers = |host| {
             let mut options = on_disk(host);
             options.disk = options.disk.map(DiskOptions::with_repair);
@@ -305,7 +305,7 @@ fn a_corrupt_segment_stays_until_a_peer_has_sent_its_next_generation() {
 
 #[test]
 fn a_transfer_keeps_its_segments_while_they_are_compacted() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let (mut model, all) = forgetful(&host, on_disk(&host)).await;
         let snapshot = model.journal.log().checkpoint().await.expect("a checkpoint");
         let mut outgoing = model.journal.log().pieces().open(&snapshot).expect("its pieces");
@@ -319,7 +319,7 @@ fn a_transfer_keeps_its_segments_while_they_are_compacted() {
 
 #[test]
 fn a_backup_of_compacted_segments_is_restored() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let (mut model, _) = forgetful(&host, on_disk(&host)).await;
         compact(&host, &mut model).await;
         let backups = Backups::new("/backups");
@@ -338,7 +338,7 @@ fn a_backup_of_compacted_segments_is_restored() {
 
 #[test]
 fn an_unusable_archive_is_reported_at_the_start() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         host.disk().fail(Fault::of(Call::Open).every().on(|path| path.starts_with("/cold")));
         let options = ReplicaOptions { archive: Some("/cold".into()), ..on_disk(&host) };
         let journal = open(&host, options).await;
@@ -358,7 +358,7 @@ fn nothing_is_compacted_before_it_is_in_the_bucket() {
 }
 
 fn check_archive(is_bucket: bool) {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let bucket: Arc<dyn crate::Objects> =
             Arc::new(crate::DirectoryObjects::new(host.files(), "/cold"));
         let (dir, objects) =
@@ -399,7 +399,7 @@ fn check_archive(is_bucket: bool) {
 #[test]
 fn a_power_failure_during_a_compaction_leaves_a_history_that_is_compacted_later() {
     let (recording, entries, events, forgotten) =
-        catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
             let (mut model, all) = forgetful(&host, on_disk(&host)).await;
             host.disk().record();
             compact(&host, &mut model).await;
@@ -408,7 +408,7 @@ fn a_power_failure_during_a_compaction_leaves_a_history_that_is_compacted_later(
             (recording, model.journal.log().delivered(), model.events, all[0].payload.clone())
         });
     for state in CrashStates::new(recording, 1).random(1) {
-        catga_testkit::run(1, async |clock: Arc<VirtualHost>| {
+        catga_virtual_host::run(1, async |clock: Arc<VirtualHost>| {
             let host = VirtualHost::with_disk(1, state.disk);
             host.disk().set_sync_time(Duration::ZERO..=Duration::ZERO);
             let journal = open(&host, on_disk(&host)).await;

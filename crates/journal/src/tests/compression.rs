@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::Host;
-use catga_testkit::VirtualHost;
-use catga_testkit::disk::{Call, CrashStates, Fault};
+use catga_virtual_host::VirtualHost;
+use catga_virtual_host::disk::{Call, CrashStates, Fault};
 
 use super::compaction::{MINUTE, assert_verifies, catch_up, history, transfer};
 use super::model::{Model, machine, on_disk, open};
@@ -52,7 +52,7 @@ fn corrupt_newest_checkpoint(host: &VirtualHost) {
 
 #[test]
 fn an_idle_node_compresses_once_the_version_is_active_and_no_transfer_is_open() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let (mut model, older) = former(&host).await;
         host.advance(MINUTE).await;
         assert!(!compressed(&host).contains(&true));
@@ -77,7 +77,7 @@ fn an_idle_node_compresses_once_the_version_is_active_and_no_transfer_is_open() 
 
 #[test]
 fn a_full_disk_delays_the_compression_and_a_corrupt_segment_only_its_own() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let (mut model, _) = former(&host).await;
         host.disk().fail(Fault::of(Call::Write).every().error(std::io::ErrorKind::StorageFull));
         upgrade(&host, &mut model).await;
@@ -92,7 +92,7 @@ fn a_full_disk_delays_the_compression_and_a_corrupt_segment_only_its_own() {
 
 #[test]
 fn a_lasting_failure_degrades_the_replica_until_the_compression_succeeds() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let (mut model, _) = former(&host).await;
         let writes = Fault::of(Call::Write).every().os_error(13);
         host.disk().fail(writes.on(|path| path.starts_with("/data/history")));
@@ -109,7 +109,7 @@ fn a_lasting_failure_degrades_the_replica_until_the_compression_succeeds() {
 
 #[test]
 fn snapshots_pass_between_nodes_with_different_forms() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let ((mut model, older), hosts) = (former(&host).await, [machine(2), machine(3)]);
         let with_plain = open(&hosts[0], on_disk(&hosts[0])).await;
         catch_up(&model.journal, &with_plain);
@@ -144,7 +144,7 @@ fn snapshots_pass_between_nodes_with_different_forms() {
 #[test]
 fn a_peer_repairs_a_tail_or_a_segment_that_it_has_compressed() {
     for entries in [8, 40] {
-        catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
             let ((mut model, _), other) = (former(&host).await, machine(2));
             upgrade(&host, &mut model).await;
             let follower = open(&other, with_peers(&other)).await;
@@ -174,24 +174,25 @@ fn a_peer_repairs_a_tail_or_a_segment_that_it_has_compressed() {
 #[test]
 fn a_power_failure_loses_nothing_in_a_compression_or_after_a_fallback_into_a_block() {
     for falls_back in [false, true] {
-        let (recording, entries, events) = catga_testkit::run(1, async |host: Arc<VirtualHost>| {
-            let (mut model, _) = former(&host).await;
-            host.disk().record();
-            upgrade(&host, &mut model).await;
-            if falls_back {
-                host.crash().await;
-                corrupt_newest_checkpoint(&host);
+        let (recording, entries, events) =
+            catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
+                let (mut model, _) = former(&host).await;
                 host.disk().record();
-                let journal = open(&host, on_disk(&host)).await;
-                assert_eq!(journal.checkpoint().started_at.0, 9);
-                catch_up(&model.journal, &journal);
-                journal.log().checkpoint().await.expect("a checkpoint");
-            }
-            let recording = host.disk().recording().expect("it records");
-            (recording, model.journal.log().delivered(), model.events)
-        });
+                upgrade(&host, &mut model).await;
+                if falls_back {
+                    host.crash().await;
+                    corrupt_newest_checkpoint(&host);
+                    host.disk().record();
+                    let journal = open(&host, on_disk(&host)).await;
+                    assert_eq!(journal.checkpoint().started_at.0, 9);
+                    catch_up(&model.journal, &journal);
+                    journal.log().checkpoint().await.expect("a checkpoint");
+                }
+                let recording = host.disk().recording().expect("it records");
+                (recording, model.journal.log().delivered(), model.events)
+            });
         for state in CrashStates::new(recording, 1).random(1) {
-            catga_testkit::run(1, async |clock: Arc<VirtualHost>| {
+            catga_virtual_host::run(1, async |clock: Arc<VirtualHost>| {
                 let (host, after) =
                     (VirtualHost::with_disk(1, state.disk), (state.after, state.lost));
                 host.disk().set_sync_time(Duration::ZERO..=Duration::ZERO);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catga_host::Host;
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 
 use super::model::{Model, machine, on_disk, open, remove_all};
 use super::replica::options;
@@ -11,7 +11,7 @@ use crate::{Backups, Journal, Which, dump_history};
 
 #[test]
 fn reads_agree_with_the_model_over_checkpoints_compactions_and_restarts() {
-    catga_testkit::run(1, async |clock: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |clock: Arc<VirtualHost>| {
         let mut compactions = 0;
         for seed in 0..12 {
             let host = machine(seed);
@@ -43,7 +43,7 @@ fn reads_agree_with_the_model_over_checkpoints_compactions_and_restarts() {
 
 #[test]
 fn a_snapshot_of_a_replica_in_memory_has_its_marks() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let in_memory = async || open(&host, options().with_incarnation(7)).await;
         let mut model = Model::new(in_memory().await, 1).await;
         model.append(60).await;
@@ -58,7 +58,7 @@ fn a_snapshot_of_a_replica_in_memory_has_its_marks() {
 
 #[test]
 fn tools_leave_forgotten_events_out_before_any_compaction() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
         model.append(60).await;
         model.checkpoint().await;

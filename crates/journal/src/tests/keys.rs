@@ -5,7 +5,7 @@ use std::sync::Arc;
 use catga_core::{MessageId, Offset, SessionId};
 use catga_engine::{Effect, IdempotencyKey, InvalidEffect, Lookup, Verdict};
 use catga_host::{Host, Open};
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 
 use super::model::{DAY_MS, Model, on_disk, open, remove_all};
 use super::replica::options;
@@ -38,7 +38,7 @@ async fn commit(model: &mut Model, name: &str, retention_ms: u64) -> Offset {
 
 #[test]
 fn each_key_is_remembered_for_its_time_also_when_the_index_is_rebuilt() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = Model::of_first_version(open(&host, on_disk(&host)).await, 1).await;
         let former = commit(&mut model, "former", 7 * DAY_MS).await;
         model.raise_engine().await;
@@ -75,7 +75,7 @@ fn each_key_is_remembered_for_its_time_also_when_the_index_is_rebuilt() {
 
 #[test]
 fn merges_of_the_index_drop_expired_keys_and_no_others() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
         let month = commit(&mut model, "month", 30 * DAY_MS).await;
         for day in 0..16 {
@@ -96,7 +96,7 @@ fn merges_of_the_index_drop_expired_keys_and_no_others() {
 
 #[test]
 fn a_replica_in_memory_removes_expired_keys_and_ships_the_others() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let in_memory = async || open(&host, options().with_incarnation(7)).await;
         let mut model = Model::new(in_memory().await, 1).await;
         let week = commit(&mut model, "week", 7 * DAY_MS).await;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use catga_core::{Offset, RecordedEvent, SessionId, StreamName, Tag, Timestamp};
 use catga_engine::{Directive, ENGINE_VERSION, Effect, Entry, Verdict};
 use catga_host::Host;
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 
 use super::replica::options;
 use super::scripted::{ScriptedLog, scripted_replica_on};

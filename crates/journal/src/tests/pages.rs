@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use catga_core::{Offset, StreamName};
 use catga_host::Host;
-use catga_testkit::VirtualHost;
-use catga_testkit::disk::{Call, Fault};
+use catga_virtual_host::VirtualHost;
+use catga_virtual_host::disk::{Call, Fault};
 
 use super::replica::options;
 use super::scripted::{ScriptedLog, scripted_replica_on};
@@ -46,7 +46,7 @@ async fn on_disk(host: &Arc<VirtualHost>) -> Arc<Replica<ScriptedLog>> {
 
 #[test]
 fn pages_continue_across_checkpoints() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let passed = journal_4_pages_in_both_directions_agree(OnDisk(host)).await;
         passed.unwrap_or_else(|violation| panic!("{violation}"));
     });
@@ -69,7 +69,7 @@ async fn long_stream(journal: &dyn Journal, count: u64) {
 
 #[test]
 fn each_page_of_a_long_stream_passes_few_events() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         const EVENTS: u64 = 6_000;
         let journal = on_disk(&host).await;
         long_stream(&*journal, EVENTS).await;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset, SessionId};
 use catga_host::{Files, Host};
-use catga_testkit::VirtualHost;
-use catga_testkit::disk::{CrashStates, Recording};
+use catga_virtual_host::VirtualHost;
+use catga_virtual_host::disk::{CrashStates, Recording};
 
 use super::random_effects::random_effect;
 use super::replica::options;
@@ -164,7 +164,7 @@ fn staged(host: &Arc<VirtualHost>) -> Vec<PathBuf> {
 #[test]
 fn empty_replica_installs_a_snapshot() {
     for seed in 0..6 {
-        catga_testkit::run(seed, async |_| {
+        catga_virtual_host::run(seed, async |_| {
             let mut leader = Leader::new(seed, 1 + seed as usize).await;
             leader.commit(20).await;
             let host = machine(seed);
@@ -184,7 +184,7 @@ fn empty_replica_installs_a_snapshot() {
 #[test]
 fn lagging_replica_receives_only_missing_pieces() {
     for seed in 0..6 {
-        catga_testkit::run(seed, async |_| {
+        catga_virtual_host::run(seed, async |_| {
             let mut leader = Leader::new(seed, 4).await;
             let host = machine(seed);
             let follower = open(&host).await.expect("a new disk");
@@ -217,7 +217,7 @@ fn lagging_replica_receives_only_missing_pieces() {
 
 #[test]
 fn readers_continue_across_an_installed_snapshot() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let leader = Leader::new(1, 4).await;
         let host = machine(1);
         let follower = open(&host).await.expect("a new disk");
@@ -246,7 +246,7 @@ fn readers_continue_across_an_installed_snapshot() {
 #[test]
 fn older_checkpoint_does_not_replace_an_installed_snapshot() {
     for seed in 0..5 {
-        catga_testkit::run(seed, async |_| {
+        catga_virtual_host::run(seed, async |_| {
             let leader = Leader::new(seed, 3).await;
             let host = machine(seed);
             let follower = open(&host).await.expect("a new disk");
@@ -267,7 +267,7 @@ fn older_checkpoint_does_not_replace_an_installed_snapshot() {
 
 #[test]
 fn local_tables_are_kept_until_the_snapshot_is_installed() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let mut leader = Leader::new(1, 2).await;
         let host = machine(1);
         let follower = open(&host).await.expect("a new disk");
@@ -294,7 +294,7 @@ fn local_tables_are_kept_until_the_snapshot_is_installed() {
 
 #[test]
 fn snapshot_of_another_history_is_rejected() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let leader = Leader::new(1, 3).await;
         // Another incarnation of the journal.
         let host = machine(1);
@@ -318,7 +318,7 @@ fn snapshot_of_another_history_is_rejected() {
 
 #[test]
 fn installed_snapshot_can_be_sent_to_another_replica() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let first = Leader::new(1, 4).await;
         let host = machine(1);
         let second = open(&host).await.expect("a new disk");
@@ -341,7 +341,7 @@ fn installed_snapshot_can_be_sent_to_another_replica() {
 
 #[test]
 fn outgoing_snapshot_stays_readable_during_checkpoints() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let mut leader = Leader::new(1, 3).await;
         let (model, upto) = (leader.model().await, leader.snapshot.upto);
         let mut outgoing = leader.replica.log().pieces().open(&leader.snapshot).expect("open");

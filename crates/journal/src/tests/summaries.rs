@@ -6,7 +6,7 @@ use std::time::Duration;
 use catga_core::{Offset, Tag, Timestamp};
 use catga_engine::Effect;
 use catga_host::Host;
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 
 use super::model::{Model, open};
 use super::replica::options;
@@ -46,7 +46,7 @@ fn most_visited(journal: &dyn Journal, searches: &[(Search, Offset)]) -> usize {
 
 #[test]
 fn searches_visit_their_events_and_few_others_whatever_happens_to_the_files() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let options = || {
             options().with_incarnation(7).with_disk(DiskOptions::new(host.files(), "/data".into()))
         };

@@ -6,7 +6,7 @@ use catga_core::{
 };
 use catga_postgres::Postgres;
 use catga_servers::Postgres as Server;
-use catga_testkit::Wait;
+use catga_virtual_host::Wait;
 
 pub(crate) const SCHEMA: &str = "create table sales (sku text primary key, cents integer not null)";
 

@@ -4,7 +4,7 @@ use catga_redis::Redis;
 use catga_servers::Redis as Server;
 use catga_tape::Store;
 pub(crate) use catga_tape::conformance::{assert_unusable, record};
-use catga_testkit::Wait;
+use catga_virtual_host::Wait;
 
 /// Starts a server with these settings.
 pub(crate) fn server(settings: &[&str]) -> Server {

@@ -1,6 +1,6 @@
 use catga_servers::{Certificates, Port, Redis as Server};
 use catga_tape::StoreError;
-use catga_testkit::Wait;
+use catga_virtual_host::Wait;
 use futures_util::StreamExt;
 
 use crate::log::{assert_unusable, record, server, store};

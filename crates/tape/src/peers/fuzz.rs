@@ -53,7 +53,7 @@ async fn incarnation(store: &dyn Store) -> u64 {
 #[test]
 fn node_answers_any_request_and_goes_on() {
     catga_fuzz::target!(200, 512, |input: &[u8]| {
-        catga_testkit::run(1, async |host| {
+        catga_virtual_host::run(1, async |host| {
             let host = host as Arc<dyn Host>;
             let (server, name) = (Server::new(Arc::clone(&host), 1), NodeName::new("node1"));
             let (store, courier) = server.connect(&host, name.clone());

@@ -7,7 +7,7 @@ use catga_host::Host;
 use catga_journal::{AppendError, AppendRejection, Log};
 use catga_tape::StoreError;
 use catga_tape::simulated::Faults;
-use catga_testkit::run;
+use catga_virtual_host::run;
 use tokio::task::yield_now;
 
 use crate::cluster::{Cluster, ms, name, spawn, wait_until};

@@ -10,7 +10,7 @@ use catga_journal::conformance::Recorder;
 use catga_journal::{AppendError, Guarantees, Log, LogIndex, Role, Survives};
 use catga_tape::simulated::Server;
 use catga_tape::{Options, TapeLog};
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 use tokio::sync::oneshot;
 
 pub(crate) const fn ms(millis: u64) -> Duration {

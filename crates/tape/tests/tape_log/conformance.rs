@@ -9,7 +9,7 @@ use catga_journal::Log;
 use catga_journal::conformance::{Abilities, Finding, LogHarness, Recorder, log_faults, log_suite};
 use catga_tape::TapeLog;
 use catga_tape::simulated::Faults;
-use catga_testkit::run;
+use catga_virtual_host::run;
 
 use crate::cluster::{Cluster, ms, name};
 

@@ -3,7 +3,7 @@
 use catga_core::ReadLevel;
 use catga_host::Host;
 use catga_tape::Options;
-use catga_testkit::run;
+use catga_virtual_host::run;
 
 use crate::cluster::{ms, name};
 use crate::data_dirs::eager;

@@ -7,8 +7,8 @@ use catga_journal::segment::{FileKind, write_whole};
 use catga_journal::{Log, Survives};
 use catga_tape::Options;
 use catga_tape::simulated::Server;
-use catga_testkit::disk::Lost;
-use catga_testkit::run;
+use catga_virtual_host::disk::Lost;
+use catga_virtual_host::run;
 
 use crate::cluster::{ms, name};
 use crate::nodes::{Nodes, on_disk};

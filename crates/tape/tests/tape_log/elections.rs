@@ -2,7 +2,7 @@
 
 use catga_host::Host;
 use catga_journal::{Log, MembershipError};
-use catga_testkit::run;
+use catga_virtual_host::run;
 
 use crate::cluster::{Cluster, ms, name, spawn};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_host::Host;
 use catga_journal::LogIndex;
-use catga_testkit::run;
+use catga_virtual_host::run;
 
 use crate::cluster::{Cluster, name};
 

@@ -1,7 +1,7 @@
 //! A cut that removes the records by which a node would notice that the store has lost others.
 
 use catga_host::timeout;
-use catga_testkit::run;
+use catga_virtual_host::run;
 
 use crate::cluster::ms;
 use crate::nodes::{Nodes, on_disk};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_journal::{AppendError, Log};
 use catga_tape::simulated::Faults;
-use catga_testkit::run;
+use catga_virtual_host::run;
 
 use crate::cluster::{Cluster, ms, name, without_syncs};
 

@@ -9,7 +9,7 @@ use catga_host::Host;
 use catga_journal::{Journal, Role};
 use catga_tape::simulated::Server;
 use catga_tape::{Options, TapeNode};
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 
 use crate::cluster::{name, spawn, wait_until};
 

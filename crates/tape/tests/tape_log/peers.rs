@@ -10,7 +10,7 @@ use catga_host::BoxFuture;
 use catga_journal::{Log, MemberState, MembershipError, PeerError};
 use catga_tape::RequestHandler;
 use catga_tape::simulated::Faults;
-use catga_testkit::run;
+use catga_virtual_host::run;
 
 use crate::cluster::{Cluster, ms, name};
 

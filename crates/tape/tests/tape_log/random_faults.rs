@@ -10,7 +10,7 @@ use catga_journal::conformance::Recorder;
 use catga_journal::{AppendError, Delivered, Log, LogIndex};
 use catga_tape::TapeLog;
 use catga_tape::simulated::Faults;
-use catga_testkit::run;
+use catga_virtual_host::run;
 use futures_util::FutureExt;
 use tokio::sync::oneshot;
 

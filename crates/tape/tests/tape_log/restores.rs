@@ -6,7 +6,7 @@ use catga_core::{Fault, Offset};
 use catga_host::timeout;
 use catga_journal::{Backups, Which};
 use catga_tape::{DataDir, Options, back_up_stopped, restore};
-use catga_testkit::run;
+use catga_virtual_host::run;
 
 use crate::cluster::{ms, name};
 use crate::nodes::{Nodes, on_disk};

@@ -6,7 +6,7 @@ use catga_host::Host;
 use catga_journal::Log;
 use catga_tape::has_journal;
 use catga_tape::simulated::Faults;
-use catga_testkit::run;
+use catga_virtual_host::run;
 
 use crate::cluster::{Cluster, ms, name};
 

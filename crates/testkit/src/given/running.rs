@@ -6,7 +6,7 @@ use catga_core::{
 };
 
 use super::Given;
-use crate::blocking::block_on;
+use crate::block_on;
 use crate::encoded_event::reader;
 use crate::past::INCARNATION;
 use crate::then::Then;

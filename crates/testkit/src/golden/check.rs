@@ -2,13 +2,13 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::{EventMeta, Position, RecordedEvent, StreamName};
+use catga_virtual_host::START;
 
 use super::event_type::{EventType, Part};
 use super::fields::{FIELDS_MAX, describe, fields, unread};
 use super::files::{StoredEvents, new_file, read_all};
 use super::forms::missing;
 use super::{Golden, Sample};
-use crate::clock::START;
 use crate::value::Value;
 
 const ANSWERS: &str = "A recorded answer has no version: give a new field `#[serde(default)]`, and make any other \

@@ -210,7 +210,7 @@ fn read_all(bytes: Bytes, lengths: Vec<usize>) -> Vec<ReceivedMessage> {
         }
         messages
     };
-    catga_testkit::block_on(read)
+    catga_virtual_host::block_on(read)
 }
 
 fn messages() -> impl Strategy<Value = Vec<(usize, Vec<u8>)>> {

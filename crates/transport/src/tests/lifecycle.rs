@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_host::{BoxFuture, Connection, Files, Host, Listener, Task};
 use catga_journal::PeerError;
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 
 use super::network::TestNetwork;
 use super::node::{
@@ -312,7 +312,7 @@ async fn a_suspended_process_reads_its_input_before_it_reports_a_timeout() {
 #[test]
 fn a_seed_determines_the_whole_run() {
     let run = || {
-        catga_testkit::run(7, async |host| {
+        catga_virtual_host::run(7, async |host| {
             let net = TestNetwork::default();
             let (one, two) = connected_nodes(&net).await;
             let calls: Vec<_> = (0..300)

@@ -3,9 +3,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::{Host, timeout};
-use catga_testkit::disk::SimDisk;
-use catga_testkit::network::{NameService, SimNetwork};
-use catga_testkit::{Trace, VirtualHost};
+use catga_virtual_host::disk::SimDisk;
+use catga_virtual_host::network::{NameService, SimNetwork};
+use catga_virtual_host::{Trace, VirtualHost};
 
 use super::node::{SECOND, address, ms, options, test_peer};
 use crate::{LinkState, NodeId, PeerTransport, Peers, TransportOptions};

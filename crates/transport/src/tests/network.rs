@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use catga_host::{Accept, BoxFuture, Connection, Files, Host, Listener, Task};
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::sync::{Mutex as AsyncMutex, mpsc};

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::{BoxFuture, Deadlines, Host, timeout};
 use catga_journal::PeerError;
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 

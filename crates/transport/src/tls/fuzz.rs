@@ -3,8 +3,8 @@ use std::sync::Arc;
 
 use catga_fuzz::{Choices, allocated};
 use catga_host::{Files, Host, Open};
-use catga_testkit::VirtualHost;
-use catga_testkit::disk::SimDisk;
+use catga_virtual_host::VirtualHost;
+use catga_virtual_host::disk::SimDisk;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SanType};
 use tokio::runtime::Builder;
 

@@ -2,7 +2,7 @@ use std::path::Path;
 
 use catga_fuzz::{Choices, allocated, write_checksums};
 use catga_host::{Files, Open};
-use catga_testkit::disk::SimDisk;
+use catga_virtual_host::disk::SimDisk;
 use tokio::runtime::Builder;
 
 use super::messages::{Introduction, adopt, adopted, read_adopt, read_adopted};

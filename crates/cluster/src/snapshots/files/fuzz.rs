@@ -4,8 +4,8 @@ use std::sync::Arc;
 use catga_fuzz::{Choices, write_checksums};
 use catga_host::{Files, Host, Open};
 use catga_journal::{LogIndex, LogSnapshot};
-use catga_testkit::VirtualHost;
-use catga_testkit::disk::SimDisk;
+use catga_virtual_host::VirtualHost;
+use catga_virtual_host::disk::SimDisk;
 use openraft::SnapshotMeta;
 use tokio::runtime::Builder;
 

@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn directory_with_only_foreign_files_counts_as_new() {
-        catga_testkit::run(1, async |host| {
+        catga_virtual_host::run(1, async |host| {
             let host = host.clone() as Arc<dyn Host>;
             let files = host.files();
             let others = [
@@ -143,7 +143,7 @@ mod tests {
             "node1/identity",
             "node1/log/0000000000000001.log",
         ] {
-            catga_testkit::run(1, async |host| {
+            catga_virtual_host::run(1, async |host| {
                 let host = host.clone() as Arc<dyn Host>;
                 let files = host.files();
                 put(&*files, part).await;

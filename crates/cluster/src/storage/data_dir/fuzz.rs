@@ -3,7 +3,7 @@ use std::path::Path;
 use catga_core::NodeName;
 use catga_fuzz::{Choices, allocated, write_checksums};
 use catga_host::{Files, Open};
-use catga_testkit::disk::SimDisk;
+use catga_virtual_host::disk::SimDisk;
 use tokio::runtime::Builder;
 
 use super::Identity;

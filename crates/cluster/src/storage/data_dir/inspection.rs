@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn missing_log_is_reported() {
-        catga_testkit::run(1, async |host| {
+        catga_virtual_host::run(1, async |host| {
             let (files, host) = (host.files(), host.clone() as Arc<dyn Host>);
             let at = Path::new("/data");
             let corrupt = || {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_fuzz::{Choices, allocated, write_checksums};
 use catga_host::{Files, Open};
-use catga_testkit::disk::SimDisk;
+use catga_virtual_host::disk::SimDisk;
 use tokio::runtime::Builder;
 
 use super::footer::Footer;

@@ -3,7 +3,7 @@ use std::path::Path;
 use bytes::Bytes;
 use catga_fuzz::{Choices, CountingAllocator, allocated, write_checksums};
 use catga_host::{Files, Open};
-use catga_testkit::disk::SimDisk;
+use catga_virtual_host::disk::SimDisk;
 use tokio::runtime::Builder;
 
 use super::{

@@ -34,7 +34,7 @@ impl Fixture {
 
 #[test]
 fn stores_conform_unless_they_ignore_conditions() {
-    catga_testkit::run(1, async |host| {
+    catga_virtual_host::run(1, async |host| {
         assert_eq!(check_objects(&DirectoryObjects::new(host.files(), "/objects")).await, Ok(()));
         assert_eq!(check_objects(&Bucket::default()).await, Ok(()));
         let (bucket, backups) = Bucket::with_backups();
@@ -51,7 +51,7 @@ fn stores_conform_unless_they_ignore_conditions() {
 
 #[test]
 fn restore_downloads_once_reports_progress_and_finds_corruption() {
-    catga_testkit::run(1, async |host| {
+    catga_virtual_host::run(1, async |host| {
         let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
         fixture.append(100_000).await;
         let backup = fixture.back_up_after(0, &backups).await;
@@ -78,7 +78,7 @@ fn restore_downloads_once_reports_progress_and_finds_corruption() {
 
 #[test]
 fn restore_outlasts_an_outage_at_each_of_its_first_reads() {
-    catga_testkit::run(1, async |host| {
+    catga_virtual_host::run(1, async |host| {
         let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
         fixture.back_up_after(0, &backups).await;
         let last = fixture.back_up_after(1, &backups.clone().with_erased(list_of(&["ann"]))).await;
@@ -105,7 +105,7 @@ fn restore_outlasts_an_outage_at_each_of_its_first_reads() {
 
 #[test]
 fn backups_are_thinned_and_selected_with_few_requests() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let (mut fixture, (bucket, manual)) = (Fixture::new(1).await, Bucket::with_backups());
         let (files, thinned) = (fixture.files(), manual.clone().thinned());
         // Backup N is made N and a half hours after a midnight.
@@ -136,7 +136,7 @@ fn backups_are_thinned_and_selected_with_few_requests() {
 
 #[test]
 fn scheduled_backups_store_missing_and_refused_pieces_again() {
-    catga_testkit::run(1, async |host| {
+    catga_virtual_host::run(1, async |host| {
         let (mut fixture, files) = (Fixture::new(1).await, host.files());
         let bucket = Arc::new(DirectoryObjects::new(host.files(), "/bucket"));
         let backups = Backups::new("/bucket").in_objects(bucket.clone()).thinned();
@@ -159,7 +159,7 @@ fn scheduled_backups_store_missing_and_refused_pieces_again() {
 
 #[test]
 fn pieces_outlive_their_manifest_by_a_day() {
-    catga_testkit::run(1, async |host| {
+    catga_virtual_host::run(1, async |host| {
         let (mut fixture, (_, backups)) = (Fixture::new(1).await, Bucket::with_backups());
         let (files, backups) = (host.files(), backups.keep(1));
         fixture.back_up_after(0, &backups).await;
@@ -177,7 +177,7 @@ fn pieces_outlive_their_manifest_by_a_day() {
 #[test]
 fn stalled_backup_starts_over_after_others_have_overtaken_it() {
     for (part, keep) in [(".backup", 9), (".backup", 1), ("pieces/", 1), ("probe", 1)] {
-        catga_testkit::run(1, async |_| {
+        catga_virtual_host::run(1, async |_| {
             let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
             fixture.back_up_after(0, &backups).await;
             fixture.append(10).await;
@@ -197,7 +197,7 @@ fn stalled_backup_starts_over_after_others_have_overtaken_it() {
 
 #[test]
 fn lost_answers_and_outages_harm_no_backup() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
         bucket.state.lock().loses_answers = true;
         assert_eq!(fixture.back_up_after(0, &backups).await.number, 1);
@@ -214,7 +214,7 @@ fn lost_answers_and_outages_harm_no_backup() {
 
 #[test]
 fn racing_writers_lose_no_erased_person() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
         let with = |id| backups.clone().with_erased(list_of(&[id]));
         fixture.back_up_after(0, &backups).await;
@@ -239,7 +239,7 @@ fn racing_writers_lose_no_erased_person() {
 
 #[test]
 fn unreadable_manifest_keeps_all_pieces_and_degrades_the_replica() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
         fixture.back_up_after(0, &backups).await;
         let intact = bucket.get("00000001.backup", None).expect("the manifest");

@@ -6,7 +6,7 @@ use super::*;
 fn flipped_bit_is_reported_and_repaired_by_the_next_backup() {
     let mut healed = 0;
     for seed in 0..24 {
-        catga_testkit::run(seed, async |_| {
+        catga_virtual_host::run(seed, async |_| {
             let mut fixture = Fixture::new(3).await;
             fixture.back_up().await;
             let (effects, _) = effects_in_backup(&fixture.files());
@@ -38,7 +38,7 @@ fn flipped_bit_is_reported_and_repaired_by_the_next_backup() {
 #[test]
 fn no_backup_shares_a_piece_that_was_emptied() {
     for number in 0..3 {
-        catga_testkit::run(1, async |_| {
+        catga_virtual_host::run(1, async |_| {
             let mut fixture = Fixture::new(3).await;
             fixture.back_up().await;
             let pieces = fixture.pieces();
@@ -56,7 +56,7 @@ fn no_backup_shares_a_piece_that_was_emptied() {
 
 #[test]
 fn verification_reports_corrupt_missing_and_superfluous_files() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         fixture.back_up().await;
         let pieces: Vec<_> = fixture.pieces().into_iter().collect();
@@ -99,7 +99,7 @@ fn verification_reports_corrupt_missing_and_superfluous_files() {
 
 #[test]
 fn corrupt_manifest_does_not_hide_other_backups() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         let (first, _, third) =
             (fixture.back_up().await, fixture.back_up().await, fixture.back_up().await);
@@ -114,7 +114,7 @@ fn corrupt_manifest_does_not_hide_other_backups() {
 
 #[test]
 fn corrupt_segment_is_not_backed_up() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         fixture.replica.log().checkpoint().await.expect("a checkpoint");
         let segment = "/data/history/0000000000000001.history";
@@ -132,7 +132,7 @@ fn corrupt_segment_is_not_backed_up() {
 /// Also not in the padding.
 #[test]
 fn every_modified_byte_of_a_piece_is_detected() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         fixture.back_up().await;
         let is_tail = |path: &&PathBuf| path.extension().is_some_and(|it| it == "tail");

@@ -23,7 +23,7 @@ async fn write(dir: &Path) {
 
 #[test]
 fn golden_bucket_restores_also_as_a_directory() {
-    catga_testkit::run(1, async |host| {
+    catga_virtual_host::run(1, async |host| {
         let mut dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/bucket");
         if let Some(new) = std::env::var_os("GOLDEN_BUCKET") {
             dir = new.into();
@@ -48,7 +48,7 @@ fn golden_bucket_restores_also_as_a_directory() {
 /// `GOLDEN_STAMPS=DIR` writes the directory.
 #[test]
 fn golden_stamps_match_their_journal() {
-    catga_testkit::run(1, async |host| {
+    catga_virtual_host::run(1, async |host| {
         let mut dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/stamps");
         let disk: Arc<dyn Files> = Arc::new(Disk);
         if let Some(new) = std::env::var_os("GOLDEN_STAMPS") {

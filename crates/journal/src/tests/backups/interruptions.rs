@@ -6,7 +6,7 @@ use super::*;
 fn power_failure_leaves_only_complete_backups() {
     let mut found = [0; 3];
     for seed in 0..3 {
-        let (recording, entries, done) = catga_testkit::run(seed, async |_| {
+        let (recording, entries, done) = catga_virtual_host::run(seed, async |_| {
             let mut fixture = Fixture::new(seed).await;
             fixture.back_up().await;
             fixture.commit(25).await;
@@ -22,7 +22,7 @@ fn power_failure_leaves_only_complete_backups() {
             (fixture.host.disk().recording().expect("it records"), fixture.entries, [second, third])
         });
         for state in CrashStates::new(recording, seed).random(2) {
-            catga_testkit::run(seed, async |_| {
+            catga_virtual_host::run(seed, async |_| {
                 let after = (state.after, state.lost);
                 let host = machine(state.disk, seed);
                 let files: Arc<dyn Files> = host.files();
@@ -58,7 +58,7 @@ fn power_failure_leaves_only_complete_backups() {
 
 #[test]
 fn interrupted_backup_is_resumed() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         // Finds a state in which a power failure interrupted the backup near its end.
         let whole = Fixture::new(1).await.back_up().await;
@@ -86,7 +86,7 @@ fn interrupted_backup_is_resumed() {
 
 #[test]
 fn backup_fails_on_a_full_disk_and_resumes_later() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         fixture.replica.log().checkpoint().await.expect("a checkpoint");
         let disk = fixture.host.disk();
@@ -105,7 +105,7 @@ fn backup_fails_on_a_full_disk_and_resumes_later() {
 /// A backup needs a checkpoint, which waits for space on the node's own disk.
 #[test]
 fn backup_fails_while_no_checkpoint_can_be_written() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         let on_data = |path: &Path| path.starts_with("/data");
         fixture.host.disk().fail(Fault::of(Call::Write).every().on(on_data).os_error(28));
@@ -130,7 +130,7 @@ fn files_of_a_failed_sync_are_not_reused() {
         [(Call::Sync, false), (Call::SyncDir, false), (Call::Sync, true), (Call::SyncDir, true)]
     {
         for nth in 1..16 {
-            catga_testkit::run(nth, async |_| {
+            catga_virtual_host::run(nth, async |_| {
                 let mut fixture = Fixture::new(1).await;
                 if has_lists {
                     fixture.raise_engine().await;
@@ -158,7 +158,7 @@ fn files_of_a_failed_sync_are_not_reused() {
 
 #[test]
 fn failed_backups_do_not_pile_up() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let mut fixture = Fixture::new(1).await;
         let is_manifest = |path: &Path| {
             path.parent() == Some(Path::new(DIR)) && path.extension().is_some_and(|it| it == "new")
@@ -180,7 +180,7 @@ fn failed_backups_do_not_pile_up() {
 #[test]
 fn old_files_that_cannot_be_removed_degrade_the_replica() {
     for (extension, dir) in [("checkpoint", "/data"), ("backup", DIR)] {
-        catga_testkit::run(1, async |_| {
+        catga_virtual_host::run(1, async |_| {
             let mut fixture = Fixture::new(1).await;
             let is_stuck = move |path: &Path| path.extension().is_some_and(|it| it == extension);
             fixture.host.disk().fail(Fault::of(Call::Remove).every().on(is_stuck));

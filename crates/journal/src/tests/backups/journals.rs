@@ -5,7 +5,7 @@ use crate::tests::model::{self, Model};
 
 #[test]
 fn backups_of_another_journal_are_kept_and_reported() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
         fixture.back_up().await;
         fixture.back_up().await;
@@ -37,7 +37,7 @@ fn backups_of_another_journal_are_kept_and_reported() {
 
 #[test]
 fn stamps_differ_between_effects_and_outlast_checkpoints_and_compactions() {
-    catga_testkit::run(1, async |host| {
+    catga_virtual_host::run(1, async |host| {
         let mut model = Model::new(model::open(&host, model::on_disk(&host)).await, 1).await;
         model.append(60).await;
         let (journal, last) = (model.journal.clone(), model.journal.applied().get());
@@ -57,7 +57,7 @@ fn stamps_differ_between_effects_and_outlast_checkpoints_and_compactions() {
 
 #[test]
 fn a_list_of_erased_people_without_a_stamp_keeps_its_offset() {
-    catga_testkit::run(1, async |host| {
+    catga_virtual_host::run(1, async |host| {
         let mut model = Model::new(model::open(&host, model::on_disk(&host)).await, 1).await;
         model.append(5).await;
         let (incarnation, last) = (model.journal.incarnation(), model.journal.applied().get());

@@ -14,7 +14,7 @@ async fn with_one_segment(seed: u64) -> Fixture {
 
 #[test]
 fn growing_segment_is_sent_in_ranges_and_its_list_stays_short() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let mut fixture = with_one_segment(1).await;
         open_session(&*fixture.replica, 1).await.expect("a session");
         fixture.raise_engine().await;
@@ -40,7 +40,7 @@ fn growing_segment_is_sent_in_ranges_and_its_list_stays_short() {
 
 #[test]
 fn both_formats_share_a_directory_and_attached_files_need_the_new_one() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let mut fixture = Fixture::new(1).await;
         let mut view = noise(&mut fixture.random, 1_000_000);
         let with =
@@ -67,7 +67,7 @@ fn both_formats_share_a_directory_and_attached_files_need_the_new_one() {
 
 #[test]
 fn corrupt_piece_is_repaired_in_its_turn_and_a_missing_one_at_once() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let mut fixture = with_one_segment(1).await;
         open_session(&*fixture.replica, 1).await.expect("a session");
         fixture.raise_engine().await;
@@ -89,7 +89,7 @@ fn corrupt_piece_is_repaired_in_its_turn_and_a_missing_one_at_once() {
 
 #[test]
 fn compressed_segment_replaces_the_plain_one() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let mut fixture = Fixture::new(1).await;
         let mut effect = fixture.next_effect();
         effect.events[0].payload = vec![b'a'; 200_000].into();

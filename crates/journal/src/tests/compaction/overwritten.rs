@@ -87,7 +87,7 @@ async fn writes(journal: &Scripted, offset: u64) -> Vec<String> {
 
 #[test]
 fn overwritten_writes_go_and_a_backup_of_the_rest_rebuilds_the_index() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = churned(&host).await;
         let (expected, before) = (records(&model.journal).await, sealed(&model.journal).await);
         settle(&host, &mut model).await;
@@ -109,7 +109,7 @@ fn overwritten_writes_go_and_a_backup_of_the_rest_rebuilds_the_index() {
 
 #[test]
 fn a_compaction_keeps_what_readers_need() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
         model.readers.needs_answer = |effect| effect.answer.bytes() == b"cause";
         model.readers.label = |write| match write.key.as_str() {
@@ -140,7 +140,7 @@ fn a_compaction_keeps_what_readers_need() {
 
 #[test]
 fn old_answers_alone_are_worth_a_compaction() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
         for number in 0..30 {
             let answer = RecordedAnswer::Reply(vec![7_u8; 200].into());
@@ -157,7 +157,7 @@ fn old_answers_alone_are_worth_a_compaction() {
 
 #[test]
 fn writes_stay_until_engine_version_6_and_a_node_may_skip_both_kinds_of_plans() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = Model::of_first_version(open(&host, on_disk(&host)).await, 1).await;
         let directive = Some(Directive::RaiseEngine { to: FORGETS_EVENTS });
         let effect = Effect { directive, ..model.effect() };
@@ -186,7 +186,7 @@ fn writes_stay_until_engine_version_6_and_a_node_may_skip_both_kinds_of_plans() 
 
 #[test]
 fn a_snapshot_brings_merged_segments() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = churned(&host).await;
         let (other, follower) = follower_of(&model).await;
         churn(&mut model).await;
@@ -200,7 +200,7 @@ fn a_snapshot_brings_merged_segments() {
 
 #[test]
 fn a_node_keeps_its_merged_segments_if_a_snapshot_has_their_parts() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let (mut model, other) = (churned(&host).await, machine(2));
         // The sender cannot compact, since it cannot archive.
         other.disk().fail(Fault::of(Call::Write).every().on(|path| path.starts_with("/cold")));
@@ -223,7 +223,7 @@ fn a_node_keeps_its_merged_segments_if_a_snapshot_has_their_parts() {
 
 #[test]
 fn a_peer_repairs_a_segment_that_it_has_merged_into_another() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = churned(&host).await;
         let (other, follower) = follower_of(&model).await;
         let corrupt = sealed(&follower).await[1];
@@ -246,7 +246,7 @@ fn a_peer_repairs_a_segment_that_it_has_merged_into_another() {
 
 #[test]
 fn the_archive_has_each_effect_of_a_merged_segment_once() {
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let options = ReplicaOptions { archive: Some("/cold".into()), ..on_disk(&host) };
         let mut model = Model::new(open(&host, options).await, 1).await;
         for _ in 0..2 {
@@ -267,7 +267,7 @@ fn the_archive_has_each_effect_of_a_merged_segment_once() {
 #[test]
 fn after_a_power_failure_during_a_merge_both_checkpoints_rebuild_their_indexes() {
     let (recording, entries, expected, merged) =
-        catga_testkit::run(1, async |host: Arc<VirtualHost>| {
+        catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
             let mut model = churned(&host).await;
             compact(&host, &mut model).await;
             // No checkpoint has this write, for which the merge removes an earlier one.
@@ -280,7 +280,7 @@ fn after_a_power_failure_during_a_merge_both_checkpoints_rebuild_their_indexes()
             (recording, journal.log().delivered(), records(journal).await, sealed(journal).await)
         });
     for (number, state) in CrashStates::new(recording, 1).random(1).enumerate() {
-        catga_testkit::run(1, async |clock: Arc<VirtualHost>| {
+        catga_virtual_host::run(1, async |clock: Arc<VirtualHost>| {
             let (host, after) = (VirtualHost::with_disk(1, state.disk), (state.after, state.lost));
             host.disk().set_sync_time(Duration::ZERO..=Duration::ZERO);
             let mut checkpoints = host.files().list("/data".as_ref()).expect("listed");
@@ -360,12 +360,12 @@ async fn expect_golden(host: &Arc<VirtualHost>, dir: &Path) {
 fn merged_segments_and_plans_of_this_build_are_readable() {
     let temporary = tempfile::tempdir().expect("a directory");
     let dir = std::env::var_os("GOLDEN").map_or(temporary.path().to_owned(), PathBuf::from);
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| write_golden(&host, &dir).await);
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| expect_golden(&host, &dir).await);
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| write_golden(&host, &dir).await);
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| expect_golden(&host, &dir).await);
 }
 
 #[test]
 fn merged_segments_and_plans_of_an_earlier_release_are_readable() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/merged-segments");
-    catga_testkit::run(1, async |host: Arc<VirtualHost>| expect_golden(&host, &dir).await);
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| expect_golden(&host, &dir).await);
 }

@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn interrupted_transfer_is_resumed() {
     for seed in 0..6 {
-        catga_testkit::run(seed, async |_| {
+        catga_virtual_host::run(seed, async |_| {
             let leader = Leader::new(seed, 3).await;
             let host = machine(seed);
             let follower = open(&host).await.expect("a new disk");
@@ -34,7 +34,7 @@ fn interrupted_transfer_is_resumed() {
 #[test]
 fn new_leader_continues_an_interrupted_transfer() {
     for seed in 0..6 {
-        catga_testkit::run(seed, async |_| {
+        catga_virtual_host::run(seed, async |_| {
             let leader = Leader::new(seed, 4).await;
             // Another node with the same history in other batches, and some more effects.
             let mut other = Leader::new(seed, 0).await;
@@ -64,7 +64,7 @@ async fn ship_all_from(leader: &Leader, follower: &Replica<ScriptedLog>, source:
 #[test]
 fn corrupt_parts_are_requested_again() {
     for seed in 0..10 {
-        catga_testkit::run(seed, async |_| {
+        catga_virtual_host::run(seed, async |_| {
             let leader = Leader::new(seed, 3).await;
             let host = machine(seed);
             let follower = open(&host).await.expect("a new disk");
@@ -88,7 +88,7 @@ fn corrupt_parts_are_requested_again() {
 
 #[test]
 fn transfer_fails_after_repeated_corruption() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let leader = Leader::new(1, 3).await;
         let host = machine(1);
         let follower = open(&host).await.expect("a new disk");
@@ -114,7 +114,7 @@ fn power_failure_during_install_leaves_the_old_or_the_new_state() {
             recorded(seed);
         let states = CrashStates::new(recording, seed).random(2);
         for state in states {
-            catga_testkit::run(seed, async |_| {
+            catga_virtual_host::run(seed, async |_| {
                 let host = VirtualHost::with_disk(seed, state.disk);
                 host.disk().set_sync_time(Duration::ZERO..=Duration::ZERO);
                 let after = (state.after, state.lost);
@@ -163,7 +163,7 @@ struct Recorded {
 }
 
 fn recorded(seed: u64) -> Recorded {
-    catga_testkit::run(seed, async |_| {
+    catga_virtual_host::run(seed, async |_| {
         let leader = leader(seed).await;
         let host = machine(seed);
         let follower = open(&host).await.expect("a new disk");
@@ -185,7 +185,7 @@ fn recorded(seed: u64) -> Recorded {
 
 #[test]
 fn a_segment_that_is_found_corrupt_during_the_transfer_awaits_its_repair() {
-    catga_testkit::run(1, async |_| {
+    catga_virtual_host::run(1, async |_| {
         let (mut leader, host) = (Leader::new(1, 4).await, machine(1));
         let mut options = options_on(&host);
         options.disk = options.disk.map(DiskOptions::with_repair);

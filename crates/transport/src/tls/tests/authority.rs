@@ -8,7 +8,7 @@ use catga_core::NodeName;
 use catga_host::{Deadlines, Files, Host, Open};
 use catga_servers::Ca;
 pub(super) use catga_servers::Issued;
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 
 use super::super::{Credentials, Tls, TlsError, certificate_name};
 use crate::TransportOptions;

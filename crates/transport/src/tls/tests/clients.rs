@@ -103,7 +103,7 @@ async fn a_certificate_must_name_exactly_one_node() {
             let stream =
                 client.connect(unused_server_name(), here).await.expect("a valid TLS certificate");
             let context =
-                super::authority::context_on(catga_testkit::VirtualHost::new(1), options(1));
+                super::authority::context_on(catga_virtual_host::VirtualHost::new(1), options(1));
             connector::establish(&context, Connection::new(stream), "node2:1").await
         };
         let accept = inbound_connection::establish(&node, Connection::new(there), false);
@@ -116,7 +116,7 @@ async fn a_certificate_must_name_exactly_one_node() {
 }
 
 async fn node(net: &TestNetwork, ca: &Authority) -> Node {
-    let own = catga_testkit::VirtualHost::new(1);
+    let own = catga_virtual_host::VirtualHost::new(1);
     let credentials = credentials(&own, &[ca], &ca.issue("n1"), (CLUSTER, "n1")).await;
     Node::on(net, own, options(1).with_tls(credentials.expect("consistent files")))
 }

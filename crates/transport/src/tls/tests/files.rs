@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use catga_core::NodeName;
 use catga_host::Host;
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 
 use super::super::{Credentials, certificate_name};
 use super::authority::{Authority, CLUSTER, Issued, credentials, tls, write_file, write_files};

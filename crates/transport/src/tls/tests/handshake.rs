@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use catga_host::{Connection, timeout};
-use catga_testkit::VirtualHost;
+use catga_virtual_host::VirtualHost;
 
 use super::authority::{Authority, CLUSTER, context, context_as, context_on, credentials};
 use crate::context::TransportContext;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use catga_core::SessionId;
 use catga_fuzz::{Choices, allocated, write_checksums};
 use catga_host::{Disk, Files, Open};
-use catga_testkit::disk::SimDisk;
+use catga_virtual_host::disk::SimDisk;
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 

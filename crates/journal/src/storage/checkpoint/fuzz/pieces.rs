@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use catga_fuzz::{Choices, allocated};
 use catga_host::{Files, Open};
-use catga_testkit::disk::SimDisk;
+use catga_virtual_host::disk::SimDisk;
 
 use super::super::manifest::Piece;
 use super::super::{CheckpointStore, Manifest, OutgoingPieces, Staging};

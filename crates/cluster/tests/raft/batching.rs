@@ -1,0 +1,132 @@
+//! An entry waits for the callers that were just answered, but only while that fills it.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_cluster::{DataOptions, SingleNodeLog, open_single_node};
+use catga_core::{AttemptId, MessageId, NodeName, SessionId};
+use catga_engine::{Directive, Effect, Verdict};
+use catga_host::Host;
+use catga_journal::failpoints::{Failpoint, activate};
+use catga_journal::{Journal, Replica};
+use catga_virtual_host::VirtualHost;
+use futures_util::future::join_all;
+
+use crate::support::ms;
+
+/// A single node whose syncs take 4 ms.
+struct Node {
+    host: Arc<VirtualHost>,
+    journal: Arc<Replica<SingleNodeLog>>,
+    session: SessionId,
+    sequence: Cell<u64>,
+}
+
+/// The index of an effect's entry, and how long the effect waited for it.
+type Batched = (u64, Duration);
+
+impl Node {
+    async fn start(host: Arc<VirtualHost>) -> Self {
+        host.disk().set_sync_time(ms(4)..=ms(4));
+        let mut options = DataOptions::new(NodeName::new("node1"), "/data");
+        options.storage.segment_bytes = 1 << 20;
+        // So that effects wait for nothing else than other callers.
+        options.replica.appends_in_flight_max = 1024;
+        let journal = open_single_node(host.clone(), options).await.expect("a new node").replica;
+        journal.time_entries();
+        let mut effect = Effect::new(MessageId::new(SessionId(0), 1), AttemptId::default());
+        effect.directive = Some(Directive::OpenSession { node: "test".to_owned(), nonce: 1 });
+        let verdict = journal.commit(effect).await.expect("committed").verdict;
+        let Verdict::Counted { offset } = verdict else { panic!("{verdict:?}") };
+        Self { host, journal, session: SessionId(offset.0), sequence: Cell::new(1) }
+    }
+
+    async fn commit_after(&self, delay: Duration) -> Batched {
+        if !delay.is_zero() {
+            self.host.sleep(delay).await;
+        }
+        let message = MessageId::new(self.session, self.sequence.replace(self.sequence.get() + 1));
+        let effect = Effect::new(message, AttemptId { message, term: 1, sequence: 1 });
+        let start = self.host.now();
+        let times = self.journal.commit(effect).await.expect("committed").times.expect("timed");
+        (times.index.index, times.appended - start)
+    }
+
+    /// Commits `count` effects one after the other, each `delay` after the last answer.
+    async fn closed_loop(&self, count: usize, delay: Duration) -> Vec<Batched> {
+        let mut all = Vec::new();
+        for _ in 0..count {
+            all.push(self.commit_after(delay).await);
+        }
+        all
+    }
+}
+
+fn count_delayed(effects: &[Batched]) -> usize {
+    effects.iter().filter(|(_, waited)| !waited.is_zero()).count()
+}
+
+#[test]
+fn callers_that_return_at_different_times_share_an_entry() {
+    catga_virtual_host::run(1, async |host| {
+        let node = Node::start(host).await;
+        let callers = (0..16).map(|caller| node.closed_loop(80, ms(caller % 2)));
+        let effects = join_all(callers).await;
+        // The first wait expires, and the next follows after a pause.
+        let later = effects.iter().flat_map(|of_caller| &of_caller[40..]);
+        let entries: BTreeSet<_> = later.map(|(index, _)| index).collect();
+        // Without the wait each half has its own entries, 80 in all.
+        assert!(entries.len() <= 50, "{} entries", entries.len());
+        // The entry leaves with the last caller, and not when its timer ends.
+        assert!(count_delayed(&effects[15][40..]) <= 10, "{:?}", effects[15]);
+    });
+}
+
+#[test]
+fn few_callers_never_wait() {
+    for callers in 1..=3 {
+        catga_virtual_host::run(1, async |host| {
+            let node = Node::start(host).await;
+            let callers = (0..callers).map(|caller| node.closed_loop(20, ms(caller % 2)));
+            assert_eq!(count_delayed(&join_all(callers).await.concat()), 0);
+        });
+    }
+}
+
+#[test]
+fn single_caller_waits_once_after_the_others_have_left() {
+    catga_virtual_host::run(1, async |host| {
+        let node = Node::start(host).await;
+        join_all((0..16).map(|_| node.closed_loop(3, ms(0)))).await;
+        let alone = node.closed_loop(60, ms(0)).await;
+        assert!(alone[0].1 <= ms(3), "{alone:?}");
+        assert_eq!(count_delayed(&alone[1..]), 0);
+    });
+}
+
+/// The percentage of effects that wait when they arrive at random, about two in a millisecond.
+fn delayed_in_open_loop() -> usize {
+    const EFFECTS: usize = 4000;
+    catga_virtual_host::run(1, async |host| {
+        let node = Node::start(host).await;
+        let mut rng = fastrand::Rng::with_seed(1);
+        let effects = (0..EFFECTS).map(|_| node.commit_after(ms(rng.u64(1..2000))));
+        count_delayed(&join_all(effects).await) * 100 / EFFECTS
+    })
+}
+
+#[test]
+fn open_loop_hardly_waits() {
+    let delayed = delayed_in_open_loop();
+    assert!(delayed <= 3, "{delayed} %");
+}
+
+#[test]
+fn wait_that_is_never_given_up_is_detected() {
+    activate(Some(Failpoint::WaitNeverGivenUp));
+    let delayed = delayed_in_open_loop();
+    activate(None);
+    assert!(delayed > 20, "{delayed} %");
+}

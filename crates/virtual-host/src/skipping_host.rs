@@ -1,0 +1,121 @@
+//! The real machine with clocks that a test can advance.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_host::{BoxFuture, Connection, Files, Host, Listener, Task, TokioHost};
+use tokio::sync::watch;
+
+/// With [real costs](SkippingHost::with_real_costs), shorter sleeps take their real time.
+const SKIPPED_SLEEP_MIN: Duration = Duration::from_secs(2);
+
+/// The real machine with clocks that a test can advance. It is for tests with real sockets, in which the paused time
+/// of tokio would jump while a socket is busy. Clones share their clocks.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use catga_host::Host;
+/// use catga_virtual_host::SkippingHost;
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() {
+/// let host = SkippingHost::current();
+/// let an_hour = host.sleep(Duration::from_secs(3600));
+/// host.skip(Duration::from_secs(3600));
+/// an_hour.await; // at once
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct SkippingHost {
+    real: Arc<dyn Host>,
+    skipped: watch::Sender<Duration>,
+    has_real_costs: bool,
+}
+
+impl SkippingHost {
+    /// The machine of the current runtime. It gives a node no [thread](Host::thread) of its own.
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    pub fn current() -> Self {
+        let (real, skipped) = (Arc::new(TokioHost::current()), watch::Sender::default());
+        Self { real, skipped, has_real_costs: false }
+    }
+
+    /// Keeps the performance of the real host, for benchmarks. A node gets the same threads with the same priorities,
+    /// and sleeps below two seconds are not skipped.
+    #[must_use]
+    pub fn with_real_costs(self) -> Self {
+        Self { has_real_costs: true, ..self }
+    }
+
+    /// Advances the clocks by `time`. A command in flight may miss its deadline.
+    pub fn skip(&self, time: Duration) {
+        self.skipped.send_modify(|skipped| *skipped += time);
+    }
+}
+
+impl Host for SkippingHost {
+    fn spawn(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Task {
+        self.real.spawn(name, task)
+    }
+
+    fn spawn_thread(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Task {
+        self.real.spawn_thread(name, task)
+    }
+
+    fn spawn_behind(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Task {
+        match self.has_real_costs {
+            true => self.real.spawn_behind(name, task),
+            false => self.real.spawn_thread(name, task),
+        }
+    }
+
+    fn thread(&self, name: &'static str) -> Option<Arc<dyn Host>> {
+        let real = self.has_real_costs.then(|| self.real.thread(name))??;
+        Some(Arc::new(Self { real, ..self.clone() }))
+    }
+
+    fn now(&self) -> Duration {
+        self.real.now() + *self.skipped.borrow()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.real.wall_ms() + self.skipped.borrow().as_millis() as u64
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        if self.has_real_costs && duration < SKIPPED_SLEEP_MIN {
+            return self.real.sleep(duration);
+        }
+        let (host, mut skips) = (self.clone(), self.skipped.subscribe());
+        let until = self.now().saturating_add(duration);
+        Box::pin(async move {
+            while let Some(left) = until.checked_sub(host.now()) {
+                tokio::select! {
+                    () = host.real.sleep(left) => return,
+                    _ = skips.changed() => {}
+                }
+            }
+        })
+    }
+
+    fn random(&self) -> u64 {
+        self.real.random()
+    }
+
+    fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Listener>> {
+        self.real.listen(address)
+    }
+
+    fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Connection>> {
+        self.real.connect(address)
+    }
+
+    fn files(&self) -> Arc<dyn Files> {
+        self.real.files()
+    }
+}
