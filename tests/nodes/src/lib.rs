@@ -4,6 +4,7 @@ mod answers;
 pub mod certificates;
 mod cluster;
 mod files;
+pub mod ledger;
 mod shared_backend;
 pub mod shared_log;
 pub mod shop;

@@ -1,9 +1,5 @@
 //! Outboxes and inboxes with brokers that are killed.
 
-#[allow(dead_code, reason = "the tests with a broker in memory use the rest")]
-#[path = "../../../nodes/tests/node/bridges/ledger.rs"]
-mod ledger;
-
 mod cloud_events;
 mod kafka;
 mod nats;
@@ -11,3 +7,5 @@ mod nats_faults;
 mod own_database;
 mod rabbitmq;
 mod relay;
+
+use catga_tests::ledger;

@@ -3,8 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 
 use catga::prelude::*;
-
-use crate::bridges::ledger::{Booked, ledger};
+use catga_tests::ledger::{Booked, ledger};
 
 struct Notes;
 

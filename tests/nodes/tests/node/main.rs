@@ -1,37 +1,36 @@
-//! What a service can use, on whole nodes: commands, queries, projections, subscribers, jobs and bridges.
+//! Whole nodes: commands, queries, guards, the history, outside calls, the lifecycle and data of earlier releases.
 //!
-//! The modules are one program, because each program compiles the generic code of a node again.
+//! The programs `views` and `sagas` have the other features. There are only three, because each program compiles the
+//! generic code of a node again. A fixture that two of them need belongs to the library of this package.
 
 mod attempts;
-mod checkpoints;
 mod command_versions;
 mod commands;
 mod defaults;
 mod downgrades;
 mod durable;
 mod error_texts;
+mod file_modes;
 mod foreign_errors;
 mod former_names;
+mod golden;
 mod guards;
 mod handler_kinds;
 mod history;
 mod hot_streams;
 mod hot_tags;
 mod ignored_fields;
-mod incomplete_guards;
 mod index_names;
-mod large_views;
 mod layers;
 mod lifecycle;
 mod metadata;
 mod misspelt_tags;
-mod node_subscribers;
 mod one_stream;
 mod outages;
-mod outside_writes;
+mod outside;
 mod personal_data;
-mod projections;
 mod queries;
+mod read_back;
 mod renamed_rejections;
 mod renamed_routes;
 mod restarts;
@@ -39,21 +38,7 @@ mod sessions;
 mod stalls;
 mod startup;
 mod stream_tenants;
-mod subscriber_tx;
-mod subscribers;
-mod table_statements;
-mod tables;
 mod undeclared_changes;
 mod unguarded_states;
 mod unique_values;
-mod unknown_events;
-mod view_copies;
 mod void_guards;
-
-mod agenda;
-mod bridges;
-mod file_modes;
-mod golden;
-mod outside;
-mod read_back;
-mod sagas;

@@ -12,8 +12,7 @@ use catga::bridges::{Inbox, MemoryBroker, Outbox};
 use catga::prelude::*;
 use catga::{DataDir, RootKeys};
 use catga_tests::copy_dir;
-
-use crate::bridges::ledger::*;
+use catga_tests::ledger::*;
 
 /// Encrypts the bodies of dead letters.
 const ROOT_KEY: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";

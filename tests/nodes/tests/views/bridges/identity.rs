@@ -3,9 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use catga::bridges::{BrokerMessage, Inbox, MemoryBroker};
+use catga_tests::ledger::*;
 use serde_json::json;
-
-use crate::bridges::ledger::*;
 
 /// Returns the numbers that `messages` book, and the errors of their dead letters.
 fn take(messages: Vec<BrokerMessage>) -> (Vec<u64>, Vec<String>) {

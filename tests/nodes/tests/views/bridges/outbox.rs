@@ -10,10 +10,9 @@ use catga::prelude::*;
 use catga::tools::{Which, restore_on};
 use catga::{Past, Personal, RootKeys, SubscriberState, TraceContext};
 use catga_broker::{Destination, PublishError, Publisher, Unavailable};
+use catga_tests::ledger::*;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-
-use crate::bridges::ledger::*;
 
 pub(crate) const TRACE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 

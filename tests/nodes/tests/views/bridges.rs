@@ -4,7 +4,6 @@ mod failover;
 mod golden;
 mod identity;
 mod inbox;
-pub(crate) mod ledger;
 mod outbox;
 mod privacy;
 mod real_logs;

@@ -10,44 +10,55 @@ use catga::prelude::*;
 use catga::{Builder, DeadLetter, FaultCode, ReadLevel, SubscriberStatus};
 
 /// The name of the outbox of each test.
-pub(crate) const OUT: &str = "out";
+pub const OUT: &str = "out";
 /// The name of the inbox of each test.
-pub(crate) const IN: &str = "in";
+pub const IN: &str = "in";
 
 /// The handler rejects the number zero, and fails for the note `fail` until it is repaired. It never
 /// finishes `hang`, and has a retryable fault for `busy` and a permanent one for `erased`.
-#[derive(Command, Clone, Serialize, Deserialize)]
+#[derive(Command, Clone, Debug, Serialize, Deserialize)]
 #[command(name = "ledger.book", error = Zero)]
-pub(crate) struct Book {
-    pub(crate) account: String,
-    pub(crate) number: u64,
+pub struct Book {
+    /// The key of the stream.
+    pub account: String,
+    /// The number to record.
+    pub number: u64,
+    /// Selects how the handler fails. Any other text is only recorded.
     #[serde(default)]
-    pub(crate) note: String,
+    pub note: String,
 }
 
 /// A saga that books.
-#[derive(Command, Serialize, Deserialize)]
+#[derive(Command, Debug, Serialize, Deserialize)]
 #[command(name = "ledger.transfer", error = Zero)]
-pub(crate) struct Transfer {
-    pub(crate) number: u64,
+pub struct Transfer {
+    /// The number to record in the account `a`.
+    pub number: u64,
 }
 
+/// The rejection of [`Book`] and [`Transfer`].
 #[derive(DomainError, Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
-pub(crate) enum Zero {
+pub enum Zero {
+    /// The number is zero.
     #[error("zero is not booked")]
     Zero,
 }
 
-#[derive(Event, Serialize, Deserialize)]
+/// The event of [`Book`].
+#[derive(Event, Debug, Serialize, Deserialize)]
 #[event(name = "ledger.booked", stream = Account, key = account)]
-pub(crate) struct Booked {
-    pub(crate) account: String,
-    pub(crate) number: u64,
-    pub(crate) note: String,
+pub struct Booked {
+    /// The key of the stream.
+    pub account: String,
+    /// The recorded number.
+    pub number: u64,
+    /// The note of the command.
+    pub note: String,
 }
 
-#[derive(Clone, Default)]
-pub(crate) struct Account;
+/// The stream of [`Booked`], without a state.
+#[derive(Clone, Debug, Default)]
+pub struct Account;
 
 #[aggregate(name = "account")]
 impl Account {
@@ -105,21 +116,24 @@ impl Ledger {
     }
 }
 
-pub(crate) fn ledger() -> Builder {
+/// A node with the service, which is never repaired.
+pub fn ledger() -> Builder {
     repairable(&Arc::default())
 }
 
-pub(crate) fn repairable(is_repaired: &Arc<AtomicBool>) -> Builder {
+/// A node with the service. Its handler accepts the note `fail` once `is_repaired` is set.
+pub fn repairable(is_repaired: &Arc<AtomicBool>) -> Builder {
     let is_repaired = is_repaired.clone();
     Catga::builder().service(|n| Ledger { numbers: n.projection(), is_repaired })
 }
 
-pub(crate) fn book(account: &str, number: u64) -> Book {
+/// A command without a note.
+pub fn book(account: &str, number: u64) -> Book {
     Book { account: account.to_owned(), number, note: String::new() }
 }
 
 /// A message without a type.
-pub(crate) fn message(id: &str, body: &impl Serialize) -> BrokerMessage {
+pub fn message(id: &str, body: &impl Serialize) -> BrokerMessage {
     let mut message = BrokerMessage::default();
     message.id = Some(id.to_owned());
     message.set_json(body).expect("JSON");
@@ -127,25 +141,27 @@ pub(crate) fn message(id: &str, body: &impl Serialize) -> BrokerMessage {
 }
 
 /// The numbers in the bodies of `messages`.
-pub(crate) fn numbers_of(messages: &[BrokerMessage]) -> Vec<u64> {
+pub fn numbers_of(messages: &[BrokerMessage]) -> Vec<u64> {
     messages.iter().map(|message| message.json::<Booked>().expect("an event").number).collect()
 }
 
 /// The numbers that have counted, in that order.
-pub(crate) async fn numbers(node: &Node) -> Vec<u64> {
+pub async fn numbers(node: &Node) -> Vec<u64> {
     node.ask(GetNumbers {}).level(ReadLevel::Linearizable).await.expect("the numbers")
 }
 
-pub(crate) fn status(node: &Node, name: &str) -> SubscriberStatus {
+/// The status of the bridge `name`.
+pub fn status(node: &Node, name: &str) -> SubscriberStatus {
     node.subscribers().into_iter().find(|status| status.name == name).expect("a bridge")
 }
 
-pub(crate) fn is_degraded_by(node: &Node, text: &str) -> bool {
+/// True if a warning in the health of the node contains `text`.
+pub fn is_degraded_by(node: &Node, text: &str) -> bool {
     node.health().degraded.iter().any(|warning| warning.contains(text))
 }
 
 /// Waits on the clock of the node, which may be virtual.
-pub(crate) async fn wait_until(node: &Node, what: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub async fn wait_until(node: &Node, what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let host: &dyn Host = &**node.host();
     let end = host.now() + Duration::from_secs(120);
     while !holds().await {
@@ -154,22 +170,26 @@ pub(crate) async fn wait_until(node: &Node, what: &str, mut holds: impl AsyncFnM
     }
 }
 
-pub(crate) async fn wait_until_counted(node: &Node, count: usize) -> Vec<u64> {
+/// Waits until at least `count` numbers have counted, and returns them.
+pub async fn wait_until_counted(node: &Node, count: usize) -> Vec<u64> {
     wait_until(node, "all have counted", async || numbers(node).await.len() >= count).await;
     numbers(node).await
 }
 
-pub(crate) async fn wait_until_letters(node: &Node, name: &str, count: usize) -> Vec<DeadLetter> {
+/// Waits until the bridge `name` has exactly `count` dead letters, and returns them.
+pub async fn wait_until_letters(node: &Node, name: &str, count: usize) -> Vec<DeadLetter> {
     let letters = async || node.dead_letters(name).await.expect("the dead letters");
     wait_until(node, "there are so many dead letters", async || letters().await.len() == count)
         .await;
     letters().await
 }
 
-pub(crate) async fn retry(node: &Node, name: &str, letter: &DeadLetter) {
+/// Requests a retry of a dead letter of the bridge `name`.
+pub async fn retry(node: &Node, name: &str, letter: &DeadLetter) {
     node.retry_dead_letter(name, letter.position, letter.index).await.expect("requested");
 }
 
-pub(crate) async fn discard(node: &Node, name: &str, letter: &DeadLetter) {
+/// Discards a dead letter of the bridge `name`.
+pub async fn discard(node: &Node, name: &str, letter: &DeadLetter) {
     node.discard_dead_letter(name, letter.position, letter.index).await.expect("requested");
 }

@@ -8,9 +8,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use catga::bridges::{BrokerMessage, Inbox, MemoryBroker, MemoryQueue};
 use catga_broker::{Deliveries, Queue, Source, Unavailable};
 use catga_host::BoxFuture;
+use catga_tests::ledger::*;
 use futures_util::{StreamExt, TryStreamExt};
-
-use crate::bridges::ledger::*;
 
 /// Loses so many acknowledgements.
 struct Deaf(MemoryQueue, Arc<AtomicU32>);

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use catga::bridges::{Inbox, MemoryBroker};
 use catga::{Builder, Context, NodeHandle};
+use catga_tests::ledger::message;
 
 use crate::agenda::fixture::*;
-use crate::bridges::ledger::message;
 
 #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
 enum Denied {

@@ -9,9 +9,8 @@ use catga::prelude::*;
 use catga::tools::{Which, restore_on};
 use catga::{Personal, RootKeys};
 use catga_host::Host;
+use catga_tests::ledger::*;
 use serde_json::{Value, json};
-
-use crate::bridges::ledger::*;
 
 const ADDRESS: &str = "ann@example.org";
 

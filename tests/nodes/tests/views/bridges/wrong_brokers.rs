@@ -7,9 +7,9 @@ use std::time::Duration;
 use catga::bridges::{Inbox, MemoryTopic};
 use catga_broker::{Bookmark, Entries, Reading, Readings, Source, Topic, Unavailable};
 use catga_host::{BoxFuture, Host};
+use catga_tests::ledger::*;
 use futures_util::{StreamExt, stream};
 
-use crate::bridges::ledger::*;
 use crate::bridges::renames::{booking, copy_of, run, start_in, topic_of};
 
 #[test]

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use catga_fuzz::take_heap_peak;
+use catga_fuzz::{CountingAllocator, take_heap_peak};
 use catga_testkit::VirtualHost;
 use serde::Deserializer;
 
 use super::*;
+
+#[global_allocator]
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Enough for a checkpoint.
 const EVENTS: usize = 10_000;

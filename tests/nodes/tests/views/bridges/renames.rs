@@ -9,9 +9,8 @@ use catga::prelude::*;
 use catga::{Builder, DataDir, RootKeys};
 use catga_host::Host;
 use catga_testkit::{SkippingHost, VirtualHost, Wait};
+use catga_tests::ledger::*;
 use catga_tests::{NAMES, TestCluster, copy_dir};
-
-use crate::bridges::ledger::*;
 
 const MOMENT: Duration = Duration::from_secs(30);
 

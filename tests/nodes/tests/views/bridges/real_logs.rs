@@ -6,10 +6,9 @@ use std::time::Duration;
 use catga::bridges::{Inbox, MemoryBroker, Outbox, Source};
 use catga::host::Host;
 use catga::prelude::*;
+use catga_tests::ledger::*;
 use catga_tests::{TestCluster, leader};
 use futures_util::future::join_all;
-
-use crate::bridges::ledger::*;
 
 const ROUNDS: u64 = 3;
 const PER_ROUND: u64 = 20;

@@ -2,9 +2,9 @@
 
 use catga::Builder;
 use catga::bridges::{Inbox, MemoryBroker, MemoryQueue, MemoryTopic};
+use catga_tests::ledger::{message, retry, wait_until_letters};
 
 use crate::agenda::fixture::*;
-use crate::bridges::ledger::{message, retry, wait_until_letters};
 
 thread_local! {
     static QUEUE: MemoryQueue = MemoryBroker::new().queue("orders");

@@ -6,8 +6,8 @@ use catga::bridges::{BrokerMessage, CommandRow, Inbox, MemoryBroker, Outbox};
 use catga::host::Host;
 use catga::prelude::*;
 use catga::{Limits, SubscriberState};
+use catga_tests::ledger::*;
 
-use crate::bridges::ledger::*;
 use crate::bridges::outbox::TRACE;
 
 fn booking(number: u64) -> BrokerMessage {

@@ -9,9 +9,8 @@ use catga::host::{BoxFuture, Host};
 use catga::prelude::*;
 use catga::{DataDir, FaultCode, Limits};
 use catga_broker::{Deliveries, Unavailable};
+use catga_tests::ledger::*;
 use futures_util::{StreamExt, stream};
-
-use crate::bridges::ledger::*;
 
 fn topic_of(numbers: impl IntoIterator<Item = u64>) -> MemoryTopic {
     let topic = MemoryBroker::new().topic("commands");

@@ -9,9 +9,8 @@ use catga::host::Host;
 use catga::prelude::*;
 use catga_testkit::VirtualHost;
 use catga_tests::TestCluster;
+use catga_tests::ledger::*;
 use catga_tests::shared_log::UnknownAppend;
-
-use crate::bridges::ledger::*;
 
 const COUNT: u64 = 60;
 

@@ -1,0 +1,4 @@
+//! Work that the journal keeps for later, on whole nodes: sagas, sends, schedules and retention.
+
+mod agenda;
+mod sagas;
