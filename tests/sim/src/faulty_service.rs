@@ -7,7 +7,7 @@ mod observations;
 mod service;
 
 pub(crate) use self::client::{FILLING_BYTES, FaultyServiceClient};
-pub(crate) use self::node_deliveries::NodeDeliveries;
+pub use self::node_deliveries::{FROM_NOW, FROM_START, NodeDeliveries};
 pub(crate) use self::observations::{Observations, ObservedState};
 pub(crate) use self::service::{FaultyService, GetBrittle, GetNoted, Panic};
 
@@ -15,7 +15,7 @@ use catga::prelude::*;
 
 /// What a command triggers in the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Mode {
+pub enum Mode {
     /// Nothing.
     Behave,
     /// The event contains this many additional bytes.
@@ -37,10 +37,11 @@ pub(crate) enum Mode {
 /// Triggers a failure, or none.
 #[derive(Command, Clone, Debug, Serialize, Deserialize)]
 #[command(name = "faulty.act", reply = String)]
-pub(crate) struct Trigger {
+pub struct Trigger {
     /// Unique; also the reply.
-    pub(crate) nonce: String,
-    pub(crate) mode: Mode,
+    pub nonce: String,
+    /// The failure.
+    pub mode: Mode,
 }
 
 /// A command succeeded.

@@ -5,13 +5,14 @@ use catga::prelude::*;
 
 use super::Trigger;
 
-/// Subscribers with `each = "node"`: from the start of the journal, and from now.
-pub(crate) const FROM_START: &str = "faulty-from-start";
-pub(crate) const FROM_NOW: &str = "faulty-from-now";
+/// The subscriber with `each = "node"` that begins at the start of the journal.
+pub const FROM_START: &str = "faulty-from-start";
+/// The subscriber with `each = "node"` that begins with the next event.
+pub const FROM_NOW: &str = "faulty-from-now";
 
 /// Deliveries to the per-node subscribers of one node, across restarts.
 #[derive(Debug, Default)]
-pub(crate) struct NodeDeliveries {
+pub struct NodeDeliveries {
     from_start: Delivered,
     from_now: Delivered,
     nonces: BTreeSet<String>,
@@ -29,7 +30,7 @@ struct Delivered {
 
 impl NodeDeliveries {
     /// Records a delivery of the event with `nonce`.
-    pub(crate) fn deliver(&mut self, delivery: &Delivery, nonce: &str) {
+    pub fn deliver(&mut self, delivery: &Delivery, nonce: &str) {
         let Some(meta) = &delivery.meta else { return };
         let delivered = match delivery.subscriber {
             FROM_START => {
@@ -46,14 +47,14 @@ impl NodeDeliveries {
     }
 
     /// Records a graceful shutdown without disk faults.
-    pub(crate) fn stopped(&mut self) {
+    pub fn stopped(&mut self) {
         for delivered in [&mut self.from_start, &mut self.from_now] {
             delivered.settled.clone_from(&delivered.all);
         }
     }
 
     /// Fails if an event of `done` is missing or was repeated.
-    pub(crate) fn check(&self, done: &[Trigger]) -> Result<(), String> {
+    pub fn check(&self, done: &[Trigger]) -> Result<(), String> {
         if let Some(event) = &self.repeated {
             return Err(format!("{event} was delivered again after a graceful shutdown"));
         }
@@ -66,40 +67,5 @@ impl NodeDeliveries {
             Some((position, _)) => Err(format!("{FROM_NOW} was never delivered {position}")),
             None => Ok(()),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use catga::{Offset, StreamName};
-
-    use super::*;
-    use crate::faulty_service::Mode;
-
-    fn delivery(subscriber: &'static str, version: u64) -> Delivery {
-        let position = Position { offset: Offset(version), ..Position::default() };
-        let stream = StreamName::new("faulty", "sound");
-        let meta = EventMeta::new(position, stream, version, Timestamp::default());
-        Delivery::new(subscriber, Some(meta), 1)
-    }
-
-    #[test]
-    fn missing_and_repeated_events_are_reported() {
-        let trigger = |nonce: &str| Trigger { nonce: nonce.to_owned(), mode: Mode::Behave };
-        let done = [trigger("u1"), trigger("u2"), trigger("u3")];
-        let mut deliveries = NodeDeliveries::default();
-        for number in 1..=3 {
-            assert!(deliveries.check(&done).is_err_and(|why| why.contains(&format!("u{number}"))));
-            deliveries.deliver(&delivery(FROM_START, number), &format!("u{number}"));
-        }
-        assert_eq!(deliveries.check(&done), Ok(()), "the other subscriber has not started");
-        deliveries.deliver(&delivery(FROM_NOW, 2), "u2");
-        assert!(deliveries.check(&done).is_err_and(|why| why.contains(FROM_NOW)));
-        deliveries.deliver(&delivery(FROM_NOW, 3), "u3");
-        deliveries.deliver(&delivery(FROM_NOW, 3), "u3");
-        assert_eq!(deliveries.check(&done), Ok(()), "repetitions after a crash are allowed");
-        deliveries.stopped();
-        deliveries.deliver(&delivery(FROM_START, 3), "u3");
-        assert!(deliveries.check(&done).is_err_and(|why| why.contains("again")));
     }
 }

@@ -12,7 +12,7 @@ macro_rules! cases {
     ($($case:ident: $title:literal, $feature:expr;)*) => {
         /// Something that must happen in a campaign of the workload.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(crate) enum Case { $($case),* }
+        pub enum Case { $(#[doc = $title] $case),* }
 
         const CASES: &[(&str, Option<Feature>)] = {
             use Feature::*;
@@ -145,12 +145,13 @@ impl WorkloadCoverage {
         "installed snapshots",
     ];
 
-    pub(crate) fn add(&mut self, case: Case, count: usize) {
+    /// Counts that `case` has happened `count` more times.
+    pub fn add(&mut self, case: Case, count: usize) {
         self.cases[case as usize] += count as u64;
     }
 
     /// Notes which features a run on `log` has used together. Its campaign must cover all of `wanted` on all `logs`.
-    pub(crate) fn end_run(&mut self, log: Log, wanted: Features, logs: &[Log]) {
+    pub fn end_run(&mut self, log: Log, wanted: Features, logs: &[Log]) {
         let bit = |log: &Log| 1 << (Feature::ALL.len() + *log as usize);
         self.wanted = wanted.bits() | logs.iter().map(bit).sum::<u32>();
         let cases = CASES.iter().zip(self.cases).filter(|(_, count)| *count > 0);
@@ -192,7 +193,7 @@ impl WorkloadCoverage {
 
     /// Returns the pairs of two features, or of a feature and a log, that no run has used. All of them touch one
     /// journal.
-    pub(crate) fn missing_pairs(&self) -> Vec<String> {
+    pub fn missing_pairs(&self) -> Vec<String> {
         let features = Feature::ALL.map(|feature| format!("{feature:?}").to_lowercase());
         let logs = Log::ALL.map(|log| format!("the log `{}`", log.name()));
         let mut missing = Vec::new();
@@ -244,28 +245,5 @@ impl From<NamedCounts> for WorkloadCoverage {
     fn from(NamedCounts { cases, wanted, used_with }: NamedCounts) -> Self {
         let count = |index: usize| cases.get(CASES[index].0).copied().unwrap_or_default();
         Self { cases: std::array::from_fn(count), wanted, used_with }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn run_with(cases: &[Case]) -> WorkloadCoverage {
-        let mut coverage = WorkloadCoverage::default();
-        cases.iter().for_each(|case| coverage.add(*case, 1));
-        let wanted = [Feature::Sagas, Feature::Erasure].into_iter().collect();
-        coverage.end_run(Log::Raft, wanted, &[Log::Raft]);
-        coverage
-    }
-
-    #[test]
-    fn a_pair_is_covered_only_by_one_run_that_uses_both() {
-        let mut total = run_with(&[Case::StandingOrder]);
-        assert_eq!(total.missing_pairs(), ["sagas with erasure", "erasure with the log `raft`"]);
-        total += run_with(&[Case::ErasedValue]);
-        assert_eq!(total.missing_pairs(), ["sagas with erasure"]);
-        total += run_with(&[Case::StandingOrder, Case::ErasedValue]);
-        assert_eq!(total.missing_pairs(), [""; 0]);
     }
 }

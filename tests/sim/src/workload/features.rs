@@ -4,7 +4,8 @@ use fastrand::Rng;
 
 /// A feature that a seed switches on or off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Feature {
+#[allow(missing_docs, reason = "most variants have the name of a feature of Catga")]
+pub enum Feature {
     /// Commands with keys and conditions on streams, and a projection.
     Accounts,
     Guards,
@@ -63,7 +64,7 @@ impl Feature {
 
 /// A set of features.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Features(u32);
+pub struct Features(u32);
 
 impl Features {
     /// The features of `--sagas`.
