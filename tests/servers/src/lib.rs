@@ -58,12 +58,12 @@ pub use pgbouncer::PgBouncer;
 pub use port::Port;
 pub use postgres::{Postgres, PostgresPair};
 pub use program::{
-    CARGO_DENY, MONGODB, OPENSSL, PGBOUNCER, POSTGRES, PROMTOOL, Program, REDIS, SEAWEEDFS,
-    TINYPROXY, VALGRIND,
+    BTRFS, CARGO_DENY, E2FSPROGS, IPROUTE, MONGODB, OPENSSL, PGBOUNCER, POSTGRES, PROMTOOL,
+    Program, REDIS, SEAWEEDFS, TINYPROXY, VALGRIND,
 };
 pub use rabbitmq::RabbitMq;
 pub use redis::Redis;
 pub use seaweed::Seaweed;
 pub use tinyproxy::Tinyproxy;
 pub use typescript::run_typescript_client;
-pub use user::is_root;
+pub use user::{is_root, require_root};

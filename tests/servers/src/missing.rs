@@ -1,8 +1,8 @@
-//! The error for a program that this machine lacks.
+//! The error for a program or a permission that a test lacks on this machine.
 
 use std::{env, error, fmt, fs};
 
-/// A program is not installed. The text says how to get it.
+/// A program is not installed, or the user is not root. The text says what to do.
 #[derive(Debug)]
 pub struct Missing(String);
 
@@ -10,6 +10,10 @@ impl Missing {
     /// The environment variable that names a file for the text of this error. By that file, `cargo xtask test` tells a
     /// test that lacks its server from one that has found a fault, also if a child process has looked for the server.
     pub const NOTE: &str = "CATGA_MISSING_NOTE";
+
+    /// The text of the error of [`require_root`](crate::require_root).
+    pub const ROOT: &str =
+        "only root outside an unprivileged container can mount disks and create networks";
 
     pub(crate) fn noted(text: String) -> Self {
         if let Some(note) = env::var_os(Self::NOTE) {

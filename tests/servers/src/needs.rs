@@ -2,8 +2,8 @@
 
 use anyhow::{Error, Result};
 
-use crate::program::ALL;
-use crate::{cloudevents, nats, npm, openapi, rabbitmq};
+use crate::program::{ALL, FOR_ROOT};
+use crate::{cloudevents, nats, npm, openapi, rabbitmq, user};
 
 type Action = fn() -> Result<()>;
 
@@ -21,11 +21,18 @@ const OTHERS: [(Action, Action); 6] = [
 /// not usable, which says what to do.
 #[must_use]
 pub fn install_missing() -> Vec<Error> {
-    let programs = ALL.iter().filter_map(|program| program.install_if_missing().err());
+    let mut programs = ALL.to_vec();
+    if user::may_mount() {
+        programs.extend(FOR_ROOT);
+    }
+    let programs = programs.iter().filter_map(|program| program.install_if_missing().err());
     programs.chain(OTHERS.iter().filter_map(|(_, install)| install().err())).collect()
 }
 
-/// Returns true if [`install_missing`] has nothing to do.
+/// Returns true if no test lacks anything: [`install_missing`] has nothing to do, and
+/// [`require_root`](crate::require_root) succeeds.
 pub fn is_all_installed() -> bool {
-    ALL.iter().all(|it| it.directory().is_ok()) && OTHERS.iter().all(|(find, _)| find().is_ok())
+    user::may_mount()
+        && ALL.iter().chain(&FOR_ROOT).all(|program| program.directory().is_ok())
+        && OTHERS.iter().all(|(find, _)| find().is_ok())
 }

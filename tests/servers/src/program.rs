@@ -127,6 +127,39 @@ pub const CARGO_DENY: Program = Program {
     conda: "cargo-deny=0.19",
 };
 
+/// No server: the tool that creates a file system of btrfs.
+pub const BTRFS: Program = Program {
+    name: "btrfs-progs",
+    programs: &["mkfs.btrfs"],
+    variable: "BTRFS_BIN",
+    directories: &["/usr/sbin", "/sbin"],
+    debian: "btrfs-progs",
+    conda: "",
+};
+
+/// No server: the tools that create file systems of ext2 and ext4.
+pub const E2FSPROGS: Program = Program {
+    name: "e2fsprogs",
+    programs: &["mke2fs"],
+    variable: "E2FSPROGS_BIN",
+    directories: &["/usr/sbin", "/sbin"],
+    debian: "e2fsprogs",
+    conda: "",
+};
+
+/// No server: the tool that creates network namespaces.
+pub const IPROUTE: Program = Program {
+    name: "iproute2",
+    programs: &["ip"],
+    variable: "IPROUTE_BIN",
+    directories: &["/usr/sbin", "/sbin"],
+    debian: "iproute2",
+    conda: "",
+};
+
+/// Only the tests that need root run these.
+pub(crate) const FOR_ROOT: [Program; 3] = [BTRFS, E2FSPROGS, IPROUTE];
+
 /// Their Debian packages work only where root installs them.
 pub(crate) const WITH_FIXED_PATHS: [Program; 3] = [CHROMIUM, VALGRIND, rabbitmq::PROGRAM];
 
@@ -193,6 +226,7 @@ impl Program {
                 KUBERNETES => "--help",
                 OPENSSL | SEAWEEDFS => "version",
                 TINYPROXY => "-v",
+                E2FSPROGS | IPROUTE => "-V",
                 _ => "--version",
             };
             version.arg(check).stdin(Stdio::null());

@@ -5,7 +5,12 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+
+use crate::Missing;
+
+/// The bit of `CAP_SYS_ADMIN` in the capabilities of a process. Mounts and network namespaces need it.
+const SYS_ADMIN: u64 = 1 << 21;
 
 /// The user and the group that servers run as.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +50,27 @@ pub fn is_root() -> bool {
     owner.is_ok_and(|owner| owner.uid() == 0)
 }
 
+/// Checks that this process may mount disks and create networks, which only Linux offers to the tests.
+///
+/// # Errors
+/// [`Missing`] for another user than root, and for root in a container that has taken that permission away.
+pub fn require_root() -> Result<()> {
+    ensure!(may_mount(), Missing::noted(Missing::ROOT.to_owned()));
+    Ok(())
+}
+
+pub(crate) fn may_mount() -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    is_root() && has_sys_admin(&status)
+}
+
+/// Reads the effective capabilities in the text of `/proc/self/status`.
+fn has_sys_admin(status: &str) -> bool {
+    let digits = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
+    let capabilities = digits.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok());
+    capabilities.is_some_and(|capabilities| capabilities & SYS_ADMIN != 0)
+}
+
 /// Finds a user in the text of `/etc/passwd`.
 fn find(users: &str, name: &str) -> Option<User> {
     let fields = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
@@ -61,5 +87,12 @@ mod tests {
         let users = "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65533::/:/bin/false\n";
         assert_eq!(find(users, "nobody"), Some(User { uid: 65534, gid: 65533 }));
         assert_eq!(find(users, "postgres"), None);
+    }
+
+    #[test]
+    fn root_in_an_unprivileged_container_may_not_mount() {
+        assert!(has_sys_admin("CapPrm:\t0\nCapEff:\t000001ffffffffff\n"));
+        assert!(!has_sys_admin("CapEff:\t00000000a80425fb\n"), "the default of Docker");
+        assert!(!has_sys_admin(""));
     }
 }

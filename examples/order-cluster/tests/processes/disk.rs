@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use catga_cli::client::Call;
 use catga_fleet::Server;
+use catga_servers::{BTRFS, E2FSPROGS, Program, require_root};
 
 use self::frames::{Frames, flip};
 use self::mount::Mount;
@@ -122,16 +123,11 @@ async fn a_node_stops_when_its_data_directory_is_removed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_a_full_disk_rejects_orders_until_there_is_space() {
+    require_root().expect("root");
     let dir = tempfile::tempdir().expect("a directory");
     let small = dir.path().join("small");
     fs::create_dir(&small).expect("made");
-    let _mounted = match Mount::new(&small, "160m") {
-        Ok(mounted) => mounted,
-        Err(why) => {
-            println!("skipped: a small file system cannot be mounted here: {why}");
-            return;
-        }
-    };
+    let _mounted = Mount::new(&small, "160m").expect("a small file system");
     // Large enough for the log and the history of its checkpoints. The program's own log is on another disk, as is
     // recommended for production.
     let options = options(&small.join("node1")).log(dir.path().join("node1.log"));
@@ -170,47 +166,51 @@ async fn a_node_with_a_full_disk_rejects_orders_until_there_is_space() {
     assert_eq!(found["orders"].as_array().map(Vec::len), Some(rig.orders.len()));
 }
 
-/// btrfs never overwrites in place, and ext2 cannot preallocate, so the node can use only the space that its log has
-/// written in advance.
+/// btrfs never overwrites in place.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_without_preallocation_rejects_orders_and_stays_readable() {
-    for kind in ["btrfs", "ext2"] {
-        let dir = tempfile::tempdir().expect("a directory");
-        let small = dir.path().join("small");
-        fs::create_dir(&small).expect("made");
-        let image = dir.path().join("image");
-        let mounted = match Mount::of(kind, &image, 400 << 20, &small) {
-            Ok(mounted) => mounted,
-            Err(why) => {
-                println!("skipped: {kind} cannot be mounted here: {why}");
-                continue;
-            }
-        };
-        let options = options(&small.join("node1")).log(dir.path().join("node1.log"));
-        let mut rig = Rig::start_with(dir, options).await;
-        rig.order(3).await;
-        for number in 0..2 {
-            fill(&small.join(format!("filler{number}")));
+async fn a_full_disk_of_btrfs_rejects_orders_and_stays_readable() {
+    Box::pin(check_full_disk_without_preallocation("btrfs", BTRFS)).await;
+}
+
+/// ext2 cannot preallocate.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disk_of_ext2_rejects_orders_and_stays_readable() {
+    Box::pin(check_full_disk_without_preallocation("ext2", E2FSPROGS)).await;
+}
+
+/// On a file system of this `kind`, the node can use only the space that its log has written in advance.
+async fn check_full_disk_without_preallocation(kind: &str, tools: Program) {
+    require_root().expect("root");
+    let tools = tools.directory().expect("the tools of the file system");
+    let dir = tempfile::tempdir().expect("a directory");
+    let small = dir.path().join("small");
+    fs::create_dir(&small).expect("made");
+    let image = dir.path().join("image");
+    let mounted = Mount::of(kind, &tools, &image, 400 << 20, &small).expect("a small file system");
+    let options = options(&small.join("node1")).log(dir.path().join("node1.log"));
+    let mut rig = Rig::start_with(dir, options).await;
+    rig.order(3).await;
+    for number in 0..2 {
+        fill(&small.join(format!("filler{number}")));
+    }
+    // While the disk becomes full, and after restarts on the full disk.
+    for _ in 0..3 {
+        for _ in 0..5 {
+            let answer = rig.try_order().await.expect("an answer");
+            assert!([201, 507].contains(&answer.status.as_u16()), "{kind}: {answer:?}");
         }
-        // While the disk becomes full, and after restarts on the full disk.
-        for _ in 0..3 {
-            for _ in 0..5 {
-                let answer = rig.try_order().await.expect("an answer");
-                assert!([201, 507].contains(&answer.status.as_u16()), "{kind}: {answer:?}");
-            }
-            rig.expect_all_orders().await;
-            rig.server.kill().expect("the node is killed");
-            rig.restart().await;
-            rig.expect_all_orders().await;
-        }
-        for number in 0..2 {
-            fs::remove_file(small.join(format!("filler{number}"))).expect("removed");
-        }
-        wait_until_accepted(&mut rig).await;
         rig.expect_all_orders().await;
         rig.server.kill().expect("the node is killed");
-        drop(mounted);
+        rig.restart().await;
+        rig.expect_all_orders().await;
     }
+    for number in 0..2 {
+        fs::remove_file(small.join(format!("filler{number}"))).expect("removed");
+    }
+    wait_until_accepted(&mut rig).await;
+    rig.expect_all_orders().await;
+    rig.server.kill().expect("the node is killed");
+    drop(mounted);
 }
 
 /// Writes into a file until the disk is full.

@@ -17,12 +17,19 @@ impl Mount {
     }
 
     /// Creates a file system of `kind` with `bytes` bytes in the file `image`, and mounts it at the directory `at`.
+    /// `tools` is the directory of its `mkfs`.
     ///
     /// # Errors
     /// When this process has no permission to mount, or the machine does not support `kind`.
-    pub(crate) fn of(kind: &str, image: &Path, bytes: u64, at: &Path) -> Result<Self, String> {
+    pub(crate) fn of(
+        kind: &str,
+        tools: &Path,
+        image: &Path,
+        bytes: u64,
+        at: &Path,
+    ) -> Result<Self, String> {
         File::create(image).and_then(|file| file.set_len(bytes)).map_err(|it| it.to_string())?;
-        run(Command::new(format!("mkfs.{kind}")).arg("-q").arg(image))?;
+        run(Command::new(tools.join(format!("mkfs.{kind}"))).arg("-q").arg(image))?;
         run(Command::new("mount").args(["-t", kind, "-o", "loop"]).args([image, at]))?;
         Ok(Self(at.to_owned()))
     }

@@ -1,9 +1,23 @@
 //! Short runs of the chaos program; `cargo xtask chaos` runs longer ones with a release build.
 
+mod disks;
+mod networks;
+
+// Private modules of the library. Their tests need root, so they cannot be unit tests.
+#[path = "../../src/command.rs"]
+mod command;
+#[allow(dead_code, reason = "the library uses the rest")]
+#[path = "../../src/disk.rs"]
+mod disk;
+#[allow(dead_code, reason = "the library uses the rest")]
+#[path = "../../src/network.rs"]
+mod network;
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Once;
 
+use catga_servers::require_root;
 use catga_testkit::Wait;
 use serde_json::{Value, json};
 
@@ -102,6 +116,7 @@ const WAIT: Wait = Wait::secs(60).every_ms(20);
 
 #[test]
 fn interrupted_run_removes_networks_and_mounts() {
+    require_root().expect("root");
     let dir = tempfile::tempdir().expect("a directory");
     let mut command = Command::new(PROGRAM);
     command.arg("--dir").arg(dir.path()).arg("--program").arg(order_cluster());
