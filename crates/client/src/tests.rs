@@ -1,71 +1,13 @@
-//! The client with the server of OpenSSL, with Tinyproxy, and with servers of hyper.
+//! The client with servers of hyper. The program `client_tools` tests it with OpenSSL and Tinyproxy.
 
+mod fixture;
 #[cfg(feature = "redirects")]
 mod redirects;
-#[cfg(feature = "tls")]
-mod with_openssl;
-mod with_tinyproxy;
 
-use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use catga_host::TokioHost;
-use http::header::LOCATION;
-use http::{Request, Response};
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use tokio::net::{TcpListener, TcpSocket};
-
-use crate::{Client, Connector, Error};
-
-fn connector() -> Connector {
-    Connector::new(Arc::new(TokioHost::current()))
-}
-
-/// Starts a server, and returns its URL. `/STATUS?URL` redirects, `/loop` does so for ever, and `/silent` never answers.
-/// Other paths describe the request.
-async fn server() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let url = format!("http://{}", listener.local_addr().expect("an address"));
-    let respond = async |request: Request<Incoming>| {
-        let (head, body) = request.into_parts();
-        let body = body.collect().await.expect("a body").to_bytes();
-        let response = match (&head.uri.path()[1..], head.uri.query()) {
-            ("silent", _) => std::future::pending().await,
-            ("loop", _) => Response::builder().status(307).header(LOCATION, "loop"),
-            (status, Some(target)) => Response::builder().status(status).header(LOCATION, target),
-            _ => Response::builder(),
-        };
-        let text = format!("{} {:?} {body:?}", head.method, head.headers);
-        Ok::<_, Infallible>(response.body(Full::<Bytes>::from(text)).expect("a response"))
-    };
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let stream = TokioIo::new(stream);
-            tokio::spawn(http1::Builder::new().serve_connection(stream, service_fn(respond)));
-        }
-    });
-    url
-}
-
-/// A port that refuses connections for as long as the socket lives.
-fn closed_port() -> (String, TcpSocket) {
-    let socket = TcpSocket::new_v4().expect("a socket");
-    socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-    (format!("http://{}", socket.local_addr().expect("an address")), socket)
-}
-
-/// Posts an order with a key, and returns the status and the body of the response.
-async fn post(client: &Client, url: &str) -> Result<String, Error> {
-    let request = Request::post(url).header("x-api-key", "key-1").body("an order".into());
-    let response = client.send(request.expect("a request")).await?;
-    Ok(format!("{} {}", response.status().as_u16(), String::from_utf8_lossy(response.body())))
-}
+use self::fixture::{closed_port, connector, post, proxies, server};
+use crate::{Client, Error};
 
 #[tokio::test]
 async fn each_failure_has_its_own_error() {
@@ -79,4 +21,34 @@ async fn each_failure_has_its_own_error() {
     let limit = Duration::from_millis(1);
     let late = post(&client.timeout(limit), &format!("{url}/silent")).await;
     assert_eq!(late, Err(Error::TimedOut(limit)));
+}
+
+#[test]
+fn the_variables_choose_the_proxy_of_a_url() {
+    let chosen = |variables: &[(&str, &str)], url: &str| {
+        proxies(variables).for_url(&url.parse().expect("a URL")).map(ToString::to_string)
+    };
+    let all = [("https_proxy", " "), ("HTTPS_PROXY", "a:1\r"), ("ALL_PROXY", "http://b")];
+    assert_eq!(chosen(&all, "https://x").as_deref(), Some("the proxy a:1 of HTTPS_PROXY"));
+    assert_eq!(chosen(&all, "http://x").as_deref(), Some("the proxy b:80 of ALL_PROXY"));
+    assert_eq!(chosen(&[("ALL_PROXY", "socks5://b")], "https://x"), None);
+    for url in ["https://localhost", "https://127.0.0.2", "http://[::1]"] {
+        assert_eq!(chosen(&all, url), None, "{url}");
+    }
+    assert_eq!(chosen(&[("HTTP_PROXY", "localhost:1")], "http://localhost"), None);
+    for (exceptions, url, is_direct) in [
+        ("example.com", "https://login.Example.com", true),
+        ("example.com", "https://badexample.com", false),
+        ("x, .example.com", "https://example.com", true),
+        ("x *.example.com", "https://login.example.com", true),
+        ("login:8443", "https://login:8443", true),
+        ("login:8443", "https://login", false),
+        ("10.0.0.0/8", "https://10.1.2.3", true),
+        ("fd00::1", "https://[fd00::1]", true),
+        ("[fd00::1]:443", "https://[fd00::1]", true),
+        ("*", "https://10.1.2.3", true),
+    ] {
+        let variables = [("HTTPS_PROXY", "a:1"), ("no_proxy", exceptions)];
+        assert_eq!(chosen(&variables, url).is_none(), is_direct, "{exceptions}: {url}");
+    }
 }

@@ -1,7 +1,5 @@
 //! Each test names its own servers for S3, for STS and for the metadata of the instance.
 
-mod on_servers;
-
 use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;

@@ -5,14 +5,11 @@
 //! secret that authenticates them. So only a process that can read the journal can become a peer. With TLS, a peer
 //! also needs a certificate with its name.
 
-mod courier;
+pub(crate) mod courier;
 mod directory;
 mod only_peers;
 mod options;
 mod registration;
-
-#[cfg(test)]
-mod tests;
 
 use std::sync::Arc;
 

@@ -37,7 +37,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the transport options of the process `me`. The peer id is the instance id, so that a request never reaches
 /// a restarted process.
-pub(super) fn transport_options(
+pub(crate) fn transport_options(
     app: &str,
     me: &Address,
     endpoint: &Endpoint,

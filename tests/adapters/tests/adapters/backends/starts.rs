@@ -56,6 +56,7 @@ async fn a_port_in_use_ends_the_start_before_a_server_is_contacted() {
     for servers in [on_postgres, nats_at(&address.to_string(), port).open_port().into()] {
         let error = refusal("api", servers).await;
         assert!(error.contains(&format!("cannot listen on 127.0.0.1:{port}")), "{error}");
+        assert!(error.contains("another program listens there"), "{error}");
     }
     server.set_nonblocking(true).expect("set");
     server.accept().expect_err("no node has connected");

@@ -2,6 +2,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga_client::Connector;
 use catga_host::pem;
 use catga_host::tls_client::{TlsClient, Verify};
 use catga_servers::{Ca, OpenSsl, Tinyproxy};
@@ -11,9 +12,7 @@ use rustls::version::{TLS12, TLS13};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::with_tinyproxy::proxies;
-use super::{connector, server};
-use crate::Connector;
+use crate::fixture::{connector, proxies, server};
 
 /// The certificates that people make with OpenSSL. All for `localhost` have the key `key`.
 fn certificates() -> OpenSsl {

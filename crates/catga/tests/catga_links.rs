@@ -1,3 +1,28 @@
+//! The links between nodes whose journal is in PostgreSQL, with a real server.
+
+/// The links are private, so this program compiles their sources again, with the modules that they import.
+#[allow(dead_code, reason = "the library uses the rest")]
+#[path = "../src/backend"]
+mod backend {
+    pub(crate) mod links;
+    mod peer_tls;
+
+    mod cluster {
+        pub(crate) mod member_address;
+        pub(crate) mod peer_listener;
+
+        /// A stand-in, since the real module needs all of `Cluster`.
+        pub(crate) mod listening {
+            use std::io;
+            use std::net::SocketAddr;
+
+            pub(crate) fn bind_error(address: SocketAddr, error: &io::Error) -> String {
+                format!("cannot listen on {address}: {error}")
+            }
+        }
+    }
+}
+
 use std::future::ready;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
@@ -12,8 +37,8 @@ use catga_servers::{Port, Postgres as Server};
 use catga_tape::conformance::courier_suite;
 use catga_tape::{Address, CallError, Courier, CourierHandler, InstanceId, StoreError};
 
-use super::courier::transport_options;
-use super::{LinkOptions, LinkTransport};
+use self::backend::links::courier::transport_options;
+use self::backend::links::{LinkOptions, LinkTransport};
 
 const APP: &str = "orders";
 const LONG: Duration = Duration::from_secs(30);
@@ -149,7 +174,7 @@ async fn the_registered_address_is_that_of_the_options() {
     let running = start(&server, &at(0)).await;
     let advertising = |address: &str| LinkOptions { advertise: Some(address.into()), ..at(0) };
     for (options, expected) in [
-        (at(running.listener.local_addr().port()), "another program listens there"),
+        (at(running.listener.local_addr().port()), "cannot listen on 127.0.0.1:"),
         (advertising("node1"), "(CLUSTER_ADDRESS) cannot be `node1`"),
         (advertising("0.0.0.0:5001"), "wildcard"),
     ] {
