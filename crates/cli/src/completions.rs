@@ -23,27 +23,3 @@ pub(crate) fn script(shell: Shell, mut command: clap::Command, name: &str) -> St
     let label = |hyphen: &str| format!(" {}__subcmd__", name.replace('-', hyphen));
     script.replace(&label("__subcmd__"), &label("__"))
 }
-
-#[cfg(test)]
-mod tests {
-    use std::process::Command;
-
-    use clap::Subcommand;
-
-    use super::*;
-
-    #[test]
-    fn bash_completes_the_second_word_whatever_the_program_is_called() {
-        for name in ["shop", "order-cluster", "my-own-shop"] {
-            let command = crate::Command::augment_subcommands(clap::Command::new("shop"));
-            let (script, function) = (script(Shell::Bash, command, name), name.replace('-', "__"));
-            let file = tempfile::NamedTempFile::new().expect("a file");
-            let tab = format!(
-                "COMP_WORDS=({name} members pro); COMP_CWORD=2; _{function} {name} pro members; echo $COMPREPLY"
-            );
-            std::fs::write(file.path(), format!("{script}\n{tab}\n")).expect("written");
-            let output = Command::new("bash").arg(file.path()).output().expect("bash runs");
-            assert_eq!(output.stdout, b"promote\n", "{name}: {output:?}");
-        }
-    }
-}

@@ -12,8 +12,9 @@ use catga::{Backend, Catga, Fault, NodeName, Parts};
 use catga_http::{Routes, ServeError, Server};
 
 fn signal(name: &str) {
-    let own = std::process::id().to_string();
-    let sent = Command::new("kill").args([name, &own]).status().expect("kill is there");
+    // The shell has `kill` built in. A small system lacks the program.
+    let line = format!("kill {name} {}", std::process::id());
+    let sent = Command::new("sh").args(["-c", &line]).status().expect("a shell");
     assert!(sent.success());
 }
 

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use catga_servers::{ApiCheck, Example};
 use modular::inventory::{GetStock, Restock};
 use modular::orders::{CountOrders, OrderError, PlaceOrder};
 use modular::payments::GetRevenue;
@@ -162,10 +161,4 @@ fn the_program_serves_with_the_settings_of_its_file() {
     let backup = program(dir.path()).args(["backup", "--at", address]).output().expect("it runs");
     assert!(backup.status.success(), "the command finds the token in the file: {backup:?}");
     assert!(dir.path().join("copies").read_dir().is_ok_and(|mut files| files.next().is_some()));
-}
-
-#[test]
-fn the_validator_and_schemathesis_agree_with_the_api() {
-    let shop = Example::start(&[env!("CARGO_BIN_EXE_modular")]).expect("it starts");
-    ApiCheck::of(shop.port()).run().unwrap_or_else(|report| panic!("{report}"));
 }

@@ -8,13 +8,13 @@ mod json_errors;
 mod mounted;
 mod new_program;
 mod person_ids;
+mod saga_commands;
 mod search;
+mod serving;
+mod starter;
 mod status;
 mod usage;
 mod visits;
-
-mod on_servers;
-mod saga_commands;
 
 use std::error::Error;
 use std::fs;
@@ -29,30 +29,11 @@ use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
 use catga::{Backups, Limits, Personal, RootKeys, Routes};
 use catga_cli::client::{Call, Client};
-use catga_testkit::Wait;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
+use self::serving::{TOKEN, WAIT, serve, wait_until_serving};
 use self::visits::{CountVisit, Counted, Counter};
-
-const TOKEN: &str = "0123456789abcdef";
-
-const WAIT: Wait = Wait::secs(40).every_ms(50);
-
-/// Serves `routes` and those for operators until the test ends. Returns the URL.
-async fn serve(node: &Node, routes: Routes) -> &str {
-    let server = Server::new(node.clone(), routes)
-        .listen(([127, 0, 0, 1], 0).into())
-        .admin(AdminToken::new(TOKEN).expect("a token"))
-        .drain_on(std::future::pending());
-    tokio::spawn(server.run());
-    wait_until_serving(node).await
-}
-
-async fn wait_until_serving(node: &Node) -> &str {
-    WAIT.until("serving", || node.endpoint().is_some()).await;
-    node.endpoint().expect("it serves")
-}
 
 fn catga(arguments: &[&str], data: &Path) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_catga"));

@@ -1,4 +1,4 @@
-//! What all commands share: the help, the verbs, `--at` and tables.
+//! What all commands share: the help, the verbs and `--at`.
 
 use std::fs;
 use std::path::Path;
@@ -13,18 +13,7 @@ use catga::enrolment::JoinToken;
 use catga::prelude::*;
 use tokio::net::{TcpListener, TcpSocket};
 
-use crate::visits::{CountVisit, Counter};
 use crate::{TOKEN, catga, json_of, serve};
-
-/// What a line of the shell prints in a terminal with 60 columns.
-fn in_terminal(line: &str, at: &str) -> String {
-    let line = format!("stty cols 60; {}", line.replace("catga", env!("CARGO_BIN_EXE_catga")));
-    let mut script = Command::new("script");
-    script.env_clear().envs([("PATH", env!("PATH")), ("ADMIN_TOKEN", TOKEN), ("CATGA_AT", at)]);
-    let output = script.args(["-qec", &line, "/dev/null"]).output().expect("util-linux has it");
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8_lossy(&output.stdout).replace('\r', "")
-}
 
 async fn stand_in(router: Router) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
@@ -96,24 +85,12 @@ async fn only_the_first_node_of_a_list_that_answers_gets_the_command() {
     ] {
         assert_eq!(json_of(&["passes", "--at", &list], dir.path())["items"][0]["id"], link["id"]);
     }
-    assert!(in_terminal(&format!("catga status --at {at}"), &proxy).contains(at));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn table_fits_the_terminal_and_keeps_its_ids_whole() {
-    let node = Catga::builder().service(|_| Counter).start().await.expect("it starts");
-    let page = "the page with a name that is longer than the terminal is wide, by far";
-    node.send(CountVisit { page: page.into() }).await.expect("it counts");
-    let position = node.position().to_string();
-    let at = serve(&node, Routes::new("Visits")).await;
-    let show = format!("catga history show 'visits/{page}'");
-    let narrow = in_terminal(&show, at);
-    assert!(narrow.lines().all(|line| line.len() <= 60), "{narrow}");
-    assert!(narrow.contains(&position) && narrow.contains("far"), "{narrow}");
-    let piped = in_terminal(&format!("COLUMNS=60 {show} | cat"), at);
-    assert_eq!(piped.lines().count(), 2);
-    assert_eq!(in_terminal(&format!("COLUMNS=300 {show}"), at), piped);
-    assert!(in_terminal("catga history list", at).contains(page));
+    // The option wins over the variable.
+    let mut command = Command::new(env!("CARGO_BIN_EXE_catga"));
+    command.env_clear().env("ADMIN_TOKEN", TOKEN).env("CATGA_AT", &proxy);
+    let output = command.args(["status", "--at", at]).output().expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains(at), "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

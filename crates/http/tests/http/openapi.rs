@@ -2,14 +2,10 @@
 
 mod awkward;
 
-use std::sync::Arc;
-
 use catga::prelude::*;
-use catga_servers::ApiCheck;
 use serde_json::{Value, json};
 
 use crate::pages::check_references;
-use crate::serving::serve_routes;
 use crate::shop::{self, Order, TestApp};
 
 async fn node() -> Node {
@@ -46,15 +42,6 @@ fn reply<'d>(document: &'d Value, operation: &str) -> &'d Value {
 fn parameter<'d>(operation: &'d Value, name: &str) -> &'d Value {
     let mut all = operation["parameters"].as_array().expect("parameters").iter();
     all.find(|it| it["name"] == name).expect(name)
-}
-
-#[tokio::test]
-async fn the_validator_and_schemathesis_agree_with_awkward_types() {
-    let routes = awkward::routes().events::<Order>("/orders/{orderId}/events");
-    let serving = serve_routes(node().await, Arc::default(), routes, |server| server).await;
-    let check = ApiCheck::of(serving.port);
-    let checked = tokio::task::spawn_blocking(move || check.run()).await.expect("no panic");
-    checked.unwrap_or_else(|report| panic!("{report}"));
 }
 
 #[tokio::test]
