@@ -26,7 +26,7 @@ fn money_and_stock_add_up_after_kills_of_the_leader_and_the_bank() {
 }
 
 #[test]
-fn the_validator_and_schemathesis_agree_with_the_api() {
+fn the_validator_and_schemathesis_agree_with_the_shop_and_the_routes_of_operators() {
     let program = env!("CARGO_BIN_EXE_order-saga");
     let [bank, warehouse] = ["bank", "warehouse"]
         .map(|role| Example::start(&[program, "--role", role]).expect("it starts"));
