@@ -98,12 +98,6 @@ async fn check_store(store: &str, connections: Variables<'_>) {
 }
 
 #[tokio::test]
-async fn the_program_runs_on_jetstream() {
-    let nats = Nats::start("").expect("a server");
-    check_store("jetstream", &[("Nats__Url", &nats.url())]).await;
-}
-
-#[tokio::test]
 async fn the_program_runs_on_redis() {
     let (nats, redis) = (Nats::start("").expect("a server"), Redis::start(&[]).expect("a server"));
     check_store("redis", &[("Nats__Url", &nats.url()), ("Redis__Connection", &redis.url())]).await;

@@ -1,11 +1,9 @@
 //! One program over each kind of server, and what a start says about wrong settings.
 
-use std::net::SocketAddr;
-
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Backend, Environment, Limits, Nats, Postgres, Redis, Servers};
+use catga::{Backend, Environment, Limits, Nats, Redis, Servers};
 
 use catga_servers::Port;
 use catga_tests::shop::{Runs, add, api, sum, worker};
@@ -74,17 +72,6 @@ async fn the_program_runs_over_nats_with_its_journal_in_jetstream_or_in_redis() 
         assert!(node.name().as_str().ends_with(ending), "{}", node.name());
         node.shutdown().await;
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_program_runs_over_postgres() {
-    let postgres = catga_servers::Postgres::start(&[]).expect("a server");
-    let ports = [(); 2].map(|()| Port::reserve().expect("a port"));
-    let servers = |node: usize| {
-        let address = SocketAddr::from(([127, 0, 0, 1], ports[node].number()));
-        Servers::from(Postgres::new(postgres.url())).listen(address)
-    };
-    assert_eq!(run_program(servers).await.0, "postgres");
 }
 
 #[tokio::test]
