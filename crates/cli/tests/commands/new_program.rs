@@ -52,13 +52,16 @@ fn a_new_program_has_the_tested_sources_dependencies_and_profiles() {
         dependencies(&read(clone.join("tests/starter/Cargo.toml")))
     );
     // A program has one build for its runs and its tests.
-    let ours = read(clone.join("Cargo.toml")).replace("[profile.test.", "[profile.dev.");
+    let ours = read(clone.join("Cargo.toml"));
     for profile in ["[profile.dev", "[profile.dist"] {
         let mut expected = settings(&ours, profile);
         // Only our tests want the assertions of openraft.
         expected.remove(&("[profile.dev.package.openraft]", "debug-assertions = true"));
-        // A program builds our crates once, and does not edit them.
+        // A program builds our crates once, and does not edit them. So it can also afford to optimize two more.
         let mut written = settings(&manifest, profile);
+        written.retain(|(table, _)| {
+            !table.contains("catga-journal") && !table.contains("catga-engine")
+        });
         written.retain(|(_, line)| *line != "incremental = false");
         assert_eq!(written, expected);
     }
