@@ -17,32 +17,31 @@ concurrency:
 jobs:
   test:
     if: github.event_name != 'schedule'
-    name: ${{ matrix.steps }}
     runs-on: ubuntu-latest
-    timeout-minutes: 40
-    strategy:
-      fail-fast: false
-      matrix:
-        steps:
-          - format,tidy,clippy,budget
-          - packages,documentation,doctests --long
-          - servers,tests,page,dashboard
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/toolchain
         with:
-          cache: ${{ strategy.job-index }}
-      - uses: taiki-e/install-action@v2
-        with:
-          tool: cargo-nextest
+          cache: test
       - uses: ./.github/actions/servers
-      - run: .ci/run --only ${{ matrix.steps }}
+      - run: .ci/run
 
-  # Without nextest, so that the fallback to `cargo test` is tested too.
+  packages:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/toolchain
+        with:
+          cache: packages
+      - run: .ci/run --long --only packages,documentation
+
   nightly:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-latest
-    timeout-minutes: 240
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/toolchain
@@ -66,6 +65,7 @@ jobs:
       - run: >-
           cargo test --locked --no-fail-fast --package catga-journal --package catga-raft --package catga-sqlite
           --package catga-nats-adapter --package catga-postgres --package catga-tests -- --skip searches::
+      - run: cargo test --locked --no-fail-fast --package catga-nats-adapter --package catga-postgres --test nats --test postgres
       - run: cargo run --locked --package order-cluster -- --demo
 
   # A program that depends on Catga does not get our Cargo.lock.
@@ -76,14 +76,11 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install stable --profile minimal --component clippy,rustfmt && rustup default stable
-      - uses: taiki-e/install-action@v2
-        with:
-          tool: cargo-nextest
       - uses: ./.github/actions/servers
       - run: cargo update
         env:
           CARGO_RESOLVER_INCOMPATIBLE_RUST_VERSIONS: allow
-      - run: .ci/run --only servers,tests,doctests
+      - run: .ci/run --only servers,build,tests,doctests
 
   # The other jobs have only the mock cluster of librdkafka.
   kafka:
@@ -101,10 +98,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/toolchain
       # Unlike `cargo test`, it fails if no test has the name.
-      - uses: taiki-e/install-action@v2
-        with:
-          tool: cargo-nextest
-      - run: cargo nextest run --locked --package catga-kafka any_broker
+      - run: .ci/run catga-kafka any_broker
         env:
           KAFKA_BROKERS: localhost:9092
 

@@ -2,17 +2,22 @@
 //! compares them with `benches/budget/budget.json`.
 //!
 //! Times on shared machines differ by a third, so they hide a loss of a few percent. Counts do not.
+//!
+//! Allocations and code are counted in the build of the tests, before each merge. Instructions need an optimized
+//! build, which takes minutes, so `cargo xtask test --long` counts them.
 
 mod code_size;
-mod valgrind;
+mod operations;
 
-use std::{collections::BTreeMap, env, fs, path::Path, process::Command, thread};
+use std::{collections::BTreeMap, env, fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 
+use self::operations::CASES;
 use crate::{
     step::{self, cargo},
+    test::build::Build,
     workspace::Workspace,
 };
 
@@ -20,76 +25,130 @@ const FILE: &str = "benches/budget/budget.json";
 
 const PACKAGE: &str = "catga-budget";
 
-/// The cases of its program.
-const CASES: [&str; 6] = [
-    "local-query",
-    "local-command",
-    "order-in-memory",
-    "order-on-disk",
-    "order-on-three-nodes",
-    "saga-step",
-];
-
-/// A case runs this often, and twice as often. The difference leaves out the start of the node.
-const REPETITIONS: u32 = 1000;
-
 /// The factor by which a count may exceed its budget.
 const TOLERANCE: f64 = 1.02;
 
 /// Options of `cargo xtask budget`.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Make the counts the new budget. The commit says why they have changed
     #[arg(long)]
     write: bool,
+    /// Only the allocations and the code of the build of the tests, without an optimized build
+    #[arg(long)]
+    quick: bool,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
 struct Budget {
     /// The compiler and the target. Instructions and code are compared only if these are the same.
     compiler: String,
-    cases: BTreeMap<String, Cost>,
-    #[serde(default)]
-    code_bytes: BTreeMap<String, u64>,
+    counts: Counts,
 }
 
-/// The cost of one operation.
-#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
-struct Cost {
-    instructions: f64,
-    allocations: f64,
-    bytes: f64,
+/// For each unit, the count of each subject, such as `order-on-disk`.
+type Counts = BTreeMap<Unit, BTreeMap<String, f64>>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Unit {
+    Allocations,
+    AllocatedBytes,
+    DebugCodeBytes,
+    Instructions,
+    OptimizedCodeBytes,
 }
 
-/// Builds the program whose operations are counted.
-pub(crate) fn build() -> Command {
-    let mut build = cargo();
-    build.args(["build", "--quiet", "--locked", "--profile", "budget", "--package", PACKAGE]);
-    // The C code of zstd is counted, so it must be optimized alike everywhere.
-    build.env_remove("CFLAGS");
-    build
-}
-
-/// `test_build` is a `cargo build` that uses the libraries of the tests.
-pub(crate) fn run(args: &Args, test_build: Command) -> Result<()> {
-    if !cfg!(target_os = "linux") {
-        println!("the budget is not checked: it needs Valgrind on Linux");
-        return Ok(());
+impl Unit {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Allocations => "allocations",
+            Self::AllocatedBytes => "allocated bytes",
+            Self::DebugCodeBytes => "bytes of debug code",
+            Self::Instructions => "instructions",
+            Self::OptimizedCodeBytes => "bytes of optimized code",
+        }
     }
-    let workspace = Workspace::load()?;
-    let valgrind = catga_servers::VALGRIND.install_if_missing()?.join("valgrind");
-    step::run(&mut build())?;
-    let program = workspace.target.join("budget").join(PACKAGE);
-    let counted = Budget {
-        compiler: compiler()?,
-        cases: count_cases(&valgrind, &program)?,
-        code_bytes: count_code(&program, test_build)?,
+
+    fn depends_on_compiler(self) -> bool {
+        !matches!(self, Self::Allocations | Self::AllocatedBytes)
+    }
+}
+
+pub(crate) fn run(args: &Args) -> Result<()> {
+    let mut counts = count_debug_build(&Build::with_clippy()?)?;
+    if !args.quick {
+        counts.extend(count_optimized_build()?);
+    }
+    if !args.write {
+        return check(counts);
+    }
+    let path = Workspace::load()?.root.join(FILE);
+    let mut budget = Budget::read(&path)?;
+    let compiler = compiler()?;
+    ensure!(
+        !args.quick || budget.compiler == compiler,
+        "the instructions in {FILE} are those of {}, so count them too, without --quick",
+        budget.compiler
+    );
+    print(&counts);
+    budget.compiler = compiler;
+    budget.counts.extend(counts);
+    Ok(fs::write(path, serde_json::to_string_pretty(&budget)? + "\n")?)
+}
+
+pub(crate) fn check_debug_build(build: &Build) -> Result<()> {
+    check(count_debug_build(build)?)
+}
+
+pub(crate) fn check_optimized_build() -> Result<()> {
+    check(count_optimized_build()?)
+}
+
+fn count_debug_build(build: &Build) -> Result<Counts> {
+    let program = build.binary(PACKAGE)?;
+    let mut counts = Counts::new();
+    let mut add = |unit, subject: &str, count| {
+        counts.entry(unit).or_default().insert(subject.to_owned(), count);
     };
-    let path = workspace.root.join(FILE);
-    if args.write {
-        return Ok(fs::write(path, serde_json::to_string_pretty(&counted)? + "\n")?);
+    for case in CASES {
+        let [allocations, bytes] = operations::allocations(&program, case)?;
+        add(Unit::Allocations, case, allocations);
+        add(Unit::AllocatedBytes, case, bytes);
     }
-    let budget: Budget = serde_json::from_str(&fs::read_to_string(path)?).context(FILE)?;
+    // The sections of other systems have other names.
+    if cfg!(target_os = "linux") {
+        let service = code_size::of_file(&build.binary("order-cluster")?)?;
+        let command = code_size::of_command(build.cargo("build"), PACKAGE)?;
+        add(Unit::DebugCodeBytes, "order-cluster", service as f64);
+        add(Unit::DebugCodeBytes, "further-command", command as f64);
+    }
+    Ok(counts)
+}
+
+fn count_optimized_build() -> Result<Counts> {
+    if !cfg!(target_os = "linux") {
+        println!("instructions are not counted: that needs Valgrind on Linux");
+        return Ok(Counts::new());
+    }
+    let valgrind = catga_servers::VALGRIND.install_if_missing()?.join("valgrind");
+    let mut build = cargo();
+    build.args(["build", "--locked", "--profile", "budget", "--package", PACKAGE]);
+    // The C code of zstd is counted, so it must be optimized alike everywhere.
+    step::run_in_order(build.env_remove("CFLAGS"))?;
+    let program = Workspace::load()?.target.join("budget").join(PACKAGE);
+    let mut instructions = BTreeMap::new();
+    for case in CASES {
+        instructions.insert(case.to_owned(), operations::instructions(&valgrind, &program, case)?);
+    }
+    let code = BTreeMap::from([("program".to_owned(), code_size::of_file(&program)? as f64)]);
+    Ok(Counts::from([(Unit::Instructions, instructions), (Unit::OptimizedCodeBytes, code)]))
+}
+
+fn check(counts: Counts) -> Result<()> {
+    print(&counts);
+    let budget = Budget::read(&Workspace::load()?.root.join(FILE))?;
+    let counted = Budget { compiler: compiler()?, counts };
     if budget.compiler != counted.compiler {
         println!("instructions and code are not compared: their budget is for {}", budget.compiler);
     }
@@ -102,36 +161,12 @@ pub(crate) fn run(args: &Args, test_build: Command) -> Result<()> {
     Ok(())
 }
 
-fn count_cases(valgrind: &Path, program: &Path) -> Result<BTreeMap<String, Cost>> {
-    println!("{:<20} {:>12} {:>12} {:>12}", "", "instructions", "allocations", "bytes");
-    let mut cases = BTreeMap::new();
-    for case in CASES {
-        let count = |repetitions| valgrind::count(valgrind, program, case, repetitions);
-        let (once, twice) = thread::scope(|scope| {
-            let twice = scope.spawn(|| count(2 * REPETITIONS));
-            (count(REPETITIONS), twice.join().expect("counting does not panic"))
-        });
-        let (once, twice) = (once?, twice?);
-        let each = |count: fn(&Cost) -> f64| {
-            ((count(&twice) - count(&once)).max(0.0) * 10.0 / f64::from(REPETITIONS)).round() / 10.0
-        };
-        let (instructions, allocations, bytes) =
-            (each(|it| it.instructions), each(|it| it.allocations), each(|it| it.bytes));
-        println!("{case:<20} {instructions:>12.0} {allocations:>12.1} {bytes:>12.0}");
-        cases.insert(case.to_owned(), Cost { instructions, allocations, bytes });
+fn print(counts: &Counts) {
+    for (unit, subjects) in counts {
+        for (subject, count) in subjects {
+            println!("{subject:<20} {count:>12} {}", unit.name());
+        }
     }
-    Ok(cases)
-}
-
-fn count_code(program: &Path, test_build: Command) -> Result<BTreeMap<String, u64>> {
-    let code = BTreeMap::from([
-        ("program".to_owned(), code_size::of_file(program)?),
-        ("further-command".to_owned(), code_size::of_command(test_build, PACKAGE)?),
-    ]);
-    for (what, bytes) in &code {
-        println!("{what:<20} {bytes:>12} bytes of code");
-    }
-    Ok(code)
 }
 
 /// Such as `1.95.0 x86_64-unknown-linux-gnu`.
@@ -144,27 +179,24 @@ fn compiler() -> Result<String> {
 }
 
 impl Budget {
-    /// Describes each count that exceeds this budget.
+    fn read(path: &Path) -> Result<Self> {
+        serde_json::from_str(&fs::read_to_string(path).context(FILE)?).context(FILE)
+    }
+
+    /// Describes each count that exceeds this budget. The budget of a new subject is 0.
     fn excess(&self, counted: &Self) -> Vec<String> {
         let mut excess = Vec::new();
-        for (case, cost) in &counted.cases {
-            let most = self.cases.get(case).copied().unwrap_or_default();
-            let instructions = ("instructions", cost.instructions, most.instructions);
-            let counts = [
-                Some(instructions).filter(|_| self.compiler == counted.compiler),
-                Some(("allocations", cost.allocations, most.allocations)),
-                Some(("bytes", cost.bytes, most.bytes)),
-            ];
-            for (what, count, most) in counts.into_iter().flatten() {
-                if count > most * TOLERANCE {
-                    excess.push(format!("{case} takes {count} {what} in place of {most}"));
-                }
+        for (unit, subjects) in &counted.counts {
+            if unit.depends_on_compiler() && self.compiler != counted.compiler {
+                continue;
             }
-        }
-        for (what, &bytes) in &counted.code_bytes {
-            let most = self.code_bytes.get(what).copied().unwrap_or_default();
-            if self.compiler == counted.compiler && bytes as f64 > most as f64 * TOLERANCE {
-                excess.push(format!("{what} takes {bytes} bytes of code in place of {most}"));
+            for (subject, &count) in subjects {
+                let most = self.counts.get(unit).and_then(|subjects| subjects.get(subject));
+                let most = most.copied().unwrap_or_default();
+                if count > most * TOLERANCE {
+                    let unit = unit.name();
+                    excess.push(format!("{subject} takes {count} {unit} in place of {most}"));
+                }
             }
         }
         excess
@@ -175,36 +207,24 @@ impl Budget {
 mod tests {
     use super::*;
 
-    fn budget(compiler: &str, instructions: f64, allocations: f64) -> Budget {
-        let cost = Cost { instructions, allocations, bytes: 0.0 };
-        let cases = [("order".to_owned(), cost)].into();
-        Budget { compiler: compiler.to_owned(), cases, code_bytes: BTreeMap::new() }
+    fn budget(compiler: &str, unit: Unit, count: f64) -> Budget {
+        let counts = [(unit, [("order".to_owned(), count)].into())].into();
+        Budget { compiler: compiler.to_owned(), counts }
     }
 
     #[test]
     fn a_rise_of_more_than_two_percent_is_named() {
-        let most = budget("a", 1000.0, 0.0);
-        assert_eq!(most.excess(&budget("a", 1019.0, 0.0)), [""; 0]);
-        let excess = most.excess(&budget("a", 1021.0, 0.0));
+        let most = budget("a", Unit::Instructions, 1000.0);
+        assert_eq!(most.excess(&budget("a", Unit::Instructions, 1019.0)), [""; 0]);
+        let excess = most.excess(&budget("a", Unit::Instructions, 1021.0));
         assert_eq!(excess, ["order takes 1021 instructions in place of 1000"]);
     }
 
     #[test]
-    fn more_code_from_the_same_compiler_is_named() {
-        let code = |compiler, bytes| Budget {
-            code_bytes: [("program".to_owned(), bytes)].into(),
-            ..budget(compiler, 0.0, 0.0)
-        };
-        let most = code("a", 1000);
-        assert_eq!(most.excess(&code("a", 1019)), [""; 0]);
-        assert_eq!(most.excess(&code("b", 2000)), [""; 0]);
-        let excess = most.excess(&code("a", 1021));
-        assert_eq!(excess, ["program takes 1021 bytes of code in place of 1000"]);
-    }
-
-    #[test]
     fn with_another_compiler_only_allocations_are_compared() {
-        let excess = budget("a", 1000.0, 0.0).excess(&budget("b", 2000.0, 1.0));
-        assert_eq!(excess, ["order takes 1 allocations in place of 0"]);
+        let excess = |unit| budget("a", unit, 0.0).excess(&budget("b", unit, 1.0));
+        assert_eq!(excess(Unit::Allocations), ["order takes 1 allocations in place of 0"]);
+        assert_eq!(excess(Unit::Instructions), [""; 0]);
+        assert_eq!(excess(Unit::DebugCodeBytes), [""; 0]);
     }
 }

@@ -8,7 +8,7 @@ use std::{
     process::Command,
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::{
@@ -61,11 +61,6 @@ pub(crate) fn check_sources() -> Result<()> {
 
 /// Drives the files that `order_saga` embeds in a browser.
 pub(crate) fn test(order_saga: &Path) -> Result<()> {
-    ensure!(
-        order_saga.is_file(),
-        "{} is missing; run the step `build` first",
-        order_saga.display()
-    );
     catga_servers::install_chromium_if_missing()?;
     let mut tests = Page::with_packages()?.npm("test")?;
     tests.env("PROMTOOL_BIN", catga_servers::PROMTOOL.directory()?);

@@ -5,7 +5,7 @@ use anyhow::Result;
 use crate::step::{Step, cargo, run_all};
 
 pub(crate) fn run() -> Result<()> {
-    run_all([step()])
+    run_all([step()], drop)
 }
 
 /// Returns the step that builds the documentation. Warnings, such as dead links, are errors.

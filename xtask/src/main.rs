@@ -30,11 +30,8 @@ use clap::Parser;
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 enum Xtask {
-    /// Run everything that must pass: format, tidy, lints, documentation, tests
+    /// Run the tests: the main ones, one program, the rest that a merge needs, or everything
     Test(test::Args),
-    /// Run a test program for `test`, and record the tests that lack a server
-    #[command(hide = true)]
-    Runner(test::runner::Args),
     /// Check the project's own rules: dependencies between crates, file sizes, names, links
     Tidy,
     /// Run a benchmark in release mode, print its table, and write target/bench/NAME.json
@@ -64,10 +61,9 @@ enum Xtask {
 fn main() -> ExitCode {
     let done = match Xtask::parse() {
         Xtask::Test(args) => test::run(&args),
-        Xtask::Runner(args) => test::runner::run(&args),
         Xtask::Tidy => tidy::run(),
         Xtask::Bench(args) => bench::run(&args),
-        Xtask::Budget(args) => budget::run(&args, test::build()),
+        Xtask::Budget(args) => budget::run(&args),
         Xtask::Sim(args) => sim::run(&args),
         Xtask::Chaos(args) => chaos::run(&args),
         Xtask::Fuzz(args) => fuzz::run(&args),

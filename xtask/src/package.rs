@@ -18,7 +18,7 @@ use crate::{
 };
 
 pub(crate) fn run_steps() -> Result<()> {
-    run_all([step(Depth::Build)])
+    run_all([step(Depth::Build)], drop)
 }
 
 /// How far the packages are tried.

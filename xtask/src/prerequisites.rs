@@ -35,12 +35,6 @@ pub(crate) fn check_components() -> Result<()> {
     Ok(())
 }
 
-/// Returns true if `cargo nextest` is installed; otherwise `cargo test` runs the tests, more
-/// slowly.
-pub(crate) fn has_nextest() -> bool {
-    answers("nextest")
-}
-
 fn missing(answers: impl Fn(&str) -> bool) -> Vec<String> {
     COMPONENTS
         .iter()

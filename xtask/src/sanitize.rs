@@ -28,7 +28,7 @@ pub(crate) fn run() -> Result<()> {
         .args(["--target-dir", "target/sanitize"])
         .env("RUSTFLAGS", "-Zsanitizer=address");
     steps.push(Step::program("address sanitizer", address));
-    run_all(steps)
+    run_all(steps, drop)
 }
 
 /// Returns cargo of the nightly toolchain, even if another toolchain runs this program.

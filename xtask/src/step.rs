@@ -6,20 +6,22 @@ use std::{
     fmt, io, iter,
     path::Path,
     process::{Command, Stdio},
-    thread,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 
 pub(crate) struct Step {
     name: &'static str,
-    work: Box<dyn FnOnce() -> Result<()>>,
+    work: Box<dyn FnOnce() -> Result<()> + Send>,
 }
 
 impl Step {
     /// Creates a step that runs in this process.
-    pub(crate) fn check(name: &'static str, work: impl FnOnce() -> Result<()> + 'static) -> Self {
+    pub(crate) fn check(
+        name: &'static str,
+        work: impl FnOnce() -> Result<()> + Send + 'static,
+    ) -> Self {
         Self { name, work: Box::new(work) }
     }
 
@@ -32,14 +34,8 @@ impl Step {
     }
 
     /// Creates a step that runs a program.
-    ///
-    /// The program gets no input, so that it never waits for an answer. Its standard error is
-    /// redirected to standard output, where nextest's summary then appears in order.
     pub(crate) fn program(name: &'static str, mut command: Command) -> Self {
-        Self::check(name, move || {
-            command.stdin(Stdio::null()).stderr(io::stdout());
-            run(&mut command)
-        })
+        Self::check(name, move || run_in_order(&mut command))
     }
 }
 
@@ -49,41 +45,35 @@ impl fmt::Debug for Step {
     }
 }
 
-/// Runs `steps`, and meanwhile the program `other`, whose output is printed after theirs.
+/// The result of a step.
+#[derive(Debug)]
+pub(crate) struct Ended {
+    pub(crate) name: &'static str,
+    pub(crate) took: Duration,
+    pub(crate) passed: bool,
+}
+
+/// Runs the steps in order until one fails, and gives the result of each to `note`.
 ///
-/// A failed step does not stop `other`, which may be installing packages.
-pub(crate) fn run_beside(steps: Vec<Step>, mut other: Command) -> Result<()> {
-    let (mut output, writer) = io::pipe()?;
-    let name = line(&other);
-    other.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
-    let mut child = other.spawn().with_context(|| format!("cannot start {name}"))?;
-    // The output ends only when no writer is left.
-    drop(other);
-    let reading = thread::spawn(move || {
-        let mut said = Vec::new();
-        io::copy(&mut output, &mut said).map(|_| said)
-    });
-    let done = run_all(steps);
-    println!("--- meanwhile, {name}:");
-    let status = child.wait()?;
-    let said = reading.join().map_err(|_| anyhow!("cannot read the output of {name}"))??;
-    print!("{}", String::from_utf8_lossy(&said));
-    done?;
-    ensure!(status.success(), "{name} failed: {status}");
+/// Prints the name of each step before it, and its time after it.
+pub(crate) fn run_all(steps: impl IntoIterator<Item = Step>, note: impl Fn(Ended)) -> Result<()> {
+    for Step { name, work } in steps {
+        println!("==> {name}");
+        let began = Instant::now();
+        let done = work();
+        let took = began.elapsed();
+        note(Ended { name, took, passed: done.is_ok() });
+        done.with_context(|| format!("step `{name}` failed"))?;
+        println!("<== {name} took {} s", took.as_secs());
+    }
     Ok(())
 }
 
-/// Runs the steps in order until one fails.
-///
-/// Prints the name of each step before it, and its time after it.
-pub(crate) fn run_all(steps: impl IntoIterator<Item = Step>) -> Result<()> {
-    for step in steps {
-        println!("==> {}", step.name);
-        let began = Instant::now();
-        (step.work)().with_context(|| format!("step `{}` failed", step.name))?;
-        println!("<== {} took {} s", step.name, began.elapsed().as_secs());
-    }
-    Ok(())
+/// Returns a command of cargo, such as `fmt --all`.
+pub(crate) fn cargo_with(line: &str) -> Command {
+    let mut command = cargo();
+    command.args(line.split(' '));
+    command
 }
 
 /// Returns the cargo that started this program, or the one on the path.
@@ -109,6 +99,12 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
+/// Runs a program without input, so that it never waits for an answer. Its errors go to standard output, where they
+/// appear in order with the rest.
+pub(crate) fn run_in_order(command: &mut Command) -> Result<()> {
+    run(command.stdin(Stdio::null()).stderr(io::stdout()))
+}
+
 /// Runs a program, and returns its standard output.
 pub(crate) fn read(command: &mut Command) -> Result<String> {
     let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
@@ -128,37 +124,23 @@ fn line(command: &Command) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::{cell::RefCell, rc::Rc};
+    use std::cell::RefCell;
+
+    use anyhow::anyhow;
 
     use super::*;
 
     #[test]
     fn steps_run_in_order_and_stop_at_the_first_failure() {
-        let seen = Rc::new(RefCell::new(Vec::new()));
         let step = |name: &'static str, passes: bool| {
-            let seen = Rc::clone(&seen);
-            Step::check(name, move || {
-                seen.borrow_mut().push(name);
-                if passes { Ok(()) } else { Err(anyhow!("no")) }
-            })
+            Step::check(name, move || if passes { Ok(()) } else { Err(anyhow!("no")) })
         };
-        let error = run_all([step("one", true), step("two", false), step("three", true)])
+        let steps = [step("one", true), step("two", false), step("three", true)];
+        let seen = RefCell::new(Vec::new());
+        let error = run_all(steps, |ended| seen.borrow_mut().push(ended.name))
             .expect_err("the second step fails");
         assert_eq!(*seen.borrow(), ["one", "two"]);
         assert_eq!(format!("{error:#}"), "step `two` failed: no");
-    }
-
-    #[test]
-    fn a_failure_on_either_side_fails_what_runs_side_by_side() {
-        let with = |option: &str| {
-            let mut command = cargo();
-            command.arg(option);
-            command
-        };
-        let run = |step, other| run_beside(vec![Step::program("one", with(step))], with(other));
-        assert!(run("--version", "--version").is_ok());
-        assert!(run("--no-such-option", "--version").is_err());
-        assert!(run("--version", "--no-such-option").is_err());
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! The crates of the workspace and their dependencies, from `cargo metadata`.
 
 use std::{
-    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
 };
@@ -9,7 +8,7 @@ use std::{
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
-use crate::step::{cargo, read};
+use crate::step::{cargo_with, read};
 
 /// The crates of the workspace.
 #[derive(Debug)]
@@ -18,6 +17,8 @@ pub(crate) struct Workspace {
     pub(crate) root: PathBuf,
     /// The target directory of cargo.
     pub(crate) target: PathBuf,
+    /// Where cargo has its intermediate files. Unless the user has set `build.build-dir`, it is `target`.
+    pub(crate) build_directory: PathBuf,
     pub(crate) members: Vec<Member>,
 }
 
@@ -34,8 +35,23 @@ pub(crate) struct Member {
     pub(crate) manifest: String,
     /// Its dependencies, without dev and build dependencies.
     pub(crate) imports: Vec<Import>,
-    /// The names of its test programs, without unit tests.
-    pub(crate) tests: Vec<String>,
+    pub(crate) targets: Vec<Target>,
+}
+
+/// A library, binary or test program of a crate.
+#[derive(Debug)]
+pub(crate) struct Target {
+    pub(crate) name: String,
+    pub(crate) kind: Kind,
+    /// False if it has `test = false`. A library or binary then has no unit tests, and a test program needs servers.
+    pub(crate) is_tested: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Library,
+    Bin,
+    Test,
 }
 
 /// A dependency of a crate.
@@ -50,7 +66,13 @@ impl Workspace {
     /// Runs `cargo metadata` without resolving dependencies, so that it downloads nothing and keeps
     /// `Cargo.lock` unchanged.
     pub(crate) fn load() -> Result<Self> {
-        let metadata = read(cargo().args(["metadata", "--no-deps", "--format-version", "1"]))?;
+        Self::load_at(Path::new("."))
+    }
+
+    /// As [`load`](Self::load), for the workspace that contains `directory`.
+    pub(crate) fn load_at(directory: &Path) -> Result<Self> {
+        let metadata =
+            read(cargo_with("metadata --no-deps --format-version 1").current_dir(directory))?;
         Self::parse(metadata.as_bytes())
     }
 
@@ -63,17 +85,21 @@ impl Workspace {
             .into_iter()
             .map(|package| Member::read(&root, package))
             .collect::<Result<_>>()?;
-        Ok(Self { root, target: metadata.target_directory, members })
-    }
-
-    /// The names of all test programs, sorted. Programs of several crates may share a name.
-    pub(crate) fn test_programs(&self) -> Vec<String> {
-        let names = self.members.iter().flat_map(|member| member.tests.iter().cloned());
-        names.collect::<BTreeSet<_>>().into_iter().collect()
+        let Metadata { target_directory, build_directory, .. } = metadata;
+        Ok(Self { root, target: target_directory, build_directory, members })
     }
 }
 
 impl Member {
+    pub(crate) fn has_library(&self) -> bool {
+        self.targets.iter().any(|target| target.kind == Kind::Library)
+    }
+
+    /// Its library and binaries, as far as they have unit tests.
+    pub(crate) fn unit_tests(&self) -> impl Iterator<Item = &Target> {
+        self.targets.iter().filter(|target| target.is_tested && target.kind != Kind::Test)
+    }
+
     fn read(root: &Path, package: Package) -> Result<Self> {
         let at = &package.manifest_path;
         let manifest =
@@ -82,15 +108,27 @@ impl Member {
             let key = it.rename.unwrap_or_else(|| it.name.clone());
             Import { package: it.name, key }
         });
-        let tests = package.targets.into_iter().filter(|it| it.kind == ["test"]).map(|it| it.name);
         Ok(Self {
-            tests: tests.collect(),
+            targets: package.targets.into_iter().filter_map(Target::read).collect(),
             name: package.name,
             is_published: package.publish.is_none_or(|registries| !registries.is_empty()),
             path: relative(root, at),
             manifest,
             imports: imports.collect(),
         })
+    }
+}
+
+impl Target {
+    /// Returns `None` for build scripts and examples.
+    fn read(target: PackageTarget) -> Option<Self> {
+        let kind = match target.kind.first()?.as_str() {
+            "lib" | "proc-macro" => Kind::Library,
+            "bin" => Kind::Bin,
+            "test" => Kind::Test,
+            _ => return None,
+        };
+        Some(Self { name: target.name, kind, is_tested: target.test })
     }
 }
 
@@ -104,6 +142,7 @@ pub(crate) fn relative(root: &Path, path: &Path) -> String {
 struct Metadata {
     workspace_root: PathBuf,
     target_directory: PathBuf,
+    build_directory: PathBuf,
     packages: Vec<Package>,
 }
 
@@ -114,13 +153,14 @@ struct Package {
     publish: Option<Vec<String>>,
     manifest_path: PathBuf,
     dependencies: Vec<Dependency>,
-    targets: Vec<Target>,
+    targets: Vec<PackageTarget>,
 }
 
 #[derive(Debug, Deserialize)]
-struct Target {
+struct PackageTarget {
     name: String,
     kind: Vec<String>,
+    test: bool,
 }
 
 #[derive(Debug, Deserialize)]

@@ -11,10 +11,26 @@ use std::error::Error;
 use std::hint::black_box;
 
 use catga::prelude::*;
+use stats_alloc::{INSTRUMENTED_SYSTEM, Stats};
 
 use self::shop::{Add, Fulfil, PlaceOrder, STEPS, Shop, Sum};
 
+/// Not in the optimized build, whose instructions are counted.
+#[cfg(debug_assertions)]
+#[global_allocator]
+static ALLOCATOR: &stats_alloc::StatsAlloc<std::alloc::System> = &INSTRUMENTED_SYSTEM;
+
+#[allow(clippy::print_stderr, reason = "`cargo xtask budget` reads the line")]
 fn main() -> Result<(), Box<dyn Error>> {
+    run()?;
+    if cfg!(debug_assertions) {
+        let Stats { allocations, reallocations, bytes_allocated, .. } = INSTRUMENTED_SYSTEM.stats();
+        eprintln!("allocations and bytes: {} {bytes_allocated}", allocations + reallocations);
+    }
+    Ok(())
+}
+
+fn run() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
     let [case, repetitions] = arguments.as_slice() else {
         return Err("usage: catga-budget CASE REPETITIONS".into());

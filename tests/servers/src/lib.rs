@@ -50,7 +50,7 @@ pub use missing::Missing;
 pub use mongo::{Mongo, MongoSet};
 pub use nats::python::python_with_nats;
 pub use nats::{Nats, NatsCluster};
-pub use needs::{install_missing, is_all_installed};
+pub use needs::install_missing;
 pub use npm::npm;
 pub use openapi::{ApiCheck, Example};
 pub use openssl::{OpenSsl, OpenSslServer};

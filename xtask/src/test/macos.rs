@@ -3,15 +3,17 @@
 use anyhow::{Context, Result, ensure};
 use catga_servers::{MACOS, rustc_for_macos};
 
-use super::arguments;
-use crate::{step::Step, workspace::Workspace};
+use crate::{
+    step::{Step, cargo_with},
+    workspace::Workspace,
+};
 
 /// Without `kafka`, whose build needs OpenSSL for macOS, and `mongodb`, whose driver takes minutes.
 const PACKAGES: &str = "--package catga --package order-cluster --package xtask \
                         --features catga/personal,catga/postgres,catga/rabbitmq,catga/redis,catga/s3,catga/sqlite";
 
 pub(super) fn check() -> Result<()> {
-    let mut check = arguments(&format!("check --locked --target {MACOS} {PACKAGES}"));
+    let mut check = cargo_with(&format!("check --locked --target {MACOS} {PACKAGES}"));
     // The compiler may be another one than that of the tests.
     check.env("RUSTC", rustc_for_macos()?);
     check.arg("--target-dir").arg(Workspace::load()?.target.join("macos"));
@@ -25,7 +27,7 @@ pub(super) fn check() -> Result<()> {
 
 /// The `links` of ring, which contains its version.
 fn library_of_ring() -> Result<String> {
-    let id = arguments("pkgid --locked ring").output()?;
+    let id = cargo_with("pkgid --locked ring").output()?;
     ensure!(id.status.success(), "cannot find ring: {id:?}");
     let id = String::from_utf8(id.stdout)?;
     let (_, version) = id.trim().rsplit_once('@').context("the id of ring has no version")?;

@@ -1,139 +1,211 @@
-//! Stands between cargo and the test programs on a machine that lacks a server.
+//! Runs the tests of many programs side by side, each in a process of its own.
 //!
-//! Each test gets a process of its own, which notes the server that it misses. So no list of the tests of each server
-//! must be kept up to date.
+//! cargo-nextest does that too, but a toolchain does not have it. It also cannot count a test as left out once the
+//! test has begun, and only then does a test know which server it misses.
+
+mod process;
 
 use std::{
-    env, fs,
+    env,
     num::NonZeroUsize,
-    path::{Path, PathBuf},
     process::Command,
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    sync::{
+        Mutex, PoisonError,
+        mpsc::{self, RecvTimeoutError},
+    },
     thread,
+    time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, ensure};
-use serde_json::json;
+use anyhow::{Result, anyhow, ensure};
 
-use super::left_out::LeftOut;
-use crate::step;
+use super::{
+    build::TestProgram,
+    report::{Counts, Report},
+    tier::{self, Tier},
+};
+use crate::step::read;
 
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    /// The file that lists what is left out
-    list: PathBuf,
-    /// The test program
-    program: PathBuf,
-    /// Its arguments
-    arguments: Vec<String>,
+/// How often a run prints its counts.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
+
+/// One test function.
+#[derive(Debug)]
+pub(super) struct Test<'a> {
+    program: &'a TestProgram,
+    pub(super) name: String,
+    is_ignored: bool,
 }
 
-/// Returns the arguments that make cargo and nextest use the runner. `this` is the path of this program.
-pub(super) fn option(this: &Path, left_out: &LeftOut) -> [String; 2] {
-    let words = json!([this, "runner", "--", left_out.file]);
-    ["--config".to_owned(), format!("target.'cfg(unix)'.runner={words}")]
-}
-
-pub(crate) fn run(args: &Args) -> Result<()> {
-    let left_out = LeftOut { file: args.list.clone(), is_strict: false };
-    let mut given = Command::new(&args.program);
-    given.args(&args.arguments);
-    // nextest lists the tests, and names one at a time. `cargo test` runs the whole program.
-    if args.arguments.iter().any(|it| it == "--list") {
-        return step::run(&mut given);
+impl Test<'_> {
+    /// Its program and its name, as `cargo xtask test` takes them.
+    pub(super) fn title(&self) -> String {
+        format!("{} {}", self.program.name, self.name)
     }
-    if let Some(test) = args.arguments.iter().skip_while(|it| *it != "--exact").nth(1) {
-        return left_out.unless_noted(&title(test), given, |mut it| step::run(&mut it)).map(drop);
+
+    pub(super) fn tier(&self) -> Tier {
+        tier::of_test(&self.program.name, &self.name)
     }
-    let list = given.arg("--list").output()?;
-    ensure!(list.status.success(), "cannot list the tests: {list:?}");
-    let list = String::from_utf8(list.stdout)?;
-    let tests: Vec<_> = list.lines().filter_map(|line| line.strip_suffix(": test")).collect();
-    run_each(&args.program, &tests, &left_out)
 }
 
-fn run_each(program: &Path, tests: &[&str], left_out: &LeftOut) -> Result<()> {
-    let [next, passed, failed, skipped] = [0; 4].map(AtomicUsize::new);
-    let work = || {
-        while let Some(test) = tests.get(next.fetch_add(1, Relaxed)) {
-            let mut command = Command::new(program);
-            command.args(["--exact", test]);
-            let (count, verdict) = match left_out.unless_noted(&title(test), command, run_quietly) {
-                Ok(true) => (&passed, "ok".to_owned()),
-                Ok(false) => (&skipped, "left out".to_owned()),
-                Err(error) => (&failed, format!("FAILED\n{error:#}")),
-            };
-            count.fetch_add(1, Relaxed);
-            println!("test {test} ... {verdict}");
+#[derive(Debug)]
+pub(super) struct Options {
+    /// Lets tests repeat themselves more often.
+    pub(super) is_long: bool,
+    /// Prints the output of tests that pass too.
+    pub(super) shows_output: bool,
+    /// Off for a whole tier: its tests cause thousands of panics on purpose, and a backtrace takes milliseconds.
+    pub(super) allows_backtraces: bool,
+    /// A test that takes longer has hung, and is killed.
+    pub(super) timeout: Duration,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        let timeout = Duration::from_mins(5);
+        Self { is_long: false, shows_output: false, allows_backtraces: false, timeout }
+    }
+}
+
+/// Asks each program for its tests.
+pub(super) fn list(programs: &[TestProgram]) -> Result<Vec<Test<'_>>> {
+    let mut tests = Vec::new();
+    for program in programs {
+        let ignored = names(process::command(program).arg("--ignored"))?;
+        for name in names(&mut process::command(program))? {
+            tests.push(Test { program, is_ignored: ignored.contains(&name), name });
         }
+    }
+    Ok(tests)
+}
+
+fn names(program: &mut Command) -> Result<Vec<String>> {
+    let list = read(program.args(["--list", "--format", "terse"]))?;
+    Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
+}
+
+/// Runs all `tests`, also after a failure, and adds their results to the `report`.
+pub(super) fn run(mut tests: Vec<Test<'_>>, options: &Options, report: &Report) -> Result<()> {
+    ensure!(!tests.is_empty(), "there is no test to run");
+    let total = tests.len();
+    // The longest begin first, so that none is left alone on one core at the end.
+    tests.sort_by_key(|test| !tier::begins_first(&test.program.name));
+    let is_busy = |test: &mut Test<'_>| tier::needs_all_cores(&test.program.name, &test.name);
+    let in_turn: Vec<_> = tests.extract_if(.., is_busy).collect();
+    let others = Mutex::new(tests.into_iter());
+    let run_others = || loop {
+        let next = others.lock().unwrap_or_else(PoisonError::into_inner).next();
+        let Some(test) = next else { return anyhow::Ok(()) };
+        process::run(&test, options, report)?;
     };
+    // Nothing is sent. The progress ends when the sender is dropped.
+    let (is_running, all_ended) = mpsc::channel::<()>();
     thread::scope(|scope| {
-        for _ in 0..thread::available_parallelism().map_or(1, NonZeroUsize::get) {
-            scope.spawn(work);
+        scope.spawn(move || print_progress(&all_ended, total, report));
+        let workers: Vec<_> = (1..threads()).map(|_| scope.spawn(run_others)).collect();
+        let done = in_turn.iter().try_for_each(|test| process::run(test, options, report));
+        let mut done = done.and_then(|()| run_others());
+        for worker in workers {
+            done =
+                done.and(worker.join().unwrap_or_else(|_| Err(anyhow!("a thread has panicked"))));
         }
-    });
-    let [passed, failed, skipped] = [passed, failed, skipped].map(AtomicUsize::into_inner);
-    println!("{passed} passed, {failed} failed, {skipped} skipped");
-    ensure!(failed == 0, "tests of {} have failed", program.display());
+        drop(is_running);
+        done
+    })?;
+    let failed = report.counts().failed;
+    ensure!(failed == 0, "{failed} of {total} tests have failed");
     Ok(())
 }
 
-/// The error has the output. That goes to a file, since a child of the test could keep a pipe open.
-fn run_quietly(mut command: Command) -> Result<()> {
-    let (file, path) = tempfile::NamedTempFile::new()?.into_parts();
-    let result = step::run(command.stdout(file.try_clone()?).stderr(file));
-    result.context(String::from_utf8_lossy(&fs::read(path)?).into_owned())
+fn print_progress(all_ended: &mpsc::Receiver<()>, total: usize, report: &Report) {
+    let began = Instant::now();
+    println!("running {total} tests");
+    while all_ended.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        let Counts { passed, failed, left_out } = report.counts();
+        let ended = passed + failed + left_out;
+        let seconds = began.elapsed().as_secs();
+        println!("{seconds:>6} s  {ended} of {total} tests have ended, {failed} have failed");
+    }
 }
 
-fn title(test: &str) -> String {
-    format!("{} {test}", env::var("CARGO_PKG_NAME").unwrap_or_default())
+/// How many tests run at once.
+fn threads() -> usize {
+    let variables = ["RUST_TEST_THREADS", "NEXTEST_TEST_THREADS"];
+    let given = variables.into_iter().find_map(|name| env::var(name).ok()?.parse().ok());
+    // Many tests wait for servers and timeouts, which would leave a core idle.
+    given.unwrap_or_else(|| thread::available_parallelism().map_or(1, NonZeroUsize::get) + 1)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::{fs, path::Path};
+
     use catga_servers::Missing;
 
     use super::*;
+    use crate::step;
+
+    /// Compiles `source` as a test program, runs all its tests, and returns whether that passes.
+    fn passes(source: &str, timeout: Duration, report: &Report) -> Result<bool> {
+        let directory = tempfile::tempdir()?;
+        let directory: &Path = directory.path();
+        fs::write(directory.join("sample.rs"), source)?;
+        step::run(Command::new("rustc").args(["--test", "sample.rs"]).current_dir(directory))?;
+        let programs = [TestProgram {
+            name: "sample".to_owned(),
+            package: "sample".to_owned(),
+            directory: directory.to_owned(),
+            executable: directory.join("sample"),
+        }];
+        Ok(run(list(&programs)?, &Options { timeout, ..Options::default() }, report).is_ok())
+    }
 
     #[test]
-    fn cargo_passes_its_test_programs_to_the_runner() -> Result<()> {
-        let dir = tempfile::tempdir()?;
-        let manifest = "[package]\nname = 'empty'\n[lib]\npath = 'lib.rs'\n[workspace]\n";
-        fs::write(dir.path().join("Cargo.toml"), manifest)?;
-        fs::write(dir.path().join("lib.rs"), "")?;
-        let option = option(Path::new("echo"), &LeftOut { file: "list".into(), is_strict: false });
-        let mut cargo = crate::test::arguments("test --lib --target-dir target");
-        let output = cargo.args(option).current_dir(&dir).output()?;
-        assert!(output.stdout.starts_with(b"runner -- list "), "{output:?}");
+    fn only_a_test_that_has_run_counts_as_passed() -> Result<()> {
+        let source = format!(
+            "#[test] fn good() {{ assert!(std::path::Path::new(\"sample.rs\").exists()) }}
+             #[test] #[ignore] fn ignored() {{}}
+             #[test] fn needy() {{
+                 std::fs::write(std::env::var({:?}).unwrap(), \"no NATS\").unwrap(); panic!()
+             }}",
+            Missing::NOTE
+        );
+        let timeout = Options::default().timeout;
+        let report = Report::new(false);
+        assert!(passes(&source, timeout, &report)?);
+        assert_eq!(report.counts(), Counts { passed: 1, failed: 0, left_out: 2 });
+        assert!(report.summary().contains("because no NATS\n    sample needy\n"));
+
+        let in_ci = Report::new(true);
+        assert!(!passes(&source, timeout, &in_ci)?);
+        assert_eq!(in_ci.counts(), Counts { passed: 1, failed: 1, left_out: 1 });
         Ok(())
     }
 
     #[test]
-    fn a_missing_server_excuses_only_the_test_that_needs_it() -> Result<()> {
-        let dir = tempfile::tempdir()?;
-        let source = format!(
-            "#[test] fn good() {{}} #[test] fn wrong() {{ panic!() }} #[test] fn needy() {{
-                std::fs::write(std::env::var({:?}).unwrap(), \"no NATS\").unwrap(); panic!()
-            }}",
-            Missing::NOTE
-        );
-        fs::write(dir.path().join("three.rs"), source)?;
-        step::run(Command::new("rustc").args(["--test", "three.rs"]).current_dir(&dir))?;
-        let left_out = LeftOut { file: dir.path().join("list"), is_strict: false };
-        for (line, passes, is_named) in [
-            ("--skip wrong", true, true),
-            ("--skip good", false, true),
-            ("--exact needy", true, true),
-            ("--exact wrong", false, false),
-            ("--exact good", true, false),
-        ] {
-            fs::write(&left_out.file, "")?;
-            let arguments = line.split(' ').map(str::to_owned).collect();
-            let args =
-                Args { list: left_out.file.clone(), program: dir.path().join("three"), arguments };
-            assert_eq!(run(&args).is_ok(), passes, "{line}");
-            assert_eq!(left_out.report()?.contains("needy"), is_named, "{line}");
-        }
+    fn a_panic_and_an_abort_each_fail_only_their_test() -> Result<()> {
+        let source = "#[test] fn aborts() { std::process::abort() }
+                      #[test] fn good() {}
+                      #[test] fn panics() { panic!() }";
+        let report = Report::new(false);
+        assert!(!passes(source, Options::default().timeout, &report)?);
+        assert_eq!(report.counts(), Counts { passed: 1, failed: 2, left_out: 0 });
+        assert!(report.summary().contains("cargo xtask test sample panics\n"));
+        Ok(())
+    }
+
+    #[test]
+    fn a_test_that_hangs_is_killed_and_fails() -> Result<()> {
+        let source = "#[test] fn hangs() { loop { std::thread::park() } }";
+        let report = Report::new(false);
+        assert!(!passes(source, Duration::from_millis(100), &report)?);
+        assert_eq!(report.counts().failed, 1);
+        Ok(())
+    }
+
+    #[test]
+    fn a_run_without_tests_fails() -> Result<()> {
+        assert!(!passes("", Options::default().timeout, &Report::new(false))?);
         Ok(())
     }
 }

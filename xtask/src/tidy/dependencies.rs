@@ -65,7 +65,7 @@ mod tests {
 
     fn member(name: &str, path: &str, import: &str) -> Member {
         Member {
-            tests: Vec::new(),
+            targets: Vec::new(),
             name: name.to_owned(),
             is_published: true,
             path: path.to_owned(),

@@ -35,7 +35,7 @@ mod tests {
 
     fn member(manifest: &str) -> Member {
         Member {
-            tests: Vec::new(),
+            targets: Vec::new(),
             name: "a".to_owned(),
             is_published: true,
             path: "crates/a/Cargo.toml".to_owned(),

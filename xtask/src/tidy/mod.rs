@@ -103,7 +103,7 @@ mod tests {
     #[test]
     fn findings_of_all_rules_are_sorted_by_place() {
         let member = Member {
-            tests: Vec::new(),
+            targets: Vec::new(),
             name: "catga-vocabulary".to_owned(),
             is_published: true,
             path: "crates/c/Cargo.toml".to_owned(),

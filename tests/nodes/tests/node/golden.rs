@@ -1,6 +1,6 @@
 //! Opens data directories of earlier releases, stored in `golden/`.
 //!
-//! Each release adds one with `GOLDEN=$PWD/tests/golden/NAME cargo nextest run -p catga-tests
+//! Each release adds one with `GOLDEN=$PWD/tests/golden/NAME cargo xtask test node
 //! golden::data_of`. That also writes `NAME-on-servers`, with the records of its store. They are
 //! never changed, because a release that cannot read them would lose data.
 

@@ -1,0 +1,1 @@
+//! No test: a package needs a target. Its manifest has its purpose.

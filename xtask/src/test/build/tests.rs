@@ -1,0 +1,88 @@
+use std::{collections::BTreeSet, fs};
+
+use super::*;
+use crate::step::read;
+
+/// Lists each crate that the selected `packages` and their tests need, with its features.
+fn crates(packages: &[&str]) -> Result<BTreeSet<String>> {
+    let mut tree = cargo();
+    tree.args(["tree", "--locked", "--prefix", "none", "--format", "{p} with {f}"]).args(packages);
+    let tree = read(&mut tree)?;
+    Ok(tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
+}
+
+#[test]
+fn the_unit_tests_of_each_crate_use_the_build_of_the_workspace() -> Result<()> {
+    for scope in [Scope::Workspace, Scope::WithoutKafka] {
+        let build = Build { scope, compiler: Compiler::Plain, workspace: Workspace::load()? };
+        let of_workspace = crates(&scope.options())?;
+        let mut deviations = BTreeSet::new();
+        for member in build.members().filter(|member| member.unit_tests().next().is_some()) {
+            let selected = crates(&build.with_all_features(member))?;
+            deviations.extend(selected.difference(&of_workspace).cloned());
+        }
+        assert!(
+            deviations.is_empty(),
+            "in the scope {scope:?}, these crates have more features: {deviations:#?}\n\
+             `cargo tree --workspace -e features -i NAME` shows them; add them to tests/features/Cargo.toml"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn no_other_package_needs_the_build_tools_of_kafka() -> Result<()> {
+    for line in crates(&Scope::WithoutKafka.options())? {
+        assert!(!line.starts_with("rdkafka") && !line.starts_with("openssl-sys"), "{line}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_name_means_one_test_program() -> Result<()> {
+    let build = Build::with_clippy()?;
+    let mut seen = BTreeSet::new();
+    for name in build.program_names() {
+        assert!(seen.insert(name), "two packages have a test program `{name}`");
+    }
+    Ok(())
+}
+
+/// Writes a package with the library `source`, a plain test program and one with `test = false`.
+fn sample(directory: &Path, source: &str, compiler: Compiler) -> Result<Build> {
+    let manifest = format!(
+        "[package]\nname = 'sample'\nedition = '2024'\n[workspace]\n\
+         [lib]\npath = 'lib.rs'\n\
+         [[test]]\nname = 'plain'\npath = 'plain.rs'\n\
+         [[test]]\nname = 'with_server'\npath = 'with_server.rs'\ntest = false\n\
+         [profile.{PROFILE}]\ninherits = 'dev'\n"
+    );
+    fs::write(directory.join("Cargo.toml"), manifest)?;
+    fs::write(directory.join("lib.rs"), source)?;
+    fs::write(directory.join("plain.rs"), "")?;
+    fs::write(directory.join("with_server.rs"), "")?;
+    read(cargo().args(["generate-lockfile", "--offline"]).current_dir(directory))?;
+    Ok(Build { scope: Scope::Workspace, compiler, workspace: Workspace::load_at(directory)? })
+}
+
+#[test]
+fn everything_has_each_test_program_once() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let built = sample(directory.path(), "", Compiler::Plain)?.everything()?;
+    let mut names: Vec<_> = built.programs.iter().map(|program| &*program.name).collect();
+    names.sort_unstable();
+    assert_eq!(names, ["plain", "sample", "with_server"]);
+    Ok(())
+}
+
+#[test]
+fn a_lint_fails_the_build_with_clippy() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let source = "pub fn one() -> u8 { return 1; }";
+    let build = |compiler| sample(directory.path(), source, compiler);
+    assert!(build(Compiler::Plain)?.cargo("build").output()?.status.success());
+    let linted = build(Compiler::Clippy)?.cargo("build").output()?;
+    assert!(!linted.status.success());
+    assert!(String::from_utf8(linted.stderr)?.contains("needless_return"));
+    Ok(())
+}
