@@ -76,7 +76,9 @@ impl Unit {
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
-    let mut counts = count_debug_build(&Build::with_clippy()?)?;
+    let build = Build::with_clippy()?;
+    let _claim = build.claim_directory()?;
+    let mut counts = count_debug_build(&build)?;
     if !args.quick {
         counts.extend(count_optimized_build()?);
     }

@@ -11,7 +11,7 @@ pub(crate) fn run() -> Result<()> {
 /// Returns the step that builds the documentation. Warnings, such as dead links, are errors.
 pub(crate) fn step() -> Step {
     let mut command = cargo();
-    // `--examples` turns on the features of dev-dependencies, so cargo reuses the artifacts of the lint step.
+    // `--examples` turns on the features of dev-dependencies, so the items behind them are documented too.
     command
         .args(["doc", "--workspace", "--lib", "--examples", "--no-deps", "--locked"])
         .env("RUSTDOCFLAGS", "-D warnings");

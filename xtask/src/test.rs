@@ -1,4 +1,4 @@
-//! `cargo xtask test`: runs everything that must pass. It needs only a Rust toolchain.
+//! `cargo xtask test`: runs a tier of the tests, or one program. It needs only a Rust toolchain.
 //!
 //! [`tier`] says which tests a run has, and [`stages`] lists its steps. [`build`] compiles the test programs,
 //! [`runner`] runs their tests, and [`report`] prints the end of the run. [`one_program`] is the short way for a
@@ -6,11 +6,14 @@
 
 pub(crate) mod build;
 mod cache;
+mod directory;
 mod kubernetes;
 mod macos;
 mod one_program;
 mod report;
 mod runner;
+#[cfg(test)]
+mod sample;
 mod stages;
 mod tier;
 
@@ -40,9 +43,9 @@ pub(crate) struct Args {
     #[arg(value_name = "FILTER")]
     filters: Vec<String>,
     /// Print the output of the tests of PROGRAM that pass too
-    #[arg(long, requires = "program")]
+    #[arg(long, aliases = ["nocapture", "no-capture"], requires = "program")]
     show_output: bool,
-    /// Only the format, the lints, and the tests that need neither servers nor processes
+    /// Only the format, the lints, and the tests that need neither servers nor clusters of processes
     #[arg(long, conflicts_with = "long")]
     quick: bool,
     /// What a merge needs besides the plain command: unit tests, lints, doctests, examples, the browser, fixed seeds and the budget
@@ -92,11 +95,16 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let has_tools = match catga_servers::install_build_tools() {
         // Its packages, its documentation and its fuzzing build every crate.
         Err(error) if args.long && args.program.is_none() => return Err(error),
-        Err(_) if args.program.is_some() => false,
+        // One program needs no Kafka, also in CI.
+        Err(error) if args.program.is_some() => {
+            println!("{error:#}\nso these are left out: {}", Scope::needs_kafka());
+            false
+        }
         tools => report.unless_missing(&Scope::needs_kafka(), tools)?,
     };
     let scope = if has_tools { Scope::Workspace } else { Scope::WithoutKafka };
     let build = Build { scope, compiler: args.compiler(), workspace: Workspace::load()? };
+    let _claim = build.claim_directory()?;
     let plan = Arc::new(Plan { tiers: args.tiers(), build, report });
     let done = match &args.program {
         Some(name) => run_steps(one_program::steps(&plan, name, args)?, &plan.report),

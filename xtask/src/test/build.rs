@@ -12,6 +12,10 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
+use super::{
+    cache::Cache,
+    directory::{self, Claim},
+};
 use crate::{
     step::cargo,
     workspace::{Kind, Member, Workspace},
@@ -104,6 +108,11 @@ impl Build {
         Ok(Self { scope, compiler: Compiler::Clippy, workspace: Workspace::load()? })
     }
 
+    /// Waits for other runs, and fills a new build directory from the cache. Keep the result until the run ends.
+    pub(crate) fn claim_directory(&self) -> Result<Claim> {
+        directory::claim(&self.workspace, &Cache::of_user())
+    }
+
     /// Returns a command such as `test --doc` for all packages.
     pub(crate) fn cargo(&self, line: &str) -> Command {
         self.cargo_for(&self.scope.options(), line)
@@ -114,12 +123,13 @@ impl Build {
         let mut command = cargo();
         command.current_dir(&self.workspace.root);
         command.args(words.next()).args(["--locked", "--profile", PROFILE]).args(packages);
+        command.env("CARGO_TARGET_DIR", &self.workspace.target);
+        command.env("CARGO_BUILD_BUILD_DIR", &self.workspace.build_directory);
         command.env("CARGO_INCREMENTAL", "0");
         match self.compiler {
             Compiler::Plain => {}
             Compiler::Clippy => {
-                // A variable would also reach the builds that doctests start.
-                command.args(["--config", "build.rustc-workspace-wrapper='clippy-driver'"]);
+                command.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver");
                 // `cargo clippy` passes the arguments after `--` in this variable.
                 command.env("CLIPPY_ARGS", "-Dwarnings");
             }

@@ -15,52 +15,51 @@ use std::{
 
 use anyhow::{Context, Result};
 
-use super::build::{Build, Dependencies, PROFILE};
+use super::build::Dependencies;
 
 /// The directories in which cargo has an entry `NAME-HASH` for each thing that it builds.
 const PARTS: [&str; 3] = [".fingerprint", "build", "deps"];
 
-/// The cache, and the build directory of this checkout.
+/// The cache of one user.
 #[derive(Debug)]
 pub(super) struct Cache {
     /// `None` for a user without a home.
     directory: Option<PathBuf>,
-    build_directory: PathBuf,
 }
 
 impl Cache {
-    pub(super) fn of_user(build: &Build) -> Self {
+    pub(super) fn of_user() -> Self {
         let given = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
         let given = given.filter(|path| path.is_absolute());
         let caches = given.or_else(|| Some(env::home_dir()?.join(".cache")));
-        Self {
-            directory: caches.map(|caches| caches.join("catga-build")),
-            build_directory: build.workspace.build_directory.join(PROFILE),
-        }
+        Self { directory: caches.map(|caches| caches.join("catga-build")) }
     }
 
-    /// Creates the build directory from the cache, if this checkout has none.
-    pub(super) fn restore(&self) {
-        if self.build_directory.exists() {
-            return;
-        }
+    #[cfg(test)]
+    pub(super) fn at(directory: &Path) -> Self {
+        Self { directory: Some(directory.to_owned()) }
+    }
+
+    /// Creates `build_directory` as a copy of the cache, if that has something.
+    pub(super) fn restore(&self, build_directory: &Path) {
         self.with_lock(|saved| {
             if saved.exists() {
                 println!("copying the built dependencies from {}", saved.display());
-                replace(&self.build_directory, saved, &hashes_in(saved))?;
+                replace(build_directory, saved, &hashes_in(saved))?;
             }
             Ok(())
         });
     }
 
-    /// Replaces the content of the cache by `used`, unless it has them all.
-    pub(super) fn save(&self, used: &Dependencies) {
-        let hashes = used.paths.iter().filter_map(|path| self.hash_of_path(path));
-        let hashes: BTreeSet<_> = hashes.collect();
+    /// Replaces the content of the cache by what a build has `used`, unless it has all of that.
+    pub(super) fn save(&self, build_directory: &Path, used: &Dependencies) {
+        let hashes = used.paths.iter().map(|path| hash_of_path(build_directory, path));
+        // With `CARGO_BUILD_TARGET`, the libraries are in another directory. Such a build must not empty the cache.
+        let Some(hashes) = hashes.collect::<Option<BTreeSet<_>>>() else { return };
         self.with_lock(|saved| {
             if used.has_compiled || !hashes.is_subset(&hashes_in(saved)) {
                 println!("copying the built dependencies to {}", saved.display());
-                replace(saved, &self.build_directory, &hashes)?;
+                replace(saved, build_directory, &hashes)?;
             }
             Ok(())
         });
@@ -79,12 +78,12 @@ impl Cache {
             println!("warning: cannot use the cache {}: {error:#}", directory.display());
         }
     }
+}
 
-    /// Finds the hash in a path such as `target/suite/build/ring-0123456789abcdef/out`.
-    fn hash_of_path(&self, path: &Path) -> Option<String> {
-        let entry = path.strip_prefix(&self.build_directory).ok()?.iter().nth(1)?;
-        hash_of_entry(Path::new(entry))
-    }
+/// Finds the hash in a path such as `target/suite/build/ring-0123456789abcdef/out`.
+fn hash_of_path(build_directory: &Path, path: &Path) -> Option<String> {
+    let entry = path.strip_prefix(build_directory).ok()?.iter().nth(1)?;
+    hash_of_entry(Path::new(entry))
 }
 
 /// Finds the hash in a name such as `libserde-0123456789abcdef.rlib`.
@@ -146,55 +145,23 @@ fn copy(source: &Path, target: &Path) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::{process::Command, time::UNIX_EPOCH};
-
     use super::*;
-    use crate::{
-        step::{cargo, read},
-        test::build::{Built, Compiler, Scope},
-        workspace::Workspace,
-    };
-
-    /// Writes a checkout whose only test is called `test_name`. Its sources are older than any build.
-    fn checkout(directory: &Path, test_name: &str) -> Result<Build> {
-        // This program needs anyhow too, so cargo has its source. It has a build script.
-        let manifest = format!(
-            "[package]\nname = 'sample'\nedition = '2024'\n[workspace]\n\
-             [lib]\npath = 'lib.rs'\n[dependencies]\nanyhow = '1'\n\
-             [profile.{PROFILE}]\ninherits = 'dev'\n"
-        );
-        fs::create_dir(directory)?;
-        fs::write(directory.join("Cargo.toml"), manifest)?;
-        fs::write(directory.join("lib.rs"), format!("#[test] fn {test_name}() {{}}"))?;
-        File::open(directory.join("lib.rs"))?.set_modified(UNIX_EPOCH)?;
-        read(cargo().args(["generate-lockfile", "--offline"]).current_dir(directory))?;
-        let workspace = Workspace::load_at(directory)?;
-        Ok(Build { scope: Scope::Workspace, compiler: Compiler::Plain, workspace })
-    }
-
-    fn build_with_cache(build: &Build, directory: &Path) -> Result<Built> {
-        let cache = Cache { directory: Some(directory.to_owned()), ..Cache::of_user(build) };
-        cache.restore();
-        let built = build.unit_tests(&build.workspace.members[0])?;
-        cache.save(&built.dependencies);
-        Ok(built)
-    }
+    use crate::test::sample::{self, Sample};
 
     #[test]
     fn a_second_clone_compiles_no_dependency_and_tests_its_own_code() -> Result<()> {
         let root = tempfile::tempdir()?;
-        let cache = root.path().join("cache");
-        let first = checkout(&root.path().join("first"), "of_the_first")?;
-        let second = checkout(&root.path().join("second"), "of_the_second")?;
-        assert!(build_with_cache(&first, &cache)?.dependencies.has_compiled);
-        fs::remove_dir_all(&first.workspace.root)?;
+        let cache = Cache::at(&root.path().join("cache"));
+        let first = Sample::write(&root.path().join("first"), "#[test] fn of_the_first() {}")?;
+        let second = Sample::write(&root.path().join("second"), "#[test] fn of_the_second() {}")?;
+        assert!(first.build_unit_tests(&cache)?.dependencies.has_compiled);
+        fs::remove_dir_all(&first.build.workspace.root)?;
 
-        let built = build_with_cache(&second, &cache)?;
+        let built = second.build_unit_tests(&cache)?;
         assert!(!built.dependencies.has_compiled);
-        let tests = read(Command::new(&built.programs[0].executable).arg("--list"))?;
-        assert!(tests.starts_with("of_the_second"), "{tests}");
+        assert_eq!(sample::test_names(&built)?, ["of_the_second"]);
         for part in PARTS {
-            for entry in fs::read_dir(cache.join("dependencies").join(part))? {
+            for entry in fs::read_dir(root.path().join("cache/dependencies").join(part))? {
                 let name = entry?.file_name();
                 assert!(name.to_string_lossy().contains("anyhow"), "{name:?}");
             }
@@ -205,14 +172,15 @@ mod tests {
     #[test]
     fn the_cache_keeps_only_the_last_build() -> Result<()> {
         let root = tempfile::tempdir()?;
-        let cache = root.path().join("cache");
-        let former = cache.join("dependencies/deps/libformer-0123456789abcdef.rlib");
+        let saved = root.path().join("cache/dependencies");
         for part in PARTS {
-            fs::create_dir_all(cache.join("dependencies").join(part))?;
+            fs::create_dir_all(saved.join(part))?;
         }
+        let former = saved.join("deps/libformer-0123456789abcdef.rlib");
         fs::write(&former, "")?;
-        build_with_cache(&checkout(&root.path().join("clone"), "one")?, &cache)?;
-        assert!(!former.exists());
+        let clone = Sample::write(&root.path().join("clone"), "")?;
+        clone.build_unit_tests(&Cache::at(&root.path().join("cache")))?;
+        assert!(saved.exists() && !former.exists());
         Ok(())
     }
 
@@ -221,8 +189,8 @@ mod tests {
         let root = tempfile::tempdir()?;
         let file = root.path().join("file");
         fs::write(&file, "")?;
-        let built = build_with_cache(&checkout(&root.path().join("clone"), "one")?, &file)?;
-        assert_eq!(built.programs.len(), 1);
+        let clone = Sample::write(&root.path().join("clone"), "")?;
+        assert_eq!(clone.build_unit_tests(&Cache::at(&file))?.programs.len(), 1);
         Ok(())
     }
 }

@@ -7,7 +7,6 @@ use anyhow::{Result, bail, ensure};
 use super::{
     Args,
     build::{Build, TestProgram},
-    cache::Cache,
     runner,
     stages::{Plan, install_servers},
 };
@@ -62,9 +61,8 @@ fn choose<'a>(build: &'a Build, name: &str) -> Result<Choice<'a>> {
     )
 }
 
+/// It saves nothing in the cache, since one program has only a part of the dependencies.
 fn build(build: &Build, name: &str) -> Result<Vec<TestProgram>> {
-    // It saves nothing, since one program has only a part of the dependencies.
-    Cache::of_user(build).restore();
     let built = match choose(build, name)? {
         Choice::Program(target) => build.programs(&[&target.name])?,
         Choice::UnitTests(member) => build.unit_tests(member)?,
@@ -75,13 +73,12 @@ fn build(build: &Build, name: &str) -> Result<Vec<TestProgram>> {
 fn test(plan: &Plan, name: &str, filters: &[String], shows_output: bool) -> Result<()> {
     let programs = build(&plan.build, name)?;
     let mut tests = runner::list(&programs)?;
+    for filter in filters {
+        let matches = tests.iter().any(|test| test.name.contains(filter));
+        ensure!(matches, "no test of `{name}` has `{filter}` in its name");
+    }
     if !filters.is_empty() {
         tests.retain(|test| filters.iter().any(|filter| test.name.contains(filter)));
-        ensure!(
-            !tests.is_empty(),
-            "no test of `{name}` has `{}` in its name",
-            filters.join("` or `")
-        );
     }
     let matching = tests.len();
     tests.retain(|test| plan.has(test.tier()));

@@ -39,6 +39,8 @@ struct Results {
 pub(super) struct EndedTest {
     /// Its program and its name, as `cargo xtask test` takes them.
     pub(super) title: String,
+    /// True in a run with `--long`, in which a test may try more seeds.
+    pub(super) is_long: bool,
     pub(super) took: Duration,
     pub(super) verdict: Verdict,
 }
@@ -78,7 +80,7 @@ impl Report {
         self.results().tests.push(test);
     }
 
-    fn leave_out(&self, what: &str, why: &str) {
+    pub(super) fn leave_out(&self, what: &str, why: &str) {
         self.results().left_out.entry(why.to_owned()).or_default().insert(what.to_owned());
     }
 
@@ -151,7 +153,10 @@ impl Report {
         if failed > 0 {
             lines.push("\nfailed tests, whose output is above".to_owned());
             let failures = results.tests.iter().filter(|test| test.verdict == Verdict::Failed);
-            lines.extend(failures.map(|test| format!("    cargo xtask test {}", test.title)));
+            for test in failures {
+                let tier = if test.is_long { " --long" } else { "" };
+                lines.push(format!("    cargo xtask test {}{tier}", test.title));
+            }
         }
         if !results.tests.is_empty() {
             lines.push(format!("\n{passed} passed, {failed} failed, {left_out} skipped"));
@@ -209,7 +214,7 @@ mod tests {
         for seconds in 1..=20 {
             let title = format!("node test_{seconds}");
             let took = Duration::from_secs(seconds);
-            report.add_test(EndedTest { title, took, verdict: Verdict::Passed });
+            report.add_test(EndedTest { title, is_long: false, took, verdict: Verdict::Passed });
         }
         let summary = report.summary();
         assert!(summary.starts_with("\nslowest tests\n    20.0 s  node test_20\n"), "{summary}");

@@ -90,8 +90,9 @@ pub(super) fn run(mut tests: Vec<Test<'_>>, options: &Options, report: &Report) 
     let total = tests.len();
     // The longest begin first, so that none is left alone on one core at the end.
     tests.sort_by_key(|test| !tier::begins_first(&test.program.name));
-    let is_busy = |test: &mut Test<'_>| tier::needs_all_cores(&test.program.name, &test.name);
-    let in_turn: Vec<_> = tests.extract_if(.., is_busy).collect();
+    let needs_all_cores =
+        |test: &mut Test<'_>| tier::needs_all_cores(&test.program.name, &test.name);
+    let one_at_a_time: Vec<_> = tests.extract_if(.., needs_all_cores).collect();
     let others = Mutex::new(tests.into_iter());
     let run_others = || loop {
         let next = others.lock().unwrap_or_else(PoisonError::into_inner).next();
@@ -102,8 +103,9 @@ pub(super) fn run(mut tests: Vec<Test<'_>>, options: &Options, report: &Report) 
     let (is_running, all_ended) = mpsc::channel::<()>();
     thread::scope(|scope| {
         scope.spawn(move || print_progress(&all_ended, total, report));
+        // This thread is a worker too. It first runs the tests that must not overlap, and then helps with the others.
         let workers: Vec<_> = (1..threads()).map(|_| scope.spawn(run_others)).collect();
-        let done = in_turn.iter().try_for_each(|test| process::run(test, options, report));
+        let done = one_at_a_time.iter().try_for_each(|test| process::run(test, options, report));
         let mut done = done.and_then(|()| run_others());
         for worker in workers {
             done =
@@ -183,13 +185,14 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_and_an_abort_each_fail_only_their_test() -> Result<()> {
+    fn a_panic_an_abort_and_an_early_exit_each_fail_only_their_test() -> Result<()> {
         let source = "#[test] fn aborts() { std::process::abort() }
+                      #[test] fn exits() { std::process::exit(0) }
                       #[test] fn good() {}
                       #[test] fn panics() { panic!() }";
         let report = Report::new(false);
         assert!(!passes(source, Options::default().timeout, &report)?);
-        assert_eq!(report.counts(), Counts { passed: 1, failed: 2, left_out: 0 });
+        assert_eq!(report.counts(), Counts { passed: 1, failed: 3, left_out: 0 });
         assert!(report.summary().contains("cargo xtask test sample panics\n"));
         Ok(())
     }

@@ -8,11 +8,12 @@ use std::{
 };
 
 use anyhow::{Result, bail};
+use catga_servers::Missing;
 
 use super::{
     build::{Build, Compiler, TestProgram},
     cache::Cache,
-    kubernetes, macos,
+    directory, kubernetes, macos,
     report::Report,
     runner::{self, Options},
     tier::{self, Tier, Tiers},
@@ -165,8 +166,6 @@ pub(super) fn chosen(stages: [Stage; 4], names: &[String]) -> Result<Vec<Step>> 
 
 /// Builds the test programs of the run. The step `tests` calls it again, which takes a second if nothing has changed.
 fn build(plan: &Plan) -> Result<Vec<TestProgram>> {
-    let cache = Cache::of_user(&plan.build);
-    cache.restore();
     let built = if plan.has(Tier::Merge) {
         plan.build.everything()?
     } else {
@@ -174,7 +173,7 @@ fn build(plan: &Plan) -> Result<Vec<TestProgram>> {
         names.retain(|name| plan.has(tier::of_program(name)));
         plan.build.programs(&names)?
     };
-    cache.save(&built.dependencies);
+    Cache::of_user().save(&directory::of(&plan.build.workspace), &built.dependencies);
     Ok(built.programs)
 }
 
@@ -182,6 +181,11 @@ fn run_tests(plan: &Plan) -> Result<()> {
     let programs = build(plan)?;
     let mut tests = runner::list(&programs)?;
     tests.retain(|test| plan.has(test.tier()));
+    if plan.has(Tier::Merge) && catga_servers::require_root().is_err() {
+        // These tests pass all the same.
+        let faults = "chaos: the faults that need network namespaces or loop devices";
+        plan.report.leave_out(faults, Missing::ROOT);
+    }
     runner::run(tests, &plan.options(), &plan.report)
 }
 

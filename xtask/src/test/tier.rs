@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 /// The first run that has a test or a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Tier {
-    /// The part of `Main` that needs neither servers nor processes.
+    /// The part of `Main` that needs neither servers nor clusters of processes.
     Quick,
     /// The plain command, which is that of the README.
     Main,
@@ -51,8 +51,7 @@ const LONG: &[&str] = &[
     "seeds::runs_of_a_",
     "seeds::seeds_that_once_failed",
     "survives_repeated_crashes_in_the_middle_of_writes",
-    // The tests of corrupt disks begin with the same kill, and a rolling upgrade is a rolling restart.
-    "whose_leader_is_killed_under_load_loses_nothing",
+    // A rolling upgrade is a rolling restart.
     "a_rolling_restart_fails_no_request",
     // The workload runs on the same logs, under the same faults.
     "neither_loses_nor_duplicates_acknowledged_orders",

@@ -1,7 +1,7 @@
-use std::{collections::BTreeSet, fs};
+use std::collections::BTreeSet;
 
 use super::*;
-use crate::step::read;
+use crate::{step::read, test::sample::Sample};
 
 /// Lists each crate that the selected `packages` and their tests need, with its features.
 fn crates(packages: &[&str]) -> Result<BTreeSet<String>> {
@@ -23,7 +23,7 @@ fn the_unit_tests_of_each_crate_use_the_build_of_the_workspace() -> Result<()> {
         }
         assert!(
             deviations.is_empty(),
-            "in the scope {scope:?}, these crates have more features: {deviations:#?}\n\
+            "in the scope {scope:?}, these crates lack features that the workspace gives them: {deviations:#?}\n\
              `cargo tree --workspace -e features -i NAME` shows them; add them to tests/features/Cargo.toml"
         );
     }
@@ -48,27 +48,10 @@ fn a_name_means_one_test_program() -> Result<()> {
     Ok(())
 }
 
-/// Writes a package with the library `source`, a plain test program and one with `test = false`.
-fn sample(directory: &Path, source: &str, compiler: Compiler) -> Result<Build> {
-    let manifest = format!(
-        "[package]\nname = 'sample'\nedition = '2024'\n[workspace]\n\
-         [lib]\npath = 'lib.rs'\n\
-         [[test]]\nname = 'plain'\npath = 'plain.rs'\n\
-         [[test]]\nname = 'with_server'\npath = 'with_server.rs'\ntest = false\n\
-         [profile.{PROFILE}]\ninherits = 'dev'\n"
-    );
-    fs::write(directory.join("Cargo.toml"), manifest)?;
-    fs::write(directory.join("lib.rs"), source)?;
-    fs::write(directory.join("plain.rs"), "")?;
-    fs::write(directory.join("with_server.rs"), "")?;
-    read(cargo().args(["generate-lockfile", "--offline"]).current_dir(directory))?;
-    Ok(Build { scope: Scope::Workspace, compiler, workspace: Workspace::load_at(directory)? })
-}
-
 #[test]
 fn everything_has_each_test_program_once() -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    let built = sample(directory.path(), "", Compiler::Plain)?.everything()?;
+    let root = tempfile::tempdir()?;
+    let built = Sample::write(&root.path().join("clone"), "")?.build.everything()?;
     let mut names: Vec<_> = built.programs.iter().map(|program| &*program.name).collect();
     names.sort_unstable();
     assert_eq!(names, ["plain", "sample", "with_server"]);
@@ -77,11 +60,11 @@ fn everything_has_each_test_program_once() -> Result<()> {
 
 #[test]
 fn a_lint_fails_the_build_with_clippy() -> Result<()> {
-    let directory = tempfile::tempdir()?;
+    let root = tempfile::tempdir()?;
     let source = "pub fn one() -> u8 { return 1; }";
-    let build = |compiler| sample(directory.path(), source, compiler);
-    assert!(build(Compiler::Plain)?.cargo("build").output()?.status.success());
-    let linted = build(Compiler::Clippy)?.cargo("build").output()?;
+    let plain = Sample::write(&root.path().join("clone"), source)?.build;
+    assert!(plain.cargo("build").output()?.status.success());
+    let linted = Build { compiler: Compiler::Clippy, ..plain }.cargo("build").output()?;
     assert!(!linted.status.success());
     assert!(String::from_utf8(linted.stderr)?.contains("needless_return"));
     Ok(())

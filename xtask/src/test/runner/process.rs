@@ -20,7 +20,8 @@ use crate::test::{
 /// A test that still runs after this time is named, since it may hang.
 const SLOW: Duration = Duration::from_mins(1);
 
-/// Starts `program` as cargo does. The rest of cargo's variables come from `cargo xtask`, which is a `cargo run`.
+/// Starts `program` in its package, with the variables of cargo that tests read at run time. The path of dynamic
+/// libraries and the `[env]` of `.cargo/config.toml` are inherited, since `cargo xtask` is a `cargo run`.
 pub(super) fn command(program: &TestProgram) -> Command {
     let mut command = Command::new(&program.executable);
     command.current_dir(&program.directory).stdin(Stdio::null());
@@ -33,21 +34,22 @@ pub(super) fn command(program: &TestProgram) -> Command {
 /// Runs `test`, and adds its result to the `report`. An error means that it could not be started.
 pub(super) fn run(test: &Test<'_>, options: &Options, report: &Report) -> Result<()> {
     let title = test.title();
+    let is_long = options.is_long;
     if test.is_ignored {
         let verdict = Verdict::LeftOut { why: "it has `#[ignore]`".to_owned() };
-        report.add_test(EndedTest { title, took: Duration::ZERO, verdict });
+        report.add_test(EndedTest { title, is_long, took: Duration::ZERO, verdict });
         return Ok(());
     }
     // A file and not a pipe, which a child of the test could keep open.
     let (output, output_path) = NamedTempFile::new()?.into_parts();
     let note = NamedTempFile::new()?;
     let mut command = command(test.program);
-    command.args(["--exact", &test.name, "--nocapture"]);
+    command.args(["--exact", &test.name, "--nocapture", "--color=never"]);
     command.stdout(output.try_clone()?).stderr(output);
     command.env(Missing::NOTE, note.path());
     // Tests that run the program of another package need not build it.
     command.env("CATGA_WORKSPACE_BUILT", "1");
-    if options.is_long {
+    if is_long {
         command.env("CATGA_LONG_TESTS", "1");
     }
     if !options.allows_backtraces {
@@ -58,18 +60,21 @@ pub(super) fn run(test: &Test<'_>, options: &Options, report: &Report) -> Result
     let status = wait(child, &title, options.timeout)?;
     let took = began.elapsed();
     let why = fs::read_to_string(&note)?;
+    let output = fs::read(output_path)?;
+    let output = String::from_utf8_lossy(&output);
+    // A program also ends well if its test calls `process::exit(0)` halfway, or if it no longer has that test.
+    let has_ended = output.contains("test result: ok. 1 passed");
     let verdict = match status {
-        Some(status) if status.success() => Verdict::Passed,
+        Some(status) if status.success() && has_ended => Verdict::Passed,
         Some(_) if report.excuses_note(&why) => Verdict::LeftOut { why },
         _ => Verdict::Failed,
     };
     if verdict == Verdict::Failed || options.shows_output {
         let heading = if verdict == Verdict::Failed { "FAILED" } else { "output of" };
         let ending = status.map_or("it has hung, and was killed".to_owned(), |end| end.to_string());
-        let output = fs::read(output_path)?;
-        println!("--- {heading} {title} ({ending})\n{}", String::from_utf8_lossy(&output));
+        println!("--- {heading} {title} ({ending})\n{output}");
     }
-    report.add_test(EndedTest { title, took, verdict });
+    report.add_test(EndedTest { title, is_long, took, verdict });
     Ok(())
 }
 
