@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_fuzz::Choices;
+use catga_fuzz::{Choices, by_tier};
 use serde::Deserialize;
 
 use crate::{Config, Secret};
@@ -28,7 +28,7 @@ fn changed(choices: &mut Choices<'_>, good: &str) -> String {
 
 #[test]
 fn sources_give_a_configuration_or_errors_and_never_show_a_secret() {
-    catga_fuzz::target!(2_000, 128, |input: &[u8]| {
+    catga_fuzz::target!(by_tier(300, 2_000), 128, |input: &[u8]| {
         let mut choices = Choices::new(input);
         let good =
             "[limits]\ndeadline = '5s'\n[shop]\nwait = '1m'\nsizes = [1, 2]\nrates.eur = 1.5\n";

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_virtual_host::VirtualHost;
 
@@ -13,7 +14,7 @@ use crate::{Backups, Journal, Which, dump_history};
 fn reads_agree_with_the_model_over_checkpoints_compactions_and_restarts() {
     catga_virtual_host::run(1, async |clock: Arc<VirtualHost>| {
         let mut compactions = 0;
-        for seed in 0..12 {
+        for seed in 0..by_tier(3, 12) {
             let host = machine(seed);
             let mut model = Model::new(open(&host, on_disk(&host)).await, seed).await;
             for _ in 0..25 {

@@ -1,11 +1,14 @@
 //! Backups that a power failure or a failing disk interrupts.
 
+use catga_fuzz::by_tier;
+
 use super::*;
 
 #[test]
 fn power_failure_leaves_only_complete_backups() {
     let mut found = [0; 3];
-    for seed in 0..3 {
+    // Seed 1 has both kinds of backup: the second follows a raise of the engine, and the third does not.
+    for seed in by_tier(1..2, 0..3) {
         let (recording, entries, done) = catga_virtual_host::run(seed, async |_| {
             let mut fixture = Fixture::new(seed).await;
             fixture.back_up().await;
