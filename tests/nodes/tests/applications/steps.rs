@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use catga::resilience::Retry;
+use catga_fuzz::by_tier;
 use futures_util::future::{join_all, select};
 
 use crate::fixture::*;
@@ -202,19 +203,24 @@ fn a_dropped_step_that_has_run_is_compensated_although_the_saga_succeeds() {
 
 #[test]
 fn steps_wait_for_a_callee_that_is_down_and_outlast_power_cuts() {
+    /// More than the 256 that a saga attempts at once.
+    fn steps() -> i64 {
+        by_tier(270, 600)
+    }
     let function = function!(|saga| {
-        let all = join_all((1..=600).map(|cents| charge(saga, cents).into_future())).await;
+        let all = join_all((1..=steps()).map(|cents| charge(saga, cents).into_future())).await;
         all.into_iter().try_fold(0, |most, balance| Ok(balance?.max(most)))
     });
     run(1, async |host| {
         let mut shop = Shop::start(&host, function).await;
         shop.power_cut(PAYMENTS).await;
-        shop.assert_running_for(2 * MINUTE).await;
+        // An attempt takes up to 10 s, and the next one follows after 5 s.
+        shop.assert_running_for(by_tier(20 * SECOND, 2 * MINUTE)).await;
         for application in [PAYMENTS, ORDERS, PAYMENTS, ORDERS] {
             shop.restart(application).await;
             shop.pass(5 * SECOND).await;
         }
-        assert_eq!(shop.flow(5 * MINUTE).await, Ok(600 * 601 / 2));
+        assert_eq!(shop.flow(5 * MINUTE).await, Ok(steps() * (steps() + 1) / 2));
     });
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::tools::{Which, restore, restore_on};
 use catga::{FaultCode, People, Personal, RootKeys};
+use catga_fuzz::by_tier;
 use catga_tests::{TestCluster, copy_dir};
 
 const OLD: &str = "a00102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
@@ -111,7 +112,7 @@ fn files_with_name(dir: &Path) -> Vec<String> {
             found.extend(files_with_name(&path));
         } else if fs::read(&path)
             .map(|bytes| catga_journal::segment::decompressed(&bytes))
-            .is_ok_and(|bytes| bytes.windows(NAME.len()).any(|part| part == NAME.as_bytes()))
+            .is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(NAME))
         {
             found.push(path.display().to_string());
         }
@@ -265,7 +266,9 @@ async fn after_a_rotation_the_former_root_key_is_not_needed() -> Result<(), Box<
     let temp = tempfile::tempdir()?;
     let node = start(temp.path(), OLD).await?;
     let mut names = Vec::new();
-    for customer in 0..1_200 {
+    // A rotation takes 500 keys at a time.
+    let customers = by_tier(520, 1_200);
+    for customer in 0..customers {
         names.push(rename(&node, customer, &customer.to_string()).await.expect("renamed"));
     }
     node.people().erase(&7_u64, "a letter").await?;
@@ -275,7 +278,8 @@ async fn after_a_rotation_the_former_root_key_is_not_needed() -> Result<(), Box<
     assert!(error.to_string().contains("lacks the root key"), "{error}");
 
     let node = start(temp.path(), &format!("{NEW} {OLD}")).await?;
-    assert_eq!(node.rotate_person_keys().await?, 1_199 + 1, "and the key that checks root keys");
+    let kept = customers - 1;
+    assert_eq!(node.rotate_person_keys().await?, kept + 1, "and the key that checks root keys");
     assert_eq!(node.rotate_person_keys().await?, 0);
     node.shutdown().await;
 

@@ -185,10 +185,18 @@ pub(crate) struct TestApp {
 
 /// Runs `test` with a node whose guard `configure` has set up.
 pub(crate) fn with(configure: fn(Guard) -> Guard, test: impl AsyncFnOnce(&TestApp)) {
+    with_limits(catga::Limits::default(), configure, test);
+}
+
+pub(crate) fn with_limits(
+    limits: catga::Limits,
+    configure: fn(Guard) -> Guard,
+    test: impl AsyncFnOnce(&TestApp),
+) {
     catga_testkit::run(7, async |host| {
         let bank = Arc::new(Bank { host: host.clone(), state: Mutex::default() });
         let client = bank.clone();
-        let node = Catga::builder().host(host.clone()).service(move |n| Shop {
+        let node = Catga::builder().host(host.clone()).limits(limits).service(move |n| Shop {
             node: n.node_handle(),
             guard: configure(n.outside("bank")),
             bank: client,

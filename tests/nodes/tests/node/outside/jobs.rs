@@ -1,6 +1,7 @@
 //! Deliveries, sends and steps, which the node retries.
 
-use catga::SubscriberState;
+use catga::{Limits, SubscriberState};
+use catga_fuzz::by_tier;
 
 use crate::outside::fixture::*;
 
@@ -57,17 +58,24 @@ fn a_job_is_retried_by_the_node_and_not_by_the_guard() {
 }
 
 #[test]
-fn an_outage_of_two_days_makes_no_dead_letter_and_pauses_nothing() {
+fn an_outage_of_two_retry_periods_makes_no_dead_letter_and_pauses_nothing() {
+    /// With an hour between two probes, the retry period is the default of a day.
+    fn pause() -> Duration {
+        by_tier(10 * MINUTE, HOUR)
+    }
     for job in JOBS {
-        with(
-            |bank| bank.breaker_with(Breaker::new(5, HOUR), is_outage),
+        let mut limits = Limits::default();
+        limits.retry_period = 24 * pause();
+        with_limits(
+            limits,
+            |bank| bank.breaker_with(Breaker::new(5, pause()), is_outage),
             async |app| {
                 app.set_error(Some(BankError::Down));
                 for order in 0..3 {
                     begin(app, job, order).await;
                 }
-                app.host.advance(48 * HOUR + MINUTE).await;
-                assert_eq!(app.calls(), 5 + 48, "{job:?}: one probe an hour");
+                app.host.advance(48 * pause() + MINUTE).await;
+                assert_eq!(app.calls(), 5 + 48, "{job:?}: one probe after each pause");
                 let mut codes: Vec<_> =
                     app.node.health().findings.iter().map(|it| it.code).collect();
                 codes.retain(|code| !code.starts_with("work-") && *code != "delivery-failing");

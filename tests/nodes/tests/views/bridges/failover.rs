@@ -7,6 +7,7 @@ use std::time::Duration;
 use catga::bridges::{Inbox, MemoryBroker, Outbox, Source};
 use catga::host::Host;
 use catga::prelude::*;
+use catga_fuzz::by_tier;
 use catga_testkit::VirtualHost;
 use catga_tests::TestCluster;
 use catga_tests::ledger::*;
@@ -76,7 +77,8 @@ async fn count_under_faults(host: Arc<VirtualHost>, is_queue: bool, is_balanced:
 
 #[test]
 fn each_message_counts_once_under_random_faults() {
-    for seed in 0..16 {
+    // The seeds 0, 1, 8 and 9 have a queue and a topic, each with and without balancing.
+    for seed in (0..16).filter(|seed| seed % 8 < by_tier(2, 8)) {
         catga_testkit::run(seed, async |host| {
             count_under_faults(host, seed % 2 == 0, seed >= 8).await
         });

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use catga::prelude::*;
+use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_tests::{NAMES, TestCluster};
 
@@ -143,7 +144,7 @@ fn full_queue_stops_new_events_until_there_is_room() {
 
 #[test]
 fn changes_of_the_leader_record_each_event_once_and_in_order() {
-    for seed in 0..12 {
+    for seed in 0..by_tier(3, 12) {
         catga_testkit::run(seed, async |host| {
             let (cluster, database) = (TestCluster::in_memory(&host), Database::new(&host));
             cluster.peers().set_engine_version(catga::ENGINE_VERSION);
