@@ -26,7 +26,8 @@ fn an_idle_cluster_compacts_alike_and_a_corrupt_segment_holds_no_node_up() {
     run(1, async |host| {
         let cluster = TestCluster::on_raft(&host, 1, 3);
         let data = || DataDir::new("/data").history_segment_bytes(4096).archive("/cold");
-        let start = || cluster.start_all_with(|_| with_ledger(shop()), |it| it.data_dir(data()));
+        let configure = |config| with_rare_heartbeats(config).data_dir(data());
+        let start = || cluster.start_all_with(|_| with_ledger(shop()), configure);
         let nodes = start().await;
         for purse in 0..10 {
             change(&nodes[0], purse, &[Create, Fill(30), End]).await.expect("ended");

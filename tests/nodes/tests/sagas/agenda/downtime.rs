@@ -54,7 +54,7 @@ fn after_an_outage(errors: [Duration; 3]) -> (Vec<String>, bool) {
             let office = Office { partner: partner.clone(), function: SLEEPER };
             shop().service(|_| office)
         };
-        let mut nodes = cluster.start_all(builder).await;
+        let mut nodes = cluster.start_all_with(builder, with_rare_heartbeats).await;
         partner.set_transaction(|tx| {
             tx.send(note("sent")).after(30 * MINUTE);
             ok("")
@@ -63,7 +63,9 @@ fn after_an_outage(errors: [Duration; 3]) -> (Vec<String>, bool) {
         let follower = (leader(&nodes) + 1) % 3;
         cluster.power_cycle(follower).await;
         host.advance(35 * SECOND).await;
-        nodes[follower] = cluster.start(follower, builder(follower)).await;
+        let config = with_rare_heartbeats(cluster.config(follower));
+        let restarted = cluster.start_with(follower, builder(follower), config).await;
+        nodes[follower] = restarted.expect("it starts");
         host.advance(17 * SECOND).await;
         assert!(!nodes.iter().any(reports_downtime), "the leader has run all the time");
         for (number, error) in errors.into_iter().enumerate() {
@@ -71,7 +73,7 @@ fn after_an_outage(errors: [Duration; 3]) -> (Vec<String>, bool) {
             cluster.host(number).step_wall(HOUR + error);
         }
         drop(nodes);
-        let nodes = cluster.start_all(builder).await;
+        let nodes = cluster.start_all_with(builder, with_rare_heartbeats).await;
         host.advance(17 * SECOND).await;
         (notes(&nodes[0]).await, nodes.iter().any(reports_downtime))
     })

@@ -335,3 +335,8 @@ pub(crate) fn code(answer: &Reply) -> Option<FaultCode> {
 pub(crate) fn ok(text: &str) -> Reply {
     Ok(text.into())
 }
+
+/// Makes the idle time of a Raft cluster cheaper: it has 2 heartbeats a second instead of 10.
+pub(crate) fn with_rare_heartbeats(config: catga::Cluster) -> catga::Cluster {
+    config.election_timeout(SECOND).heartbeat_interval(SECOND / 2).keepalive_timeout(3 * SECOND)
+}

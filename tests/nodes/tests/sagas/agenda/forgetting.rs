@@ -73,7 +73,12 @@ fn subscribers_and_their_dead_letters_hold_a_stream_and_health_names_them() {
         auditors.cluster_fails.store(true, Ordering::Relaxed);
         auditors.node_fails.store(true, Ordering::Relaxed);
         let (service, backend) = (auditors.clone(), TestCluster::in_memory(&host).backend(0));
-        let builder = with_ledger(Catga::builder().host(host.clone())).service(|_| service);
+        // With a round each minute, the week until the warning has 10,080 of them.
+        let round = by_tier(30 * MINUTE, MINUTE);
+        let mut limits = Limits::default();
+        limits.forget_interval = round;
+        let builder = Catga::builder().host(host.clone()).limits(limits);
+        let builder = with_ledger(builder).service(|_| service);
         let node = builder.backend(backend.without_peers()).start().await.expect("it starts");
         for purse in [1, 2] {
             change(&node, purse, &[Create, Fill(1), End]).await.expect("ended");
@@ -90,13 +95,13 @@ fn subscribers_and_their_dead_letters_hold_a_stream_and_health_names_them() {
 
         auditors.node_fails.store(false, Ordering::Relaxed);
         assert!(node.resume_subscriber("display"));
-        host.sleep(2 * MINUTE).await;
+        host.sleep(2 * round).await;
         assert_eq!((versions(&node, 1).await, versions(&node, 2).await), (vec![1, 2, 3], vec![3]));
 
         auditors.cluster_fails.store(false, Ordering::Relaxed);
         let letter = node.dead_letters("audit").await.expect("readable").remove(0);
         node.retry_dead_letter("audit", letter.position, letter.index).await.expect("requested");
-        host.sleep(3 * MINUTE).await;
+        host.sleep(3 * round).await;
         assert_eq!((versions(&node, 1).await, warning()), (vec![3], None));
     });
 }
@@ -161,13 +166,24 @@ const COMPENSATED: Function = function!(|saga, _, _| {
     REFUSED
 });
 
+fn keeping(builder: catga::Builder, time: Duration) -> catga::Builder {
+    let mut limits = Limits::default();
+    limits.ended_sagas = time;
+    builder.limits(limits)
+}
+
 #[test]
 fn an_ended_saga_keeps_its_answer_and_its_key_when_its_steps_are_forgotten() {
+    /// Longer than the day for which the key of any command is remembered.
+    fn kept() -> Duration {
+        by_tier(2, 30) * DAY
+    }
+    assert_eq!(Limits::default().ended_sagas, 30 * DAY);
     run(1, async |host| {
-        let app = TestApp::start(&host, COMPENSATED).await;
+        let app = TestApp::start_with(&host, COMPENSATED, |builder| keeping(builder, kept())).await;
         assert_eq!(app.answer().await, REFUSED);
         let whole = app.reach(SagaState::Ended).await;
-        app.pass(30 * DAY - HOUR).await;
+        app.pass(kept() - HOUR).await;
         assert_eq!(app.saga().status().await, Ok(whole.clone()));
         app.pass(2 * HOUR).await;
         let left = app.saga().status().await.expect("it is found");
@@ -189,11 +205,6 @@ fn an_ended_saga_keeps_its_answer_and_its_key_when_its_steps_are_forgotten() {
 
 #[test]
 fn the_current_limit_says_how_long_ended_sagas_are_kept() {
-    fn keeping(builder: catga::Builder, time: Duration) -> catga::Builder {
-        let mut limits = Limits::default();
-        limits.ended_sagas = time;
-        builder.limits(limits)
-    }
     run(1, async |host| {
         let mut app = TestApp::start_with(&host, COMPENSATED, |it| keeping(it, HOUR)).await;
         assert_eq!(app.answer().await, REFUSED);

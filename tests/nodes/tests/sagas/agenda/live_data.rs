@@ -6,6 +6,7 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{Builder, DataDir, Limits};
 use catga_core::Offset;
+use catga_fuzz::by_tier;
 use catga_journal::EffectSearch;
 use catga_runtime::Trails;
 use catga_testkit::{VirtualHost, run};
@@ -129,8 +130,9 @@ fn an_idle_singleton_leaves_at_most_100_mb_a_year() {
             || bytes_in(&host, "/data/journal/history") + bytes_in(&host, "/data/journal/index");
         host.advance(2 * HOUR).await;
         let before = bytes();
-        host.advance(8 * HOUR).await;
-        let year = bytes().saturating_sub(before) * 3 * 365 / 1_000_000;
+        let hours = by_tier(4, 8);
+        host.advance(hours * HOUR).await;
+        let year = bytes().saturating_sub(before) * (24 / hours as usize) * 365 / 1_000_000;
         eprintln!("an idle singleton leaves {year} MB a year");
         assert!(year <= 100 && has_compacted_segment(&host));
     });
@@ -138,19 +140,19 @@ fn an_idle_singleton_leaves_at_most_100_mb_a_year() {
 
 #[test]
 fn a_forgotten_saga_with_its_order_leaves_at_most_700_bytes() {
-    const ORDERS: u64 = 600;
+    let orders: u64 = by_tier(240, 600);
     run(1, async |host| {
         let mut limits: Limits = compacting_often();
         limits.ended_sagas = 3 * MINUTE;
         let node = start(&host, Catga::builder().service(|_| Shop).limits(limits), 64 << 10).await;
-        for first in (0..ORDERS).step_by(4) {
+        for first in (0..orders).step_by(4) {
             join_all((first..first + 4).map(|order| place(&node, order))).await;
         }
-        let each = |dir: &str| bytes_in(&host, dir) as u64 / ORDERS;
+        let each = |dir: &str| bytes_in(&host, dir) as u64 / orders;
         let before = each("/data/journal/history");
         host.advance(20 * MINUTE).await;
         // The tables of the index that the last checkpoint has merged stay until the next one.
-        place(&node, ORDERS).await;
+        place(&node, orders).await;
         assert!(node.shutdown().await);
         let (history, index) = (each("/data/journal/history"), each("/data/journal/index"));
         eprintln!(

@@ -240,7 +240,7 @@ impl Exports {
 fn the_limit_holds_for_timers_retries_and_sagas_across_an_election() {
     run(1, async |host| {
         let (cluster, exports) = (TestCluster::on_raft(&host, 1, 3), Exports::new(&host));
-        let nodes = cluster.start_all(|_| exports.builder()).await;
+        let nodes = cluster.start_all_with(|_| exports.builder(), with_rare_heartbeats).await;
         host.sleep(5 * SECOND).await;
         let owner = leader(&nodes);
         exports.assert_limited(&cluster, &nodes[(owner + 1) % 3], owner).await;

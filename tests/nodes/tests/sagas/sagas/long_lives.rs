@@ -12,7 +12,7 @@ const DAY: Duration = Duration::from_hours(24);
 #[test]
 fn nightly_power_cuts_delay_a_long_timer_by_a_minute_each_at_most() {
     fn days() -> u32 {
-        by_tier(4, 14)
+        by_tier(2, 14)
     }
     run(1, async |host| {
         let function = function!(|saga, _, _| {

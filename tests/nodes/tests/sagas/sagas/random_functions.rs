@@ -47,11 +47,12 @@ fn random<'a>(saga: &'a Saga, partner: &'a Partner, name: u64, depth: u32) -> Bo
     })
 }
 
-/// `SAGA_SEEDS=250` runs 10,000 functions.
+/// `SAGA_SEEDS=250` runs 4,000 functions, and 10,000 in `--long`.
 #[test]
 fn random_functions_end_with_each_command_once_despite_crashes() {
     let seeds = std::env::var("SAGA_SEEDS")
         .map_or(by_tier(2, 20), |seeds| seeds.parse().expect("a number"));
+    let functions = by_tier(16, 40);
     let function = function!(|saga, partner, number| {
         let path = random(saga, partner, number, 3).await;
         saga.sleep(2 * SECOND).named(&("end", path)).await;
@@ -65,7 +66,7 @@ fn random_functions_end_with_each_command_once_despite_crashes() {
                 app.dir = Some("/data");
                 app.restart().await;
             }
-            let numbers: Vec<_> = (0..40).map(|_| host.random()).collect();
+            let numbers: Vec<_> = (0..functions).map(|_| host.random()).collect();
             let call_all = async |app: &TestApp, deadline| {
                 let call = |&number: &u64| {
                     app.node().send(Flow { number }).key(number.to_string()).deadline(deadline)
@@ -78,10 +79,13 @@ fn random_functions_end_with_each_command_once_despite_crashes() {
             }
             let answers = call_all(&app, MINUTE).await;
             assert_eq!(app.node().sagas().list(None, "", 3).await.expect("listed").items, []);
-            assert_eq!(answers, vec![ok(""); 40]);
+            assert_eq!(answers, vec![ok(""); functions]);
             let mut notes = app.notes().await;
             notes.sort();
-            assert!(notes.len() > 40 && notes.is_sorted_by(|one, next| one < next), "{notes:?}");
+            assert!(
+                notes.len() > functions && notes.is_sorted_by(|one, next| one < next),
+                "{notes:?}"
+            );
         });
     }
 }
