@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use catga_cli::client::{Call, Client};
 use catga_crash_test::compare_nodes;
 use catga_fleet::{Server, ServerOptions, Servers};
+use catga_fuzz::by_tier;
 use serde_json::Value;
 
 use crate::operator::{order, run, run_at, voters, wait_until};
@@ -43,21 +44,22 @@ async fn a_lost_cluster_is_restored_from_its_backup() {
     let options = ServerOptions::cluster(PROGRAM, dir.path()).into_iter();
     let options = options.map(|it| it.variable("BACKUP_DIR", backups.display().to_string()));
     let mut servers = Servers::start(options.collect()).await.expect("the node starts");
+    let count = by_tier(50, 200);
     let mut answers = Vec::new();
-    for number in 0..200 {
+    for number in 0..count {
         let server = &servers.all()[number % 3];
         answers.push(order(server, &format!("a-{number}")).await);
     }
     let (leader, _) = servers.leader().await.expect("a leader");
     let follower = (leader + 1) % 3;
     // A linearizable read waits until the follower has applied all orders.
-    assert_eq!(orders(&servers.all()[follower]).await.len(), 200);
+    assert_eq!(orders(&servers.all()[follower]).await.len(), count);
     let first = back_up(&servers.all()[follower]).expect("a backup");
-    for number in 200..210 {
+    for number in count..count + 10 {
         answers.push(order(&servers.all()[leader], &format!("a-{number}")).await);
     }
     let before = orders(&servers.all()[follower]).await;
-    assert_eq!(before.len(), 210);
+    assert_eq!(before.len(), count + 10);
     // A second backup by the same node shares files with the first.
     let second = back_up(&servers.all()[follower]).expect("a backup");
     assert!(copied(&second) > 0 && copied(&second) < copied(&first), "{first}{second}");

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use catga_cli::client::{Call, Client};
 use catga_fleet::{ServerOptions, Servers};
+use catga_fuzz::by_tier;
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -27,7 +28,8 @@ async fn a_member_that_stops_under_load_logs_no_error() {
             }
         });
     }
-    for index in (0..3).cycle().take(6) {
+    // Three stops include one of a leader, since a node leads until it stops.
+    for index in (0..3).cycle().take(by_tier(3, 6)) {
         let server = servers.server_mut(index);
         server.stop().await.expect("it stops");
         server.spawn().expect("it starts");
