@@ -134,6 +134,8 @@ fn a_single_broken_connection_does_not_change_the_leader() {
                 for number in 0.. {
                     let took = cluster.write(&mut tally, &format!("cut-{number}")).await;
                     longest = longest.max(took);
+                    // A write that waits for an election still takes longer than 50 ms.
+                    tokio::time::sleep(ms(by_tier(25, 0))).await;
                     if start.elapsed() > ms(3000) {
                         break;
                     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_cluster::{Rt, Topic};
+use catga_fuzz::by_tier;
 use catga_journal::conformance::{LogHarness, Recorder};
 use catga_journal::{Log, LogIndex};
 use catga_virtual_host::disk::Lost;
@@ -64,7 +65,7 @@ fn snapshot_arrives_in_parts_and_once() {
 
 #[test]
 fn interrupted_transfer_resumes() {
-    for seed in 0..5 {
+    for seed in 0..by_tier(1, 5) {
         simulate(seed, async {
             let (mut cluster, recorder, tally, follower, parts) = with_lagging_follower(seed).await;
             cluster.traffic.lose_after(Topic::Snapshot, 5);

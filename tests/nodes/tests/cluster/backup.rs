@@ -10,6 +10,7 @@ use std::sync::Arc;
 use catga::prelude::*;
 use catga::tools::{RestoreError, Restored, Which, restore_on};
 use catga::{BackupError, Backups, Failure, FaultCode, Limits, NodeState, StartError};
+use catga_fuzz::by_tier;
 use catga_host::{Host, Open};
 
 use catga_testkit::disk::{Call, Fault};
@@ -58,7 +59,7 @@ async fn create_orders(
 
 #[test]
 fn backup_under_load_contains_all_orders_acknowledged_before_it() {
-    for seed in 1..=4 {
+    for seed in 1..=by_tier(1, 4) {
         catga_testkit::run(seed, async |test| {
             let mut cluster = TestCluster::on_raft(&test, seed, 4);
             let nodes = cluster.start_all(|_| shop()).await;

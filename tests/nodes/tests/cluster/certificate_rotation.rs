@@ -43,10 +43,12 @@ fn rotation_of_cas_and_certificates_fails_no_command() {
         let rotating = async {
             for (ca, trusted) in [(&old, &[&old, &new][..]), (&new, &[&old, &new]), (&new, &[&new])]
             {
-                // One node after the other, as operators do.
+                // One node after the other, as operators do. Two at once still differ from the first for a while.
                 for number in 0..3 {
                     ca.install(cluster.host(number), number, trusted).await;
-                    tokio::time::sleep(Duration::from_millis(2500)).await;
+                    if number != 1 || by_tier(false, true) {
+                        tokio::time::sleep(Duration::from_millis(2500)).await;
+                    }
                 }
             }
         };

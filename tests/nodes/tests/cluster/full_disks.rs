@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{DataDir, FaultCode, Outcome};
+use catga_fuzz::by_tier;
 use catga_testkit::disk::{Call, Fault};
 use catga_tests::shop::{CreateOrder, count, order, shop};
 use catga_tests::{TestCluster, leader, name};
@@ -79,7 +80,7 @@ fn slow_syncs_are_counted_by_their_duration() {
 
 #[test]
 fn follower_with_a_full_disk_catches_up_later() {
-    for seed in 1..=3 {
+    for seed in 1..=by_tier(1, 3) {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
             let nodes = started(&cluster).await;
@@ -185,7 +186,7 @@ fn leadership_is_stable_if_all_disks_are_full() {
         while nodes[0].send(CreateOrder::for_customer("alice")).await.is_ok() {}
         tokio::time::sleep(Duration::from_secs(10)).await;
         let term = nodes[0].cluster().status().term;
-        tokio::time::sleep(Duration::from_secs(60)).await;
+        tokio::time::sleep(Duration::from_secs(by_tier(20, 60))).await;
         assert_eq!(nodes[0].cluster().status().term, term);
         expect_running(&nodes);
         (0..3).for_each(|number| free(&cluster, number));

@@ -8,6 +8,7 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::tools::{Which, restore_on};
 use catga::{Builder, FaultCode, Lease};
+use catga_fuzz::by_tier;
 use catga_host::{Host, timeout};
 use catga_testkit::{VirtualHost, run};
 use catga_tests::{TestCluster, fault, leader};
@@ -215,7 +216,8 @@ fn wrong_names_and_too_many_leases_are_refused() {
 fn busy_nodes_all_get_leases_with_other_names() {
     run(1, async |host| {
         let nodes = TestCluster::on_raft(&host, 1, 3).start_all(printer).await;
-        let until = host.now() + SECOND * 2;
+        let seconds = by_tier(1, 2);
+        let until = host.now() + SECOND * seconds;
         let work = async |node: &Node, worker: usize| {
             let mut turns = 0;
             while host.now() < until {
@@ -226,7 +228,7 @@ fn busy_nodes_all_get_leases_with_other_names() {
             turns
         };
         let turns = join_all((0..12).map(|worker| work(&nodes[worker % 3], worker))).await;
-        assert!(turns.iter().all(|turns| *turns >= 20), "{turns:?}");
+        assert!(turns.iter().all(|turns| *turns >= 10 * seconds), "{turns:?}");
     });
 }
 

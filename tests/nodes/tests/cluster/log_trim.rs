@@ -1,5 +1,6 @@
 //! The size of the log across restarts, and the entries that a trim must leave.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -13,6 +14,9 @@ use catga_tests::shop::{count, order, shop};
 const SEGMENT: usize = 4096;
 const CHECKPOINT: usize = 2 * SEGMENT;
 const KEPT: usize = 4 * SEGMENT;
+
+/// The most segments of a trimmed log. Each is at least half full.
+const SEGMENTS_MAX: usize = 2 * (KEPT + CHECKPOINT) / SEGMENT + 4;
 
 /// One run applies far fewer bytes than a checkpoint needs.
 const ORDERS_PER_RUN: usize = 10;
@@ -45,9 +49,10 @@ async fn run(cluster: &TestCluster, node: &Node) {
 
 fn assert_trimmed_to_kept_bytes(cluster: &TestCluster, number: usize) {
     let segments = files(cluster, number, "log").len();
-    // Segments are at least half full.
-    let most = 2 * (KEPT + CHECKPOINT) / SEGMENT + 4;
-    assert!((KEPT / SEGMENT + 1..=most).contains(&segments), "node {number}: {segments} segments");
+    assert!(
+        (KEPT / SEGMENT + 1..=SEGMENTS_MAX).contains(&segments),
+        "node {number}: {segments} segments"
+    );
 }
 
 fn corrupt_newest_checkpoint(cluster: &TestCluster) {
@@ -75,20 +80,24 @@ async fn assert_fifth_run_survives_a_corrupt_checkpoint(cluster: &TestCluster) {
 
 #[test]
 fn single_node_that_restarts_often_trims_its_log() {
+    let runs = by_tier(40, RUNS);
     for is_clean in [true, false] {
         catga_testkit::run(1, async |test| {
             let cluster = TestCluster::on_raft(&test, 1, 1);
-            for _ in 0..RUNS {
+            let mut written = BTreeSet::new();
+            for _ in 0..runs {
                 let node = start_alone(&cluster, KEPT).await;
                 run(&cluster, &node).await;
                 if is_clean {
                     node.shutdown().await;
                 }
                 cluster.power_cycle(0).await;
+                written.extend(files(&cluster, 0, "log"));
             }
+            assert!(written.len() > SEGMENTS_MAX, "{} segments need no trim", written.len());
             assert_trimmed_to_kept_bytes(&cluster, 0);
             let node = start_alone(&cluster, KEPT).await;
-            assert_eq!(count(&node, "ann").await, RUNS * ORDERS_PER_RUN);
+            assert_eq!(count(&node, "ann").await, runs * ORDERS_PER_RUN);
         });
     }
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use catga::prelude::*;
 use catga::{MembershipError, NodeState, Outcome};
+use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_tests::shop::{CreateOrder, count, order, shop};
 use catga_tests::{TestCluster, endpoint, leader, ms, name};
@@ -309,7 +310,8 @@ fn cluster_keeps_its_leader_after_all_members_have_moved() {
             let start =
                 |number| cluster.start_with(number, shop(), cluster.config_at(number, moved()));
             let nodes = join_all((0..3).map(start)).await;
-            for _ in 0..30 {
+            // Twelve rounds outlast the 4 s for which a membership may stay unconfirmed.
+            for _ in 0..by_tier(12, 30) {
                 for node in &nodes {
                     let began = test.now();
                     order(node.as_ref().expect("it starts at its new address"), "alice").await;

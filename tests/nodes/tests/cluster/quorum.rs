@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{FaultCode, Limits, NodeState, Outcome, ReadLevel};
+use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use catga_tests::shop::{CountOrders, CreateOrder, order, shop};
@@ -73,7 +74,8 @@ async fn expect_no_quorum(test: &VirtualHost, node: &Node, missing: &str) {
 #[test]
 fn node_without_quorum_is_not_ready() {
     for (seed, outage) in (1..).zip([Outage::Killed, Outage::Paused, Outage::CutOff]) {
-        for leader_stays in [true, false] {
+        // The leader stays beside killed and cut-off nodes, and a follower beside paused ones.
+        for leader_stays in by_tier(vec![seed != 2], vec![true, false]) {
             catga_testkit::run(seed, async |test| {
                 let cluster = TestCluster::on_raft(&test, seed, 3);
                 let mut nodes = cluster.start_all(|_| shop()).await;
@@ -102,7 +104,7 @@ fn node_without_quorum_is_not_ready() {
 
 #[test]
 fn loss_of_quorum_right_after_the_start_is_detected() {
-    for seed in 41..49 {
+    for seed in 41..by_tier(45, 49) {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
             let nodes = cluster.start_all(|_| shop()).await;
@@ -146,16 +148,17 @@ fn nodes_stay_ready_during_an_election() {
             test.advance(Duration::from_secs(1)).await;
             lose(&cluster, numbers[0], outage).await;
             let probes = async {
-                for _ in 0..2000 {
+                // Both last longer than an election and the 5 s after which a node reports a lost quorum.
+                for _ in 0..by_tier(350, 2000) {
                     for left in &numbers[1..] {
                         let health = nodes[*left].health();
                         assert!(health.ready, "{outage:?}: {health:?}");
                     }
-                    test.advance(Duration::from_millis(5)).await;
+                    test.advance(Duration::from_millis(by_tier(20, 5))).await;
                 }
             };
             let orders = async {
-                for _ in 0..50 {
+                for _ in 0..by_tier(10, 50) {
                     for left in &numbers[1..] {
                         order(&nodes[*left], "ann").await;
                     }

@@ -45,8 +45,11 @@ fn term(node: &Node) -> u64 {
 
 #[test]
 fn cluster_bootstraps_on_slow_disks() {
-    for (seed, slow) in
-        (1..).zip([&[0][..], &[0], &[1, 2], &[1, 2], &[0, 1, 2], &[0, 1, 2]]).step_by(by_tier(2, 1))
+    // Seed 5 has three slow disks and the short election timeout.
+    for (seed, slow) in (1..)
+        .zip([&[0][..], &[0], &[1, 2], &[1, 2], &[0, 1, 2], &[0, 1, 2]])
+        .skip(by_tier(4, 0))
+        .take(by_tier(1, 6))
     {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
@@ -64,7 +67,8 @@ fn cluster_bootstraps_on_slow_disks() {
 fn leader_is_replaced_on_slow_disks() {
     let seeds = by_tier(2, 8);
     let cases = [&[1][..], &[2], &[1, 2]].into_iter().flat_map(|slow| vec![slow; seeds]);
-    for (seed, slow) in (0_u64..).zip(cases) {
+    // Of six cases, the first kills the leader beside one slow disk, and the last cuts it off beside two.
+    for (seed, slow) in (0_u64..).zip(cases).step_by(by_tier(5, 1)) {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
             let nodes = started(&cluster, seed).await;
@@ -105,7 +109,8 @@ fn five_nodes_elect_a_leader_that_needs_a_slow_vote() {
 
 #[test]
 fn cluster_restarts_on_slow_disks() {
-    for seed in 0..4 {
+    // Seed 0 has the slowest syncs and the shortest election timeout.
+    for seed in 0..by_tier(1, 4) {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
             let nodes = started(&cluster, seed).await;
@@ -122,8 +127,11 @@ fn cluster_restarts_on_slow_disks() {
 
 #[test]
 fn busy_cluster_keeps_its_leader_and_serves_when_disks_become_slow() {
-    for (seed, slow) in
-        (1..).zip([&[0][..], &[1], &[1, 2], &[1, 2], &[0, 1, 2], &[0, 1, 2]]).step_by(by_tier(2, 1))
+    // Seed 5 has three slow disks and the short election timeout.
+    for (seed, slow) in (1..)
+        .zip([&[0][..], &[1], &[1, 2], &[1, 2], &[0, 1, 2], &[0, 1, 2]])
+        .skip(by_tier(4, 0))
+        .take(by_tier(1, 6))
     {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 3);
@@ -148,10 +156,14 @@ fn busy_cluster_keeps_its_leader_and_serves_when_disks_become_slow() {
 fn members_join_lead_and_leave_on_slow_disks() {
     catga_testkit::run(2, async |test| {
         let cluster = TestCluster::on_raft(&test, 2, 4);
-        let nodes = started(&cluster, 2).await;
+        // Most of the run waits for syncs, while only heartbeats and pings are sent.
+        let quiet =
+            |config: catga::Cluster| config.heartbeat_interval(ms(200)).keepalive_timeout(ms(1500));
+        let nodes = cluster.start_all_with(|_| shop(), quiet).await;
         let (first, next) = (leader(&nodes), (leader(&nodes) + 1) % 3);
         (0..4).for_each(|number| cluster.host(number).disk().set_sync_time(sync_times(2)));
-        let joined = cluster.start(3, shop()).await;
+        let joined =
+            cluster.start_with(3, shop(), quiet(cluster.config(3))).await.expect("it joins");
         nodes[first].cluster().promote(name(3)).await.expect("it is promoted");
         nodes[first].cluster().lead(name(next)).await.expect("it leads");
         Wait::secs(60).until("it leads", || nodes[next].cluster().status().is_leader).await;

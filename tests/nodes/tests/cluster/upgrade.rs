@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Cluster, DataDir, ENGINE_VERSION, OnDisk};
+use catga_fuzz::by_tier;
 use catga_tests::shop::{count, order, shop};
 use catga_tests::{TestCluster, name};
 
@@ -34,7 +35,7 @@ async fn a_while() {
 
 #[test]
 fn engine_version_is_activated_once_all_members_support_it() {
-    for seed in 1..=3 {
+    for seed in 1..=by_tier(1, 3) {
         catga_testkit::run(seed, async |test| {
             let cluster = TestCluster::on_raft(&test, seed, 4);
             let mut nodes = started(&cluster).await;

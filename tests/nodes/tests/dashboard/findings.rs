@@ -90,7 +90,7 @@ fn blocked_work_keeps_its_start_and_a_member_that_stays_away_is_a_finding() {
             let club = club.clone();
             Catga::builder().service(|_| club)
         };
-        let mut site = Site::three(&host, builder, routes).await;
+        let mut site = Site::three_quiet(&host, builder, routes).await;
         let node = &site.nodes[0];
         node.send(Join {}).await.expect("recorded");
         node.publish(Joined { name: "ann".into() }).await.expect("recorded");

@@ -1,16 +1,17 @@
 //! Whole nodes in virtual time, each with its operator routes and an admin token of its own.
 
+use std::convert::identity;
 use std::ops::Index;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, Request};
-use catga::Builder;
 use catga::http::{AdminToken, Role, Routes, Server};
 use catga::prelude::*;
+use catga::{Builder, Cluster};
 use catga_testkit::VirtualHost;
-use catga_tests::{TestCluster, endpoint, leader};
+use catga_tests::{TestCluster, endpoint, leader, ms};
 use serde_json::Value;
 use tower::ServiceExt;
 
@@ -20,6 +21,8 @@ pub(crate) struct Site {
     pub(crate) nodes: Vec<Node>,
     /// A client of each node, with its admin token.
     admins: Vec<Client>,
+    /// Changes the configuration of a member at each start.
+    configure: fn(Cluster) -> Cluster,
 }
 
 /// Sends requests to one node, with the same headers.
@@ -45,7 +48,7 @@ impl Site {
         let cluster = TestCluster::on_raft(host, host.seed(), 1);
         let node = cluster.start_alone(0, builder).await.expect("the node starts");
         let admins = vec![Client::admin(0, &node, Server::new(node.clone(), routes)).await];
-        Self { cluster, nodes: vec![node], admins }
+        Self { cluster, nodes: vec![node], admins, configure: identity }
     }
 
     /// Starts three nodes, and waits for their leader.
@@ -54,22 +57,52 @@ impl Site {
         builder: impl Fn(usize) -> Builder,
         routes: impl Fn() -> Routes,
     ) -> Self {
+        Self::three_with(host, builder, routes, identity).await
+    }
+
+    /// Like [`three`](Self::three), with few heartbeats and pings, for a test that waits a minute for a finding.
+    pub(crate) async fn three_quiet(
+        host: &Arc<VirtualHost>,
+        builder: impl Fn(usize) -> Builder,
+        routes: impl Fn() -> Routes,
+    ) -> Self {
+        let quiet = |config: Cluster| {
+            config
+                .election_timeout(ms(2000))
+                .heartbeat_interval(ms(800))
+                .keepalive_timeout(ms(6000))
+        };
+        Self::three_with(host, builder, routes, quiet).await
+    }
+
+    async fn three_with(
+        host: &Arc<VirtualHost>,
+        builder: impl Fn(usize) -> Builder,
+        routes: impl Fn() -> Routes,
+        configure: fn(Cluster) -> Cluster,
+    ) -> Self {
         let cluster = TestCluster::on_raft(host, host.seed(), 3);
-        let nodes = cluster.start_all(builder).await.to_vec();
+        let nodes = cluster.start_all_with(builder, configure).await.to_vec();
         let has_leader = || nodes.iter().all(|node| node.cluster().status().leader.is_some());
         cluster.wait_until("all nodes know the leader", has_leader).await;
         let mut admins = Vec::new();
         for (number, node) in nodes.iter().enumerate() {
             admins.push(Client::admin(number, node, Server::new(node.clone(), routes())).await);
         }
-        Self { cluster, nodes, admins }
+        Self { cluster, nodes, admins, configure }
     }
 
     /// Starts the node `number` again, after a kill or a shutdown.
     pub(crate) async fn start_again(&mut self, number: usize, builder: Builder, routes: Routes) {
         let node = match self.nodes.len() {
             1 => self.cluster.start_alone(0, builder).await.expect("the node starts again"),
-            _ => self.cluster.start(number, builder).await,
+            _ => {
+                let config = (self.configure)(self.cluster.config(number));
+                self.cluster
+                    .start_with(number, builder, config)
+                    .await
+                    .expect("the member starts again")
+            }
         };
         self.admins[number] = Client::admin(number, &node, Server::new(node.clone(), routes)).await;
         self.nodes[number] = node;

@@ -175,7 +175,7 @@ fn short_outages_and_refusals_are_counted_without_a_finding_also_below_a_prefix(
 #[test]
 fn a_rolling_upgrade_names_its_release_also_for_a_command_that_fails_once_the_node_leads() {
     run(1, async |host| {
-        let mut site = Site::three(&host, |_| desk(false), || routes("1.0")).await;
+        let mut site = Site::three_quiet(&host, |_| desk(false), || routes("1.0")).await;
         let (old, new) = (site.leader(), (site.leader() + 1) % 3);
         call(&host, &site[new], 3, &[GOOD, "POST /orders", "GET /own/1"]).await;
         host.sleep(STEP).await;

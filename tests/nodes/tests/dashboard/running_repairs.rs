@@ -90,7 +90,7 @@ async fn start(host: &Arc<VirtualHost>, failures: u32) -> (Site, usize, Arc<Part
         let service = Payouts(partner.clone());
         shop().service(move |_| service)
     };
-    let site = Site::three(host, builder, || Routes::new("Shop")).await;
+    let site = Site::three_quiet(host, builder, || Routes::new("Shop")).await;
     let follower = (site.leader() + 1) % 3;
     (site, follower, partner)
 }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use catga_core::{Fault, FaultCode, Offset};
+use catga_fuzz::by_tier;
 use catga_journal::{Filter, Journal};
 use catga_virtual_host::disk::{Call, Fault as DiskFault};
 
@@ -100,7 +101,8 @@ fn unreadable_sector_is_repaired_from_another_node() {
 
 #[test]
 fn corruption_at_any_position_is_repaired() {
-    for part in [0, 3, 7] {
+    // The first and the last byte. Other tests of this module flip a bit in the middle.
+    for part in by_tier(vec![0, 7], vec![0, 3, 7]) {
         on_nodes(async |nodes| {
             let corrupt = |node| {
                 for segment in segments(nodes, node) {

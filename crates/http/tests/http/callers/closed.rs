@@ -6,6 +6,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::routing::{any, get as axum_get};
 use catga::prelude::*;
+use catga_fuzz::by_tier;
 use catga_http::{ApiKeys, Authentication, Principal, Rate, Tokens};
 use serde_json::json;
 
@@ -117,7 +118,9 @@ async fn each_route_admits_only_its_audience_by_each_credential_and_method() {
             Some(operations) => operations.get(&documented).is_some(),
             None => documented == "get" || ["/any", "/nested/unknown"].contains(&path),
         };
-        for (who, id, (name, value)) in &credentials {
+        // A missing method, such as `PUT /health`, gets no credential, a wrong one and the admin token.
+        let step = if exists { 1 } else { by_tier(6, 1) };
+        for (who, id, (name, value)) in credentials.iter().step_by(step) {
             let target = path.replace("{customer}", id).replace(['{', '}'], "");
             let got = served.send(&format!("{method} {target}"), &[(name, value)], "").await;
             let status = got.status.as_u16();

@@ -2,6 +2,7 @@
 
 use catga::prelude::*;
 use catga::{Call, FaultCode, Layer, Outcome, Settled};
+use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_testkit::run;
 use catga_tests::shop::{Add, Ping, Runs, Sum, add, api, sum, worker};
@@ -116,9 +117,10 @@ fn no_client_of_a_hot_stream_fails_while_the_leader_lacks_the_handler() {
         };
         let nodes = cluster.start_all(builder).await;
         nodes[0].cluster().lead(name(0)).await.expect("the first node leads");
-        contend(&[&nodes[0], &nodes[1], &nodes[2]], 6).await;
+        let rounds = by_tier(3, 6);
+        contend(&[&nodes[0], &nodes[1], &nodes[2]], rounds).await;
         assert!(nodes[0].cluster().status().is_leader);
         let ran = runs.of("add").len();
-        assert!(ran < 64 * 6 * 2, "the commands queue up at one worker, and ran {ran} times");
+        assert!(ran < 64 * rounds * 2, "the commands queue up at one worker, and ran {ran} times");
     });
 }

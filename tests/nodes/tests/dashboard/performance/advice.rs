@@ -42,7 +42,7 @@ fn only(advice: &[Value], code: &str) -> Value {
 fn a_healthy_cluster_gets_no_advice_until_its_network_is_slow() {
     let _stages = with_stages();
     run(1, async |host| {
-        let site = Site::three(&host, |_| workshop(), routes).await;
+        let site = Site::three_quiet(&host, |_| workshop(), routes).await;
         assert_eq!(site[0].post("/cluster/profile").await.status, 202);
         // A handler that waits for another system holds no thread.
         send(&site, (5, 22), Work { waits_ms: 30, blocks_ms: 1, ..Work::default() }).await;
@@ -63,7 +63,7 @@ fn a_healthy_cluster_gets_no_advice_until_its_network_is_slow() {
 fn slow_disks_of_followers_are_not_taken_for_a_slow_network() {
     let _stages = with_stages();
     run(1, async |host| {
-        let site = Site::three(&host, |_| workshop(), routes).await;
+        let site = Site::three_quiet(&host, |_| workshop(), routes).await;
         let followers: Vec<_> = (0..3).filter(|number| *number != site.leader()).collect();
         for follower in &followers {
             site.cluster.host(*follower).disk().set_sync_time(ms(110)..=ms(110));

@@ -55,13 +55,13 @@ fn an_outdated_leader_runs_no_jobs() {
     run(8, async |host| {
         let (fleet, ticks) = (Fleet::new(&host, Log::Raft, WHOLE), Arc::new(AtomicU32::new(0)));
         let builder = |it, release| {
-            with_chores(&fleet, it, release, &ticks).schedule("minutely", "* * * * *", || Tick)
+            with_chores(&fleet, it, release, &ticks).schedule("each-second", "* * * * * *", || Tick)
         };
         for (release, has_ticks) in [(2, true), (1, false), (2, true)] {
             let before = ticks.load(Ordering::Relaxed);
             let nodes = fleet.cluster.start_all(|number| builder(number, release)).await;
             assert_eq!(nodes[0].send(Pay(0)).await.is_ok(), has_ticks, "release {release}");
-            fleet.pass(65).await;
+            fleet.pass(5).await;
             assert!(nodes.iter().any(|node| node.cluster().status().is_leader));
             fleet.cluster.stop(&nodes).await;
             assert_eq!(ticks.load(Ordering::Relaxed) > before, has_ticks, "release {release}");
