@@ -11,9 +11,14 @@ impl Missing {
     /// test that lacks its server from one that has found a fault, also if a child process has looked for the server.
     pub const NOTE: &str = "CATGA_MISSING_NOTE";
 
-    /// The text of the error of [`require_root`](crate::require_root).
-    pub const ROOT: &str =
-        "only root outside an unprivileged container can mount disks and create networks";
+    /// The text of [`Missing::root`]. Such a test is left out even in CI.
+    pub const ROOT: &str = "only root can mount disks and create networks, and only as far as its kernel and container allow";
+
+    /// Returns the error for a mount that this user or this kernel does not allow.
+    #[must_use]
+    pub fn root() -> Self {
+        Self::noted(Self::ROOT.to_owned())
+    }
 
     pub(crate) fn noted(text: String) -> Self {
         if let Some(note) = env::var_os(Self::NOTE) {

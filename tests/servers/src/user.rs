@@ -55,7 +55,7 @@ pub fn is_root() -> bool {
 /// # Errors
 /// [`Missing`] for another user than root, and for root in a container that has taken that permission away.
 pub fn require_root() -> Result<()> {
-    ensure!(may_mount(), Missing::noted(Missing::ROOT.to_owned()));
+    ensure!(may_mount(), Missing::root());
     Ok(())
 }
 

@@ -2,6 +2,8 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use catga_servers::Missing;
+
 /// A temporary file system, which is unmounted on drop.
 pub(crate) struct Mount(PathBuf);
 
@@ -30,7 +32,9 @@ impl Mount {
     ) -> Result<Self, String> {
         File::create(image).and_then(|file| file.set_len(bytes)).map_err(|it| it.to_string())?;
         run(Command::new(tools.join(format!("mkfs.{kind}"))).arg("-q").arg(image))?;
-        run(Command::new("mount").args(["-t", kind, "-o", "loop"]).args([image, at]))?;
+        // A kernel may lack btrfs, and a container may lack loop devices.
+        run(Command::new("mount").args(["-t", kind, "-o", "loop"]).args([image, at]))
+            .map_err(|why| format!("{}: {why}", Missing::root()))?;
         Ok(Self(at.to_owned()))
     }
 }
