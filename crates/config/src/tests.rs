@@ -249,7 +249,7 @@ fn the_manual_has_the_table_of_the_declarations() {
     }
     assert!(
         manual == current,
-        "the table is outdated: run `UPDATE_MANUAL=1 cargo test -p catga-config`"
+        "the table is outdated: run `UPDATE_MANUAL=1 cargo xtask test config`"
     );
 }
 

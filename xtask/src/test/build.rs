@@ -178,7 +178,14 @@ impl Build {
     pub(super) fn everything(&self) -> Result<Built> {
         // `--tests` leaves out the programs with `test = false`, and cannot be combined with their names.
         let mut built = self.programs(&self.program_names())?;
-        let others = self.run(self.cargo("build --lib --bins --tests --examples"))?;
+        let mut command = self.cargo("build --lib --tests --examples");
+        // The unit tests of the other binaries have all their code, and compile in a third of the time.
+        for target in self.members().flat_map(|member| &member.targets) {
+            if target.kind == Kind::Bin && !target.is_tested {
+                command.args(["--bin", &target.name]);
+            }
+        }
+        let others = self.run(command)?;
         built.programs.extend(others.programs);
         built.programs.sort_by(|one, other| one.executable.cmp(&other.executable));
         built.programs.dedup_by(|one, other| one.executable == other.executable);

@@ -77,6 +77,14 @@ const LONG: &[&str] = &[
     "rounds_whose_events_are_all_there",
     "the_key_of_a_forgotten_saga_is_refused_in_another_tenant",
     "work_that_only_followers_have_is_a_finding_unless_the_release_is_quick",
+    // How the costs of sagas grow with thousands of them. Their modules test the behaviour with a few.
+    "parallel_children_that_end_at_once",
+    "parallel_steps_that_fail_for_a_while",
+    "sagas_that_one_event_wakes_share_their_search",
+    // A single node trims by the same rule, sends leave room by the same limit, and the suite of logs has the faults too.
+    "cluster_that_restarts_often_trims_its_logs",
+    "transfers_that_wait_for_a_shard_leave_room_for_the_others",
+    "three_nodes_pass_fault_suite",
     // The examples' other routes, and the same demo on a further server.
     "schemathesis_agree_with_the_api",
     "no_order_is_lost_or_doubled_over_redis",
@@ -114,8 +122,10 @@ pub(super) fn of_test(program: &str, test: &str) -> Tier {
 }
 
 /// Returns true if the program has tests that take many seconds.
-pub(super) fn begins_first(program: &str) -> bool {
-    ["compile_fail", "raft", "sim"].contains(&program) || program.ends_with("_demo")
+pub(super) fn has_slow_tests(program: &str) -> bool {
+    MAIN.contains(&program)
+        || ["chaos", "compile_fail", "sim"].contains(&program)
+        || program.ends_with("_demo")
 }
 
 /// Returns true if the test keeps a cluster of processes under load. Two such tests would miss their timeouts.

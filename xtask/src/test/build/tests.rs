@@ -11,16 +11,16 @@ fn crates(packages: &[&str]) -> Result<BTreeSet<String>> {
     Ok(tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
 }
 
+/// A further package only adds features. So if the packages without a library give each crate that they reach all its
+/// features, the same holds beside any other package.
 #[test]
 fn the_unit_tests_of_each_crate_use_the_build_of_the_workspace() -> Result<()> {
     for scope in [Scope::Workspace, Scope::WithoutKafka] {
         let build = Build { scope, compiler: Compiler::Plain, workspace: Workspace::load()? };
+        let member = build.members().find(|member| !member.has_library()).expect("xtask has none");
+        let selected = crates(&build.with_all_features(member))?;
         let of_workspace = crates(&scope.options())?;
-        let mut deviations = BTreeSet::new();
-        for member in build.members().filter(|member| member.unit_tests().next().is_some()) {
-            let selected = crates(&build.with_all_features(member))?;
-            deviations.extend(selected.difference(&of_workspace).cloned());
-        }
+        let deviations: Vec<_> = selected.difference(&of_workspace).collect();
         assert!(
             deviations.is_empty(),
             "in the scope {scope:?}, these crates lack features that the workspace gives them: {deviations:#?}\n\

@@ -23,7 +23,7 @@ fn check_file(path: &str, generated: &str) {
     }
     assert!(
         rest == generated,
-        "{path} is outdated: run `UPDATE_MANUAL=1 cargo test -p catga-runtime --lib findings`"
+        "{path} is outdated: run `UPDATE_MANUAL=1 cargo xtask test runtime findings`"
     );
 }
 
