@@ -7,7 +7,7 @@
 //! The class says who must act. The severity is `critical`, `warning`, or `info` if no action is needed. A title
 //! may name the parameters, and `{node}`.
 //!
-//! After a change, run `UPDATE_MANUAL=1 cargo test -p catga-runtime --lib findings`, and `cargo xtask dashboard`.
+//! After a change, run `UPDATE_MANUAL=1 cargo xtask test runtime findings`, and `cargo xtask dashboard`.
 
 use super::code::{Declaration, Lifetime, findings};
 use crate::FindingClass;
