@@ -123,6 +123,11 @@ impl Roster {
         self.note(node, Some(false));
     }
 
+    /// True if `node` has answered or refused before, and has not fallen silent since.
+    pub fn knows(&self, node: &str) -> bool {
+        self.state.lock().nodes.iter().any(|known| &*known.name == node)
+    }
+
     /// Notes that the ping will get no further answer.
     pub fn stop_waiting(&self) {
         self.awaited.send_if_modified(|rounds| std::mem::take(rounds) > 0);

@@ -127,6 +127,9 @@ impl Callees {
         let Some(roster) = self.rosters.lock().get(callee).cloned() else { return };
         let leaving = answer.payload.strip_prefix(wire::LEAVING.as_bytes());
         match wire::read_address(leaving.unwrap_or(&answer.payload)) {
+            // If this were the first answer to a new caller, the roster would stop waiting for the other nodes. The
+            // call would then go to the queue group, and perhaps to a frozen node.
+            Some(node) if leaving.is_some() && !roster.knows(&node) => {}
             Some(node) if leaving.is_some() => roster.note_refusal(&node),
             Some(node) => roster.note_answer(&node),
             // The server says "no responders".

@@ -141,6 +141,11 @@ async fn a_caller_and_a_callee_leave_a_frozen_server_and_no_other() {
     for (orders, open) in callers.iter().zip(open) {
         assert!(matches!(timeout(TIMEOUT, open).await, Ok(Ok(Err(CallError::Unknown(_))))));
         wait_until(async || orders.problem().is_none().then_some(())).await;
+        // A call may go to the callee's subscription at the frozen server, until the callee has moved too and a copy of
+        // the caller's proof has reached it.
+        let charge = || timeout(Duration::from_secs(2), call(orders, "payment.charge"));
+        let probe = async || charge().await.ok()?.ok();
+        wait_until(probe).await;
         charge_often(orders).await;
     }
     assert!(!untouched.is_finished());
