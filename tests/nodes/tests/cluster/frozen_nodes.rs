@@ -4,7 +4,6 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use catga::{CallOptions, DataDir};
-use catga_fuzz::by_tier;
 use catga_testkit::disk::{Call, Fault};
 use catga_tests::shop::{CreateOrder, count, order, shop};
 use catga_tests::{TestCluster, leader};
@@ -14,7 +13,7 @@ const HANGS: Duration = Duration::from_secs(50);
 #[test]
 fn follower_is_not_ready_while_its_state_is_frozen() {
     // A node whose disk hangs still applies the entries of one append, which has up to 1,024.
-    for (is_full, orders) in [(true, 200), (false, 1100)].into_iter().take(by_tier(1, 2)) {
+    for (is_full, orders) in [(true, 200), (false, 1100)] {
         catga_testkit::run(1, async |test| {
             let cluster = TestCluster::on_raft(&test, 1, 3);
             let small = || DataDir::new("/data").segment_bytes(8192);
