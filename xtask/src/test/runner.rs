@@ -18,7 +18,6 @@ use std::{
 };
 
 use anyhow::{Result, anyhow, ensure};
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     build::TestProgram,
@@ -42,14 +41,6 @@ impl Test<'_> {
     /// Its program and its name, as `cargo xtask test` takes them.
     pub(super) fn title(&self) -> String {
         format!("{} {}", self.program.name, self.name)
-    }
-
-    /// Orders the tests alike in each run, and mixes the programs. In their own order, all threads would at times wait
-    /// for servers, and leave the cores idle.
-    fn place(&self) -> u64 {
-        let place = xxh3_64(self.title().as_bytes());
-        // These begin in the first three quarters, so that none is left alone on one core at the end.
-        if tier::has_slow_tests(&self.program.name) { place / 4 * 3 } else { place }
     }
 
     pub(super) fn tier(&self) -> Tier {
@@ -97,7 +88,9 @@ fn names(program: &mut Command) -> Result<Vec<String>> {
 pub(super) fn run(mut tests: Vec<Test<'_>>, options: &Options, report: &Report) -> Result<()> {
     ensure!(!tests.is_empty(), "there is no test to run");
     let total = tests.len();
-    tests.sort_by_cached_key(Test::place);
+    // The longest begin first, so that none is left alone on one core at the end. Otherwise the tests of a program
+    // stay together: beside simulations, which keep all cores busy, the tests of servers would get late answers.
+    tests.sort_by_key(|test| !tier::begins_first(&test.program.name));
     let needs_all_cores =
         |test: &mut Test<'_>| tier::needs_all_cores(&test.program.name, &test.name);
     let one_at_a_time: Vec<_> = tests.extract_if(.., needs_all_cores).collect();
