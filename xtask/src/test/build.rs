@@ -176,8 +176,6 @@ impl Build {
 
     /// Builds all code, also benchmarks and other binaries that no test starts.
     pub(super) fn everything(&self) -> Result<Built> {
-        // `--tests` leaves out the programs with `test = false`, and cannot be combined with their names.
-        let mut built = self.programs(&self.program_names())?;
         let mut command = self.cargo("build --lib --tests --examples");
         // The unit tests of the other binaries have all their code, and compile in a third of the time.
         for target in self.members().flat_map(|member| &member.targets) {
@@ -185,7 +183,10 @@ impl Build {
                 command.args(["--bin", &target.name]);
             }
         }
-        let others = self.run(command)?;
+        let mut built = self.run(command)?;
+        // `--tests` leaves out the programs with `test = false`, and cannot be combined with their names. They come
+        // second, since they are small: before the rest, they would leave a core idle beside the simulator.
+        let others = self.programs(&self.program_names())?;
         built.programs.extend(others.programs);
         built.programs.sort_by(|one, other| one.executable.cmp(&other.executable));
         built.programs.dedup_by(|one, other| one.executable == other.executable);

@@ -62,7 +62,7 @@ pub(super) struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        let timeout = Duration::from_mins(5);
+        let timeout = Duration::from_mins(10);
         Self { is_long: false, shows_output: false, allows_backtraces: false, timeout }
     }
 }

@@ -114,7 +114,7 @@ pub(super) fn of(plan: &Arc<Plan>) -> Result<[Stage; 4]> {
         testing.beside.push(plan.step("dashboard", test_dashboard));
         let doctests = plan.build.cargo("test --doc --no-fail-fast");
         testing.beside.push(Step::program("doctests", yielding(doctests)));
-        testing.beside.push(plan.step("budget", |plan| budget::check_debug_build(&plan.build)));
+        testing.steps.push(plan.step("budget", |plan| budget::check_debug_build(&plan.build)));
     }
     if (is_quick || plan.has(Tier::Merge)) && plan.build.compiler != Compiler::Clippy {
         testing.beside.push(plan.step("clippy", lint));
