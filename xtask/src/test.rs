@@ -51,7 +51,7 @@ pub(crate) struct Args {
     /// What a merge needs besides the plain command: unit tests, lints, doctests, examples, the browser, fixed seeds and the budget
     #[arg(long, conflicts_with_all = ["quick", "long"])]
     rest: bool,
-    /// Everything: also instructions, rustdoc, the packages, cargo-deny, Kubernetes, a check for macOS, more repetitions, and campaigns with fresh seeds
+    /// Everything: also instructions, rustdoc, the packages, cargo-deny, Kubernetes, a check for macOS, more repetitions, and campaigns with fresh seeds. With PROGRAM, only its further tests and repetitions
     #[arg(long)]
     long: bool,
     /// Compile with clippy, in place of a step of its own. It is faster for a fresh clone, but a run without it compiles our crates again
@@ -104,23 +104,26 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     };
     let scope = if has_tools { Scope::Workspace } else { Scope::WithoutKafka };
     let build = Build { scope, compiler: args.compiler(), workspace: Workspace::load()? };
-    let _claim = build.claim_directory()?;
     let plan = Arc::new(Plan { tiers: args.tiers(), build, report });
-    let done = match &args.program {
-        Some(name) => run_steps(one_program::steps(&plan, name, args)?, &plan.report),
-        None => run_stages(&plan, &args.only),
-    };
+    // A wrong name is refused before the wait for another run.
+    let stages = stages_of(&plan, args)?;
+    let _claim = plan.build.claim_directory()?;
+    let done = stages.into_iter().try_for_each(|stage| run_stage(stage, &plan.report));
     print!("{}", plan.report.summary());
     done
 }
 
-fn run_stages(plan: &Arc<Plan>, only: &[String]) -> Result<()> {
+fn stages_of(plan: &Arc<Plan>, args: &Args) -> Result<Vec<Stage>> {
+    let in_order = |steps| vec![Stage { steps, beside: Vec::new() }];
+    if let Some(name) = &args.program {
+        return one_program::steps(plan, name, args).map(in_order);
+    }
     prerequisites::check_components()?;
     let stages = stages::of(plan)?;
-    if !only.is_empty() {
-        return run_steps(stages::chosen(stages, only)?, &plan.report);
+    if args.only.is_empty() {
+        return Ok(stages.into());
     }
-    stages.into_iter().try_for_each(|stage| run_stage(stage, &plan.report))
+    stages::chosen(stages, &args.only).map(in_order)
 }
 
 /// A failure on one side does not stop the other, which may be installing packages.

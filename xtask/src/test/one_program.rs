@@ -1,12 +1,13 @@
 //! `cargo xtask test PROGRAM [FILTER]…`: the loop of editing and testing.
 
-use std::{path::Path, sync::Arc};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Result, bail, ensure};
 
 use super::{
     Args,
     build::{Build, TestProgram},
+    report::{EndedTest, Verdict},
     runner,
     stages::{Plan, install_servers},
 };
@@ -80,10 +81,10 @@ fn test(plan: &Plan, name: &str, filters: &[String], shows_output: bool) -> Resu
     if !filters.is_empty() {
         tests.retain(|test| filters.iter().any(|filter| test.name.contains(filter)));
     }
-    let matching = tests.len();
-    tests.retain(|test| plan.has(test.tier()));
-    if tests.len() < matching {
-        println!("{} of {matching} tests run only with --long", matching - tests.len());
+    for test in tests.extract_if(.., |test| !plan.has(test.tier())) {
+        let verdict = Verdict::LeftOut { why: "it runs only with --long".to_owned() };
+        let took = Duration::ZERO;
+        plan.report.add_test(EndedTest { title: test.title(), is_long: false, took, verdict });
     }
     let options = runner::Options { shows_output, allows_backtraces: true, ..plan.options() };
     runner::run(tests, &options, &plan.report)?;

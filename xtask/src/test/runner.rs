@@ -87,7 +87,8 @@ fn names(program: &mut Command) -> Result<Vec<String>> {
 /// Runs all `tests`, also after a failure, and adds their results to the `report`.
 pub(super) fn run(mut tests: Vec<Test<'_>>, options: &Options, report: &Report) -> Result<()> {
     ensure!(!tests.is_empty(), "there is no test to run");
-    let total = tests.len();
+    // The report may have tests that were left out before.
+    let total = tests.len() + report.counts().left_out;
     // The longest begin first, so that none is left alone on one core at the end. Otherwise the tests of a program
     // stay together: beside simulations, which keep all cores busy, the tests of servers would get late answers.
     tests.sort_by_key(|test| !tier::begins_first(&test.program.name));
