@@ -9,6 +9,8 @@ use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::metrics::Family;
 
+const LOG_TARGET: &str = "catga_runtime::base::misses";
+
 /// Selects the events of a reader.
 pub(crate) type Wants<'a> = &'a (dyn Fn(&RecordedEvent) -> bool + Sync);
 
@@ -42,7 +44,7 @@ impl Misses {
         self.0.get_or_create(&[("kind", "saga"), ("name", "")]).inc();
         let what = "may have missed the event that it waits for: earlier events of the stream are forgotten; \
                     check the saga, and choose a longer `ended`";
-        tracing::warn!(saga, %stream, "the saga {what}");
+        tracing::warn!(target: LOG_TARGET, saga, %stream, "the saga {what}");
         let finding = FindingCode::SagaMissedEvents.finding(format!("saga {saga} {what}"));
         node.findings.raise(finding);
     }
@@ -130,7 +132,7 @@ impl MissCheck {
             self.expects_all = Some(false);
             let Self { kind, name, .. } = *self;
             self.misses.0.get_or_create(&[("kind", kind), ("name", name)]).inc();
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 kind,
                 name,
                 stream = stream.map(StreamName::as_str),

@@ -47,6 +47,8 @@ use crate::command::forward::ForwardedCommand;
 use crate::command::ids::MessageIds;
 use crate::command::secrets::Secrets;
 
+const LOG_TARGET: &str = "catga_runtime::command::admission";
+
 /// How many bytes of payload count as one more command against `limits.in_flight`.
 const PAYLOAD_PER_PERMIT: usize = 16 << 10;
 
@@ -288,7 +290,7 @@ impl Admission {
             entry.got_no_permit();
             if self.backlog.is_warning_due(self.node.host.now()) {
                 let (node, in_flight) = (&self.node.name, self.node.limits.in_flight);
-                tracing::warn!(%node, in_flight, "overloaded: commands time out waiting at `limits.in_flight`");
+                tracing::warn!(target: LOG_TARGET, %node, in_flight, "overloaded: commands time out waiting at `limits.in_flight`");
             }
         }
         match permit {

@@ -13,6 +13,8 @@ use crate::PeerCalls;
 use crate::base::context::NodeContext;
 use crate::command::forward::wall_clock_of;
 
+const LOG_TARGET: &str = "catga_runtime::command::clock_check";
+
 /// How far the clocks of two members may differ.
 const SKEW_MAX_MS: u64 = 60_000;
 
@@ -65,7 +67,7 @@ impl ClockCheck {
             let (at, wall_ms) = (self.node.host.now(), self.node.host.wall_ms());
             let problem = self.compare_clocks(&**peers, wall_ms).await.err();
             if let Some(problem) = problem.as_ref().filter(|_| self.clock_warning().is_none()) {
-                tracing::warn!("{problem}");
+                tracing::warn!(target: LOG_TARGET, "{problem}");
             }
             let has_failed = problem.is_some();
             *self.last.lock() = Some(Check { at, wall_ms, problem });

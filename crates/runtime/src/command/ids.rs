@@ -14,6 +14,8 @@ use self::session::{Session, SessionAcks};
 use crate::base::context::NodeContext;
 use crate::command::forward::{Forwarder, catch_up, open_session};
 
+const LOG_TARGET: &str = "catga_runtime::command::ids";
+
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// How often a balanced node checks whether its session is open. It may run only forwarded commands, which would not
@@ -60,7 +62,7 @@ impl MessageIds {
             Ok(session) => Session::new(session),
             Err(fault) if fault.code() == FaultCode::StorageFull => {
                 catch_up(host, journal, wait).await?;
-                tracing::warn!(node = %node.name, %fault, "the journal is full: this node serves only reads until there is room");
+                tracing::warn!(target: LOG_TARGET, node = %node.name, %fault, "the journal is full: this node serves only reads until there is room");
                 Session::unopened()
             }
             Err(fault) => return Err(fault),
@@ -144,11 +146,11 @@ impl MessageIds {
                          set NODE_ID to another name",
                         self.node.name
                     );
-                    tracing::error!(node = %self.node.name, "{message}");
+                    tracing::error!(target: LOG_TARGET, node = %self.node.name, "{message}");
                     let _ = self.superseded.set(Fault::new(FaultCode::LogUnavailable, message));
                     return peers.hand_over().await;
                 }
-                tracing::warn!(
+                tracing::warn!(target: LOG_TARGET,
                     node = %self.node.name, session = self.session.id().0,
                     "the session was closed, since this node was removed, or the request of an earlier \
                      process of it was committed late; opening another"
@@ -169,7 +171,7 @@ impl MessageIds {
                 Err(fault) => {
                     // A full disk is logged where it is noticed.
                     if fault.code() != FaultCode::StorageFull {
-                        tracing::warn!(node = %self.node.name, %fault, "cannot open a session; trying again");
+                        tracing::warn!(target: LOG_TARGET, node = %self.node.name, %fault, "cannot open a session; trying again");
                     }
                     host.sleep(RETRY_AFTER).await;
                 }

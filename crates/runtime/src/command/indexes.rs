@@ -16,6 +16,8 @@ use parking_lot::Mutex;
 use crate::base::context::NodeContext;
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::command::indexes";
+
 /// A record has the key `catga.index/KIND/NAME`, and two bytes: the number of parts of the values, and a zero. Some
 /// earlier builds write a 1 there, and then refuse values of another form. Others write an empty value.
 const PREFIX: &str = "catga.index/";
@@ -94,7 +96,10 @@ impl Indexes {
         let (recorded, used_undeclared, admitted) = Default::default();
         let indexes = Self { node, declared, mixed, recorded, used_undeclared, admitted };
         indexes.read_records().await?;
-        indexes.findings().iter().for_each(|finding| tracing::error!("{finding}"));
+        indexes
+            .findings()
+            .iter()
+            .for_each(|finding| tracing::error!(target: LOG_TARGET, "{finding}"));
         Ok(indexes)
     }
 

@@ -21,6 +21,8 @@ use self::keys::{RecordedPerson, person_erased};
 use crate::base::late::Late;
 use crate::command::{Commands, Running};
 
+const LOG_TARGET: &str = "catga_runtime::command::people";
+
 /// Decrypts personal data, and erases people.
 ///
 /// A service gets it from [`Wiring::people`](crate::Wiring::people), other code from [`Node::people`](crate::Node::people).
@@ -106,7 +108,7 @@ pub(crate) async fn erase_here(commands: &Commands, id: &str, reason: &str) -> R
     }
     let (event, records) = person_erased(id, reason.trim());
     commands.append_with_records(event, records).await?;
-    tracing::info!(person = id, "erased the data of a person");
+    tracing::info!(target: LOG_TARGET, person = id, "erased the data of a person");
     Ok(())
 }
 

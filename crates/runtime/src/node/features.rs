@@ -25,6 +25,8 @@ use crate::{
     ScheduleStatus, Sends, StateHistory,
 };
 
+const LOG_TARGET: &str = "catga_runtime::node::features";
+
 impl Node {
     /// Selects all events that this node has applied. Filter them, then read them in pages or live.
     ///
@@ -316,7 +318,7 @@ impl Node {
     /// Logs and counts a backup into `dir` that was not started.
     #[doc(hidden)]
     pub fn backup_not_started(&self, dir: &Path, why: &str) {
-        tracing::error!(why, dir = %dir.display(), "no backup was made");
+        tracing::error!(target: LOG_TARGET, why, dir = %dir.display(), "no backup was made");
         self.0.backups.count(false);
     }
 }

@@ -4,6 +4,8 @@ use catga_host::{BoxFuture, timeout};
 
 use super::Node;
 
+const LOG_TARGET: &str = "catga_runtime::node::shutdown";
+
 /// How long a stopping leader waits for its successor. A normal election is faster than that.
 const LEADER_TRANSFER_WAIT: Duration = Duration::from_secs(5);
 
@@ -61,7 +63,7 @@ impl Node {
         if !inner.context.lifecycle.drain() {
             return true;
         }
-        tracing::info!(node = %inner.context.name, "draining");
+        tracing::info!(target: LOG_TARGET, node = %inner.context.name, "draining");
         let until = inner.context.host.now().saturating_add(inner.context.limits.drain_wait);
         // Sends, steps and deliveries may need the admission of commands, so they end first.
         let idle = async {
@@ -75,7 +77,7 @@ impl Node {
         if let Some(peers) = &inner.commands.node.peers
             && timeout(&*inner.context.host, LEADER_TRANSFER_WAIT, peers.hand_over()).await.is_err()
         {
-            tracing::warn!(node = %inner.context.name, "leadership was not transferred within {LEADER_TRANSFER_WAIT:?}");
+            tracing::warn!(target: LOG_TARGET, node = %inner.context.name, "leadership was not transferred within {LEADER_TRANSFER_WAIT:?}");
         }
         // Last, so that they get the latest events and a slow delivery delays nothing else.
         let left = until.saturating_sub(inner.context.host.now());
@@ -96,14 +98,14 @@ impl Node {
             }
         };
         if timeout(&*inner.context.host, ABORT_WAIT, ended).await.is_err() {
-            tracing::error!(node = %inner.context.name, "a subscriber or a fold blocks its thread: the node stops without it");
+            tracing::error!(target: LOG_TARGET, node = %inner.context.name, "a subscriber or a fold blocks its thread: the node stops without it");
             drained = false;
         }
         let left = until.saturating_sub(inner.context.host.now());
         if let Some(server) = &inner.applications.server
             && !server.flush(&*inner.context.host, left).await
         {
-            tracing::warn!(node = %inner.context.name, "answers to other applications were not sent");
+            tracing::warn!(target: LOG_TARGET, node = %inner.context.name, "answers to other applications were not sent");
             drained = false;
         }
         inner.backups.erasures.finish().await;
@@ -113,7 +115,7 @@ impl Node {
         inner.commands.node.supervisor.stop();
         inner.context.journal.shutdown().await;
         inner.context.lifecycle.stop();
-        tracing::info!(node = %inner.context.name, drained, "stopped");
+        tracing::info!(target: LOG_TARGET, node = %inner.context.name, drained, "stopped");
         drained
     }
 }

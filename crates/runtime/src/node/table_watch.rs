@@ -30,6 +30,8 @@ use crate::command::forward::{ReleaseAnswer, TableProgress, TableReport, release
 use crate::read::tables::TableState;
 use crate::{MemberState, MembershipChange, PeerCalls};
 
+const LOG_TARGET: &str = "catga_runtime::node::table_watch";
+
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a peer has to take the leadership.
@@ -255,9 +257,9 @@ async fn pass_leadership(
         let transfer = peers.change(MembershipChange::Lead(name.clone()));
         let outcome = timeout(&*node.host, TRANSFER_WAIT, transfer).await.ok();
         if !node.leads() {
-            tracing::warn!(to = %name, why, "passed the leadership on");
+            tracing::warn!(target: LOG_TARGET, to = %name, why, "passed the leadership on");
             return;
         }
-        tracing::debug!(to = %name, ?outcome, "cannot pass the leadership on");
+        tracing::debug!(target: LOG_TARGET, to = %name, ?outcome, "cannot pass the leadership on");
     }
 }

@@ -39,6 +39,8 @@ use crate::command::Commands;
 use crate::read::provenance::Provenance;
 use crate::{Finding, FindingCode, ProjectionStatus, ViewStore};
 
+const LOG_TARGET: &str = "catga_runtime::read::projector";
+
 /// The most events of one read from the journal.
 const PAGE: usize = 512;
 
@@ -242,7 +244,7 @@ impl Projector {
     }
 
     fn quarantine(&self, position: Position, reason: String) {
-        tracing::error!(projection = self.name(), %position, reason, "projection quarantined");
+        tracing::error!(target: LOG_TARGET, projection = self.name(), %position, reason, "projection quarantined");
         self.cell.quarantine(Quarantined { projection: self.name(), position, reason });
         self.folded.close();
     }
@@ -292,7 +294,7 @@ pub(crate) async fn resume(
     let list = async move {
         // Kept, since another release of the program may use them.
         for file in others.others(&names) {
-            tracing::debug!(file, "ignoring the checkpoint of an unknown projection");
+            tracing::debug!(target: LOG_TARGET, file, "ignoring the checkpoint of an unknown projection");
         }
     };
     tasks.push(host.spawn_thread("resume", Box::pin(list)));
@@ -322,7 +324,7 @@ impl Projections {
         if timeout(&**host, FINAL_WRITE_WAIT, written).await.is_ok() {
             return;
         }
-        tracing::warn!(
+        tracing::warn!(target: LOG_TARGET,
             "the last checkpoints were not written within {FINAL_WRITE_WAIT:?}; the next start \
              folds more events"
         );

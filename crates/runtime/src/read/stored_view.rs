@@ -11,6 +11,8 @@ use tokio::sync::oneshot;
 use crate::base::named_files::ReadError;
 use crate::read::provenance::{Proof, Provenance};
 
+const LOG_TARGET: &str = "catga_runtime::read::stored_view";
+
 /// Where in a data directory copies are written and received. No file there outlasts its process on purpose.
 pub(crate) const SCRATCH_DIR: &str = "view-copies";
 
@@ -74,7 +76,7 @@ impl From<TableError> for CopyError {
 pub(crate) fn remove_copies(files: &dyn Files, dir: &Path, prefix: &str) {
     for name in files.list(dir).unwrap_or_default().iter().filter(|it| it.starts_with(prefix)) {
         if let Err(error) = files.remove(&dir.join(name)) {
-            tracing::warn!(dir = %dir.display(), name, %error, "cannot remove a copy of a view");
+            tracing::warn!(target: LOG_TARGET, dir = %dir.display(), name, %error, "cannot remove a copy of a view");
         }
     }
 }

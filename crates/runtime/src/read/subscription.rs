@@ -102,6 +102,8 @@ use crate::command::lineage::Lineage;
 use crate::command::views::Views;
 use crate::{Finding, SubscriberState, SubscriberStatus};
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription";
+
 /// The maximum number of events in one read from the journal.
 const PAGE: usize = 128;
 
@@ -383,7 +385,7 @@ impl Subscriptions {
         };
         let limit = commands.node.limits.start_wait.min(CURSOR_TIMEOUT);
         if timeout(&*commands.node.host, limit, recorded).await.is_err() {
-            tracing::warn!("the cursors of new subscribers are not recorded yet");
+            tracing::warn!(target: LOG_TARGET, "the cursors of new subscribers are not recorded yet");
         }
     }
 

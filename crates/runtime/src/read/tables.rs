@@ -57,6 +57,8 @@ use crate::command::views::Gaps;
 use crate::read::provenance::Provenance;
 use crate::{Finding, FindingCode, ProjectionStatus};
 
+const LOG_TARGET: &str = "catga_runtime::read::tables";
+
 /// How often a starting node logs the progress of its tables.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -163,7 +165,7 @@ impl TableState {
         let Some(queries) = self.queries.get() else { return Ok(Offset::ZERO) };
         if let Err(reason) = queries.sync().await {
             let table = self.definition.name;
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 table,
                 reason,
                 "cannot sync a table; no events are forgotten until it can"
@@ -245,7 +247,7 @@ impl Tables {
             let catch_up = || table.demand.catch_up(&table.folded, offset);
             while timeout(&**host, PROGRESS_INTERVAL, catch_up()).await.is_err() {
                 let (name, folded) = (table.definition.name, table.folded.get());
-                tracing::info!(table = name, %folded, of = %offset, "filling a table before the node is ready");
+                tracing::info!(target: LOG_TARGET, table = name, %folded, of = %offset, "filling a table before the node is ready");
             }
         }
     }
@@ -259,7 +261,7 @@ impl Tables {
         // On a thread, since closing a database flushes it to its file.
         let close = host.spawn_thread("close tables", Box::pin(async move { drop(stores) }));
         if timeout(&**host, CLOSE_WAIT, close).await.is_err() {
-            tracing::warn!("the tables were not closed within {CLOSE_WAIT:?}; no row is lost");
+            tracing::warn!(target: LOG_TARGET, "the tables were not closed within {CLOSE_WAIT:?}; no row is lost");
         }
     }
 

@@ -21,6 +21,8 @@ use crate::upkeep::people::{LaterErasures, with_erased};
 use crate::upkeep::view_copies::ViewCopies;
 use crate::{Backup, BackupError, Backups};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::backup";
+
 /// The backups of one node.
 pub(crate) struct BackupMaker {
     commands: Arc<Commands>,
@@ -109,7 +111,7 @@ impl BackupMaker {
                 let made = backup.await;
                 if let Err(error) = &made {
                     let dir = backups.dir().display().to_string();
-                    tracing::error!(%error, dir, "no backup was made");
+                    tracing::error!(target: LOG_TARGET, %error, dir, "no backup was made");
                 }
                 if let Some(maker) = maker.upgrade() {
                     maker.count(made.is_ok());
@@ -167,14 +169,14 @@ async fn may_be_copy(commands: &Commands) -> Result<bool, Fault> {
 async fn keeping_hand_over(commands: &Commands, into: Backups) -> Backups {
     // A damaged index must not prevent a backup.
     let Ok(records) = ImportRecord::all(&*commands.node.journal).await else {
-        tracing::warn!(
+        tracing::warn!(target: LOG_TARGET,
             "this backup removes no older one, since the records of imports cannot be read"
         );
         return into.keep(usize::MAX);
     };
     for (application, _, record) in records {
         if record.awaited_hand_over().is_some() {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 application,
                 "BACKUP_KEEP removes no backup until this application has answered; start it from the backup of \
                  its hand-over"

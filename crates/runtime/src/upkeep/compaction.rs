@@ -12,6 +12,8 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::upkeep::own_effect;
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::compaction";
+
 /// The time before the first pass over the history, and between two checks of the leadership.
 const FIRST_PASS: Duration = Duration::from_secs(60);
 
@@ -70,12 +72,12 @@ impl Compactions {
         let writes = Writes { records, conditions, ..Writes::default() };
         match own_effect::commit(&self.0, writes, None).await {
             Ok(Verdict::Counted { .. }) => {
-                tracing::info!(%first, %last, "requested the compaction of a history segment");
+                tracing::info!(target: LOG_TARGET, %first, %last, "requested the compaction of a history segment");
             }
             // Another leader has requested one.
             Ok(_) => {}
             Err(fault) => {
-                tracing::warn!(%first, %fault, "cannot request a compaction; retrying later")
+                tracing::warn!(target: LOG_TARGET, %first, %fault, "cannot request a compaction; retrying later")
             }
         }
         self.pause(REQUEST_PAUSE)

@@ -21,6 +21,8 @@ use crate::base::supervisor::WorkKind;
 use crate::read::stored_view::StoredView;
 use crate::upkeep::view_copies::ViewCopies;
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::database_checkpoint";
+
 /// How often the leader looks at the database at least. Each look takes three transactions.
 const LOOK_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -142,7 +144,7 @@ impl DatabaseCheckpointer {
         if accepted.is_ok() {
             self.coverage.cover(&needs);
         } else if let Err(fault) = self.database.discard(&backup).await {
-            tracing::warn!(%fault, "cannot remove an unusable checkpoint from the database");
+            tracing::warn!(target: LOG_TARGET, %fault, "cannot remove an unusable checkpoint from the database");
         }
         accepted
     }

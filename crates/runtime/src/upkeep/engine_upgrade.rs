@@ -15,6 +15,8 @@ use crate::command::commit::Writes;
 use crate::upkeep::own_effect;
 use crate::{MemberState, MemberStatus};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::engine_upgrade";
+
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The delay between the removal of a node and the closing of its session. Its last commands have ended by then.
@@ -48,7 +50,7 @@ impl EngineUpgrade {
                     commands.node.host.now(),
                 )
             {
-                tracing::info!(%node, "the node is no longer a member: closing its session");
+                tracing::info!(target: LOG_TARGET, %node, "the node is no longer a member: closing its session");
                 self.commit(Directive::CloseSession { node: node.to_string() }).await;
             }
         }
@@ -80,7 +82,7 @@ impl EngineUpgrade {
     /// Tries once to activate the version `to`.
     pub(super) async fn activate(&self, to: u32) {
         let from = self.0.node.journal.engine().active;
-        tracing::info!(from, to, "all members support a newer engine version: activating it");
+        tracing::info!(target: LOG_TARGET, from, to, "all members support a newer engine version: activating it");
         self.commit(Directive::RaiseEngine { to }).await;
     }
 
@@ -95,8 +97,12 @@ impl EngineUpgrade {
         };
         match committed.await {
             Ok(Verdict::Counted { .. }) => {}
-            Ok(verdict) => tracing::warn!(?verdict, "the engine rejected a directive"),
-            Err(fault) => tracing::debug!(%fault, "cannot commit a directive; trying again"),
+            Ok(verdict) => {
+                tracing::warn!(target: LOG_TARGET, ?verdict, "the engine rejected a directive")
+            }
+            Err(fault) => {
+                tracing::debug!(target: LOG_TARGET, %fault, "cannot commit a directive; trying again")
+            }
         }
     }
 }

@@ -26,6 +26,8 @@ use crate::jobs::calls::{HandOverRecord, ImportRecord, Link, origin, request};
 use crate::jobs::saga::rehearse_again;
 use crate::{Backup, BackupError, Backups};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::hand_over";
+
 /// The mark of an interrupted hand-over after which the module has run here again. No backup exceeds it.
 const OUTDATED: u64 = u64::MAX;
 
@@ -107,7 +109,7 @@ pub(crate) fn hand_over<'a>(
         let (sagas, sends) =
             jobs.change(agenda, &Job::is_handed_over, Move::End(application)).await?;
         rehearse_again(agenda).await;
-        tracing::info!(application, sagas, sends, backup = backup.number, "handed a module over");
+        tracing::info!(target: LOG_TARGET, application, sagas, sends, backup = backup.number, "handed a module over");
         Ok(HandedOver {
             backup,
             sagas,

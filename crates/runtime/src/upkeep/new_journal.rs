@@ -14,6 +14,8 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::{MemberState, MemberStatus};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::new_journal";
+
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a start waits for an unreachable member, whose version may only be unknown.
@@ -69,7 +71,7 @@ pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fau
             && is_new(journal).await
             && let Err(fault) = upgrade.activate().await
         {
-            tracing::warn!(%fault, "cannot activate the engine version of this build; trying again");
+            tracing::warn!(target: LOG_TARGET, %fault, "cannot activate the engine version of this build; trying again");
         }
         return Ok(());
     };

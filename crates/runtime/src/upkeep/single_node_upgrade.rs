@@ -12,6 +12,8 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::upkeep::own_effect;
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::single_node_upgrade";
+
 /// The rollback window after the upgrade of a single node, in which the former build can still open the data.
 const TRIAL: Duration = Duration::from_secs(24 * 3600);
 
@@ -77,7 +79,7 @@ impl SingleNodeUpgrade {
         let (since_ms, remaining) = match trial.filter(goes_on) {
             Some(trial) => (trial.since_ms, TRIAL.saturating_sub(since(trial.since_ms))),
             None => {
-                tracing::info!(
+                tracing::info!(target: LOG_TARGET,
                     engine_version = supported,
                     hours = TRIAL.as_secs() / 3600,
                     "a newer engine version will be activated; until then the former build can open the data"
@@ -99,7 +101,7 @@ impl SingleNodeUpgrade {
         let engine = self.0.node.journal.engine();
         let writes = activation_writes(&self.0, engine.supported).await?;
         self.commit(writes, Some(Directive::RaiseEngine { to: engine.supported })).await?;
-        tracing::info!(
+        tracing::info!(target: LOG_TARGET,
             from = engine.active,
             to = engine.supported,
             "activated the engine version: builds that do not support it cannot open the data"

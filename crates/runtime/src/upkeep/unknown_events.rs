@@ -22,6 +22,8 @@ use crate::command::Commands;
 use crate::command::releases::Namesakes;
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::unknown_events";
+
 /// The number of events in one read.
 const PAGE: usize = 256;
 
@@ -123,7 +125,7 @@ impl Search {
                 && let Some(stamp) = stamp(&*self.commands.node.journal, self.upto).await
                 && let Err(error) = bookmark.write(self.upto, stamp).await
             {
-                tracing::debug!(%error, "cannot store how far the history is searched");
+                tracing::debug!(target: LOG_TARGET, %error, "cannot store how far the history is searched");
             }
             yield_now().await;
         }
@@ -135,7 +137,7 @@ impl Search {
             Ok(page) => page,
             // Damage has a finding of its own, and must not hide the later events.
             Err(fault) => {
-                tracing::warn!(%fault, at = %self.upto, "cannot search this part of the history for unknown events; trying again later");
+                tracing::warn!(target: LOG_TARGET, %fault, at = %self.upto, "cannot search this part of the history for unknown events; trying again later");
                 let gap_end = self.end.min(Offset(self.upto.0 + self.gap_length));
                 self.gaps.push((self.upto, gap_end));
                 self.upto = gap_end;

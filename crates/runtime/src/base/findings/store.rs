@@ -8,6 +8,8 @@ use parking_lot::Mutex;
 use super::code::{Declaration, Lifetime};
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::base::findings::store";
+
 const DAY: Duration = Duration::from_hours(24);
 
 /// Remembers findings until their lifetime ends, or until they are cleared.
@@ -41,7 +43,7 @@ impl FindingStore {
     /// Raises `finding`, and logs it if it is new.
     pub fn warn(&self, finding: Finding) {
         if self.raise(finding.clone()) {
-            tracing::warn!("{finding}");
+            tracing::warn!(target: LOG_TARGET, "{finding}");
         }
     }
 

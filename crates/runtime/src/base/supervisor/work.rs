@@ -16,6 +16,8 @@ use crate::base::race::unless;
 use crate::base::telemetry::Timed;
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::base::supervisor::work";
+
 /// The delays during an outage. They stay short, because all items of the work wait.
 const OUTAGE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 
@@ -144,7 +146,7 @@ impl Work {
             before
         });
         if before.is_multiple_of(LOG_INTERVAL) {
-            tracing::warn!(error, "{self} cannot continue; trying again");
+            tracing::warn!(target: LOG_TARGET, error, "{self} cannot continue; trying again");
         }
         OUTAGE_BACKOFF.delay(before, self.0.supervisor.host.random())
     }
@@ -152,7 +154,7 @@ impl Work {
     /// Ends an outage without progress, such as when nothing is due any more.
     pub(crate) fn recovered(&self) {
         if self.0.progress.lock().outage.take().is_some() {
-            tracing::info!("{self} continues");
+            tracing::info!(target: LOG_TARGET, "{self} continues");
         }
     }
 

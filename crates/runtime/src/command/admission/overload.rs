@@ -11,6 +11,8 @@ use super::call_context::idempotency_key;
 use crate::command::admission::in_flight::CommandIdentity;
 use crate::command::admission::{Admission, PayloadHashes, TableGate};
 
+const LOG_TARGET: &str = "catga_runtime::command::admission::overload";
+
 /// Why a new command is rejected at once.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Shed<'a> {
@@ -59,7 +61,7 @@ impl Admission {
         gate.count(self.node.host.now());
         let (node, table) = (&self.node.name, gate.table);
         if self.backlog.is_warning_due(self.node.host.now()) {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 %node,
                 table,
                 "overloaded: rejecting new commands, since a table cannot keep up; speed up its database or its \
@@ -80,7 +82,7 @@ impl Admission {
         let wait_ms = wait.as_millis() as u64;
         if self.backlog.is_warning_due(now) {
             let node = &self.node.name;
-            tracing::warn!(%node, commands, wait_ms, "overloaded: rejecting new commands");
+            tracing::warn!(target: LOG_TARGET, %node, commands, wait_ms, "overloaded: rejecting new commands");
         }
         let message = format!(
             "`{name}` would wait too long behind {commands} commands, which need {wait_ms} ms; try again later"

@@ -14,6 +14,8 @@ use crate::base::telemetry::{
 };
 use crate::command::admission::is_of_backlog;
 
+const LOG_TARGET: &str = "catga_runtime::command::durable::command_log";
+
 /// A call that is under way. Commands, sagas and the commands of other nodes all end through it.
 pub(crate) struct ObservedCall {
     /// None without telemetry.
@@ -120,19 +122,21 @@ fn log(
     let (command, duration_ms) = (ended.command, took.as_secs_f64() * 1e3);
     match (ended.result, ended.fault) {
         (CommandResult::Rejected(code), _) => {
-            tracing::debug!(command, id, correlation_id, duration_ms, code, "rejected");
+            tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, code, "rejected");
         }
-        (_, None) => tracing::debug!(command, id, correlation_id, duration_ms, "done"),
+        (_, None) => {
+            tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, "done")
+        }
         (CommandResult::Done, Some(_)) => {
-            tracing::debug!(command, id, correlation_id, duration_ms, "running")
+            tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, "running")
         }
         // A warning per command would add to the overload, which is logged separately.
         (_, Some(fault)) if is_of_backlog(fault) => {
-            tracing::debug!(command, id, correlation_id, duration_ms, %fault, "failed");
+            tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, %fault, "failed");
         }
         (_, Some(fault)) => {
             let fault = metrics.texts.logged(fault);
-            tracing::warn!(command, id, correlation_id, duration_ms, %fault, "failed");
+            tracing::warn!(target: LOG_TARGET, command, id, correlation_id, duration_ms, %fault, "failed");
         }
     }
 }

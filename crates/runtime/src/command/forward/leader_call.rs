@@ -20,6 +20,8 @@ use crate::base::context::leadership_changed;
 
 pub(crate) use self::balanced::NextStep;
 
+const LOG_TARGET: &str = "catga_runtime::command::forward::leader_call";
+
 /// The delays between attempts at the same leader: short, so that a command continues soon after a failover.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
 
@@ -315,7 +317,7 @@ impl<'a> LeaderCall<'a> {
     }
 
     fn retry(&mut self, in_doubt: bool, error: String) {
-        tracing::debug!(error, in_doubt, "retrying a forwarded command");
+        tracing::debug!(target: LOG_TARGET, error, in_doubt, "retrying a forwarded command");
         self.in_doubt |= in_doubt;
         self.last_error = error;
         self.back_off();

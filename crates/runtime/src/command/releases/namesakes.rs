@@ -15,6 +15,8 @@ use super::renamed_fields::RenamedFields;
 use super::twin_events::TwinEvents;
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::command::releases::namesakes";
+
 /// The most findings about events. Further ones show once these are corrected.
 const DOUBTS_MAX: usize = 16;
 
@@ -185,7 +187,7 @@ impl Namesakes {
             return;
         }
         let message = reason();
-        tracing::warn!("{message}");
+        tracing::warn!(target: LOG_TARGET, "{message}");
         let finding = FindingCode::EventInDoubt.finding(message).with("event", name);
         doubts.insert(key, finding.with("version", version).with("category", category));
     }

@@ -15,6 +15,8 @@ use crate::command::admission::PayloadHashes;
 use crate::command::commit::Writes;
 use crate::command::releases::ReleaseGate;
 
+const LOG_TARGET: &str = "catga_runtime::command::releases::registrations";
+
 const PREFIX: &str = "catga.schema/";
 
 const PAGE: usize = 256;
@@ -106,7 +108,7 @@ fn outdated(own: &Schema, newer: &Schema, at: Position) -> Fault {
         "the journal has {newer} from position {at} on, and this release reads only up to {own}: start the newer \
          release"
     );
-    tracing::error!("{message}");
+    tracing::error!(target: LOG_TARGET, "{message}");
     Fault::new(FaultCode::UpgradePending, message)
 }
 
@@ -136,7 +138,7 @@ impl ReleaseGate {
             Some(registrations) => registrations.watch.written(PREFIX),
             None => releases.read_all_registrations(&*self.node.journal).await?,
         }
-        tracing::info!(%schema, "recording the first event of a changed schema");
+        tracing::info!(target: LOG_TARGET, %schema, "recording the first event of a changed schema");
         Ok(())
     }
 }

@@ -17,6 +17,8 @@ use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::command::releases::ReleaseGate;
 use crate::{MemberState, MembershipChange, PeerCalls};
 
+const LOG_TARGET: &str = "catga_runtime::command::releases::survey";
+
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The retry interval while there is no assessment. Commands may be waiting for one.
@@ -90,7 +92,7 @@ impl Survey<'_> {
     async fn round(&mut self) -> Option<Duration> {
         let (releases, journal) = (&self.gate.releases, &self.gate.node.journal);
         if let Err(fault) = releases.read_registrations(&**journal).await {
-            tracing::debug!(%fault, "cannot read the registrations of schemas; trying again");
+            tracing::debug!(target: LOG_TARGET, %fault, "cannot read the registrations of schemas; trying again");
             return Some(INTERVAL);
         }
         let leadership = journal.leadership();
@@ -178,7 +180,7 @@ impl Survey<'_> {
     async fn transfer(&mut self, to: &NodeName) -> Duration {
         let gate = self.gate;
         let (why, began) = (gate.releases.reason_to_yield(), gate.node.host.now());
-        tracing::info!(%to, why, "transferring the leadership");
+        tracing::info!(target: LOG_TARGET, %to, why, "transferring the leadership");
         // Set first, since a change of the leader cancels the round.
         self.transfer_at = began + TRANSFER_SPACING;
         let transfer = self.peers.change(MembershipChange::Lead(to.clone()));
@@ -187,7 +189,7 @@ impl Survey<'_> {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("it did not take over within {TRANSFER_WAIT:?}"),
         };
-        tracing::warn!(%to, why, error, "cannot transfer the leadership");
+        tracing::warn!(target: LOG_TARGET, %to, why, error, "cannot transfer the leadership");
         let now = gate.node.host.now();
         self.transfer_at = now;
         let since = self.failed.get(to).map_or(began, |failed| failed.since);

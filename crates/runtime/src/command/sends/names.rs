@@ -11,6 +11,8 @@ use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::command::stored::{StoredCommand, StoredContext, read};
 
+const LOG_TARGET: &str = "catga_runtime::command::sends::names";
+
 pub(crate) const PREFIX: &str = "catga.send/";
 
 pub(crate) fn key(name: &str) -> StreamName {
@@ -100,7 +102,7 @@ pub(crate) async fn check_replaced(
         let lost = waiting.command.name;
         if waiting.due.is_none() && command.is_some() {
             let (send, command) = (name, &lost);
-            tracing::warn!(send, command, "a new send replaces the dead letter of its name");
+            tracing::warn!(target: LOG_TARGET, send, command, "a new send replaces the dead letter of its name");
         }
         if command == Some(&*lost) && running != command {
             let mut cause = waiting.cause.or(waiting.series).unwrap_or_default();

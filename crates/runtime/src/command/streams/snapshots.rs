@@ -30,6 +30,8 @@ use crate::base::named_files::NamedFiles;
 use crate::base::race::yield_now;
 use crate::base::stamp::stamp;
 
+const LOG_TARGET: &str = "catga_runtime::command::streams::snapshots";
+
 /// The number of events between two snapshots of a stream.
 const INTERVAL: u64 = 1000;
 
@@ -91,7 +93,7 @@ impl Snapshots {
             return None;
         }
         let state = self.usable(stream, last, codec).await.unwrap_or_else(|why| {
-            tracing::debug!(%stream, why, "folding all events: the snapshot is not used");
+            tracing::debug!(target: LOG_TARGET, %stream, why, "folding all events: the snapshot is not used");
             None
         });
         self.versions.insert(stream.clone(), state.as_ref().map_or(0, |state| state.version));
@@ -141,7 +143,7 @@ impl Snapshots {
         let (this, stream) = (Arc::clone(self), stream.clone());
         let write = async move {
             if let Err(why) = this.write(&stream, &state, &codec).await {
-                tracing::warn!(%stream, why, "cannot write a snapshot; the next start folds more events");
+                tracing::warn!(target: LOG_TARGET, %stream, why, "cannot write a snapshot; the next start folds more events");
             }
             drop(permit);
         };

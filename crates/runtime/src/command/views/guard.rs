@@ -23,6 +23,8 @@ use crate::base::context::NodeContext;
 use crate::base::guarded_tags;
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::command::views::guard";
+
 /// The views from this number on share a bit.
 const LAST_BIT: usize = 62;
 
@@ -263,7 +265,7 @@ fn require_unused(conditions: &mut [Condition]) {
 
 fn report(node: &NodeContext, finding: Finding) {
     if node.findings.raise(finding.clone()) {
-        tracing::error!("{finding}");
+        tracing::error!(target: LOG_TARGET, "{finding}");
     }
 }
 

@@ -23,6 +23,8 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 
+const LOG_TARGET: &str = "catga_runtime::jobs::agenda::downtime";
+
 const READING: &str = "catga.agenda/clocks";
 pub(super) const DOWNTIMES: &str = "catga.agenda/downtimes";
 
@@ -147,7 +149,7 @@ impl LastReading {
             .await
             .is_err()
         {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 "timers do not count the downtime: the members do not confirm the wall clock"
             );
             return Ok(());
@@ -165,7 +167,7 @@ impl LastReading {
         writes.put(key, encode(&Downtimes { all }));
         record_clocks(Now::of(commands), &mut writes);
         if commands.committer.commit_writes(writes, &NO_CONTEXT).await?.is_some() {
-            tracing::info!(seconds = ms / 1000, "timers count the time in which no node ran");
+            tracing::info!(target: LOG_TARGET, seconds = ms / 1000, "timers count the time in which no node ran");
         }
         Ok(())
     }

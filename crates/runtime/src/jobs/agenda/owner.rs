@@ -27,6 +27,8 @@ use crate::command::commit::Writes;
 use crate::jobs::saga::{EventWaits, RestingSagas};
 use crate::jobs::{saga, sends};
 
+const LOG_TARGET: &str = "catga_runtime::jobs::agenda::owner";
+
 /// How often the journal time is recorded while a timer waits. The effect has a reading of both
 /// clocks, so that a step of the wall clock before it does not count as a downtime.
 const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
@@ -207,7 +209,7 @@ impl Owner {
             return;
         }
         if let Err(fault) = agenda.commit(writes).await {
-            tracing::debug!(%fault, "cannot record the journal time");
+            tracing::debug!(target: LOG_TARGET, %fault, "cannot record the journal time");
         }
     }
 

@@ -18,6 +18,8 @@ use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
 use crate::jobs::agenda::restore::RESUMED;
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::jobs::leases::expiry";
+
 /// The pause between two scans, since a holder may write thousands of times a second.
 const SCAN_PAUSE: Duration = Duration::from_millis(100);
 
@@ -112,7 +114,9 @@ async fn expire(agenda: &Agenda, holder: u64, offset: Offset) -> Result<(), Faul
     let leases = writes.records.len();
     writes.delete(HolderRecord::key(holder));
     match agenda.commands.request_writes(writes).await {
-        Ok(()) => tracing::info!(node = of_node, leases, "the leases of a process have expired"),
+        Ok(()) => {
+            tracing::info!(target: LOG_TARGET, node = of_node, leases, "the leases of a process have expired")
+        }
         Err(fault) if fault.code() == FaultCode::Contention => {}
         Err(fault) => return Err(fault),
     }

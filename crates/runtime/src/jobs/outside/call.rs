@@ -10,6 +10,8 @@ use tokio::sync::SemaphorePermit;
 use super::dependency::BreakerPermit;
 use super::{Outside, OutsideError};
 
+const LOG_TARGET: &str = "catga_runtime::jobs::outside::call";
+
 /// How long a delivery, a send or a step sleeps for a token. For a longer wait it is rescheduled.
 const TOKEN_WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -58,7 +60,7 @@ impl<E: fmt::Display> Outside<E> {
             let delay =
                 delay.filter(|delay| site == CallSite::Other && *delay < self.left(deadline));
             let Some(delay) = delay else { return Err(error) };
-            tracing::debug!(name = self.dependency.name, attempts, %error, "retrying a call in {delay:?}");
+            tracing::debug!(target: LOG_TARGET, name = self.dependency.name, attempts, %error, "retrying a call in {delay:?}");
             last_error = Some(error);
             host.sleep(delay).await;
         }

@@ -16,6 +16,8 @@ use crate::base::error_texts::{ErrorWatch, shortened};
 use crate::jobs::outside::rate::TokenBucket;
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::jobs::outside::dependency";
+
 /// The default limits for running and for waiting attempts.
 const CONCURRENCY: (u32, u32) = (100, 1000);
 
@@ -234,7 +236,7 @@ impl BreakerPermit<'_> {
         if state.circuit.record_answer(self.ticket).is_some() {
             metrics.breaker_open.set(0);
             drop(state);
-            tracing::info!(name, "circuit breaker closed");
+            tracing::info!(target: LOG_TARGET, name, "circuit breaker closed");
         }
     }
 
@@ -255,9 +257,9 @@ impl BreakerPermit<'_> {
             (state.circuit.failures, state.circuit.wait(now).unwrap_or_default());
         drop(state);
         if transition == Transition::Opened {
-            tracing::error!(name, failures, error, "circuit breaker opened: no calls for {wait:?}");
+            tracing::error!(target: LOG_TARGET, name, failures, error, "circuit breaker opened: no calls for {wait:?}");
         } else {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 name,
                 error,
                 "circuit breaker stays open for {wait:?}: the probe failed"

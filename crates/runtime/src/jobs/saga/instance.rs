@@ -19,6 +19,8 @@ use crate::jobs::agenda::downtime::Downtimes;
 use crate::jobs::agenda::pointer::{JobKind, PointerValue};
 use crate::jobs::agenda::time::{Clock, Now, Time};
 
+const LOG_TARGET: &str = "catga_runtime::jobs::saga::instance";
+
 /// The maximum number of steps in a run.
 pub(super) const STEPS_MAX: usize = 10_000;
 
@@ -300,7 +302,7 @@ impl Instance {
         if let Some(block) = self.record.block.as_ref().filter(|_| !was_blocked) {
             let state = self.record.state().as_str();
             let correlation_id = self.history.began.context.correlation.as_deref();
-            tracing::error!(saga = %self.id, state, reason = block.reason, correlation_id, "a saga is blocked; see `sagas show`");
+            tracing::error!(target: LOG_TARGET, saga = %self.id, state, reason = block.reason, correlation_id, "a saga is blocked; see `sagas show`");
         }
         self.stored = (!self.has_ended()).then(|| (offset, self.record.clone()));
     }

@@ -26,6 +26,8 @@ use crate::jobs::agenda::listing::RecordScan;
 use crate::jobs::sends;
 use crate::jobs::sends::SendRecord;
 
+const LOG_TARGET: &str = "catga_runtime::jobs::saga::rehearsal";
+
 /// The limits of the rehearsal at startup. Sagas and sends are counted separately.
 const START_JOBS_MAX: usize = 10_000;
 const START_TIME_MAX: Duration = Duration::from_secs(5);
@@ -127,7 +129,7 @@ pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
     }
     let Unfinished { findings, mut pause } = update_warning(agenda).await?;
     for finding in findings {
-        tracing::warn!(finding, "rehearsal: this build cannot run an open saga or send");
+        tracing::warn!(target: LOG_TARGET, finding, "rehearsal: this build cannot run an open saga or send");
     }
     let own = Arc::clone(agenda);
     let task = async move {
@@ -161,7 +163,7 @@ async fn update_warning(agenda: &Agenda) -> Option<Unfinished> {
     let (failed, findings) = match rehearsal {
         Ok(rehearsal) => {
             for warning in rehearsal.warnings {
-                tracing::warn!(warning, "rehearsal: this build may have renamed a step or an id");
+                tracing::warn!(target: LOG_TARGET, warning, "rehearsal: this build may have renamed a step or an id");
             }
             (rehearsal.failed, rehearsal.findings)
         }

@@ -13,6 +13,8 @@ use crate::jobs::agenda::time::Now;
 use crate::jobs::agenda::{Agenda, Tasks};
 use crate::jobs::sends::to_stored;
 
+const LOG_TARGET: &str = "catga_runtime::jobs::saga::repair";
+
 /// The sagas that a new owner unblocks at once.
 const BATCH: usize = 256;
 
@@ -119,7 +121,7 @@ impl SagaHandle<'_> {
             Ok(saga.take_writes())
         };
         self.change(request, &mut decide).await?;
-        tracing::info!(saga = %self.id, request, "an operator has unblocked a saga");
+        tracing::info!(target: LOG_TARGET, saga = %self.id, request, "an operator has unblocked a saga");
         Ok(())
     }
 }

@@ -10,6 +10,8 @@ use super::remote_step::Settlement;
 use super::upcast::stored_result;
 use crate::command::commit::Writes;
 
+const LOG_TARGET: &str = "catga_runtime::jobs::saga::settling";
+
 impl SagaHandle<'_> {
     /// Says whether a step or its compensation has run in another application that cannot say it: the job has expired,
     /// or the application is gone for good. `step` is an index into [`SagaStatus::steps`](super::SagaStatus::steps).
@@ -33,7 +35,7 @@ impl SagaHandle<'_> {
             self.settlement(saga, step, reply)
         };
         self.change("settle", &mut decide).await?;
-        tracing::info!(saga = %self.id, step, has_run = reply.is_some(), "an operator has settled a step");
+        tracing::info!(target: LOG_TARGET, saga = %self.id, step, has_run = reply.is_some(), "an operator has settled a step");
         Ok(())
     }
 

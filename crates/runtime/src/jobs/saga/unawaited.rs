@@ -13,6 +13,8 @@ use crate::command::admission::job_keys;
 use crate::command::catalog::Catalog;
 use crate::command::sends::report_forbidden;
 
+const LOG_TARGET: &str = "catga_runtime::jobs::saga::unawaited";
+
 /// A failure of a saga. Other cancels and rejections are decisions of an operator or the program.
 pub(super) enum Failed {
     ByFault,
@@ -73,7 +75,7 @@ pub(super) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
             format!("saga {id}, which a send has begun, has failed {how}; see `sagas show`");
         // The finding names only the last saga of each command.
         let correlation_id = began.context.correlation.as_deref();
-        tracing::warn!(correlation_id, "{message}");
+        tracing::warn!(target: LOG_TARGET, correlation_id, "{message}");
         let finding =
             FindingCode::SentSagaFailed.finding(message).with("command", &began.input.name);
         node.findings.raise(finding);

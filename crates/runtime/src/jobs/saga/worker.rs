@@ -29,6 +29,8 @@ use crate::jobs::agenda::Agenda;
 use crate::jobs::agenda::workers::Mailbox;
 use crate::jobs::schedule::Occurrence;
 
+const LOG_TARGET: &str = "catga_runtime::jobs::saga::worker";
+
 /// How long a waiting saga keeps its worker if a replay would be long.
 const LINGER: Duration = Duration::from_secs(1);
 
@@ -68,7 +70,7 @@ pub(crate) async fn run(
         }
         let context = machine.run.context.clone();
         let trace_id = context.trace.map(|trace| format!("{:032x}", trace.trace_id));
-        let span = tracing::debug_span!("saga", saga = %id, trace_id);
+        let span = tracing::debug_span!(target: LOG_TARGET, "saga", saga = %id, trace_id);
         machine.take_over();
         if let Some(why) = &interrupted {
             machine.block_after(why);

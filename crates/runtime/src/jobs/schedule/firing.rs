@@ -21,6 +21,8 @@ use crate::jobs::sends;
 use crate::jobs::sends::{SendRecord, to_stored};
 use crate::{FindingCode, Pausable};
 
+const LOG_TARGET: &str = "catga_runtime::jobs::schedule::firing";
+
 const MISSED_MAX: usize = 100;
 
 /// A record more than this ahead of the leader's clock was written by a wrong clock.
@@ -64,7 +66,7 @@ impl CheckedSchedule {
             let held_ms = (record.upto_ms < held.end).then(|| record.held_ms.unwrap_or(held.start));
             if record.upto_ms > now_ms + AHEAD_MAX_MS {
                 let recorded = Timestamp::from_millis(record.upto_ms);
-                tracing::warn!(schedule = self.name, %recorded, "a schedule is ahead of this clock; it continues from now");
+                tracing::warn!(target: LOG_TARGET, schedule = self.name, %recorded, "a schedule is ahead of this clock; it continues from now");
                 record.upto_ms = now_ms;
             } else if record.cron != self.cron.text && former.is_none() {
                 (record.cron, record.upto_ms, record.edited_ms) =
@@ -127,7 +129,7 @@ impl CheckedSchedule {
         let name = &self.name;
         let message =
             format!("schedule {name} skips all occurrences: its command cannot be made: {why}");
-        tracing::error!(schedule = name, %why, "a schedule is stopped");
+        tracing::error!(target: LOG_TARGET, schedule = name, %why, "a schedule is stopped");
         let finding = FindingCode::ScheduleSkipped.finding(message).with("schedule", name);
         agenda.node.findings.raise(finding);
         pending().await
@@ -148,7 +150,7 @@ impl CheckedSchedule {
         }
         let watch = journal.watch_records(saga.stream().as_str());
         if journal.record(saga.stream()).await?.is_some() {
-            tracing::info!(schedule = self.name, %saga, "a schedule is due and waits for its former saga");
+            tracing::info!(target: LOG_TARGET, schedule = self.name, %saga, "a schedule is due and waits for its former saga");
         }
         while journal.record(saga.stream()).await?.is_some() {
             watch.changed().await;
@@ -183,7 +185,7 @@ impl CheckedSchedule {
             self.missed == Missed::None && now.wall.as_millis() > at.as_millis() + LATE_MAX_MS;
         let is_skipped = is_late || (is_overtaken && !is_kept(at.as_millis()));
         if let Some(from) = cron.after(upto).filter(|first| is_skipped || *first != at) {
-            tracing::warn!(schedule = self.name, %from, "a schedule skips missed occurrences");
+            tracing::warn!(target: LOG_TARGET, schedule = self.name, %from, "a schedule skips missed occurrences");
         }
         (!is_skipped).then_some(at)
     }
@@ -214,7 +216,7 @@ impl CheckedSchedule {
             // It is tried again until the next occurrence is due.
             Err(fault) if cron.after(at).is_none_or(|next| next > now.wall) => return Err(fault),
             Err(error) => {
-                tracing::error!(schedule = self.name, %at, %error, "a schedule skips an occurrence: its command cannot be made");
+                tracing::error!(target: LOG_TARGET, schedule = self.name, %at, %error, "a schedule skips an occurrence: its command cannot be made");
                 let name = &self.name;
                 let message =
                     format!("schedule {name} has skipped {at}; send its command by hand: {error}");

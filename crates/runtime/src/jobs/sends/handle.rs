@@ -17,6 +17,8 @@ use crate::jobs::agenda::time::{Clock, Now, Time};
 use crate::jobs::schedule::Occurrence;
 use crate::{Listing, Pausable};
 
+const LOG_TARGET: &str = "catga_runtime::jobs::sends::handle";
+
 /// A send counts as running this long before it is due, since a commit takes time.
 const MARGIN: Duration = Duration::from_secs(1);
 
@@ -267,7 +269,7 @@ impl<'a> Sends<'a> {
 
     async fn discard_stored(self, name: &str, mut send: StoredSend) -> Result<(), Fault> {
         self.0.commands.request_side_effect(send.removal()).await?;
-        tracing::info!(send = name, command = send.record.command.name, "discarded a send");
+        tracing::info!(target: LOG_TARGET, send = name, command = send.record.command.name, "discarded a send");
         Ok(())
     }
 

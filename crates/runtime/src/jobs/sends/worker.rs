@@ -23,6 +23,8 @@ use crate::jobs::agenda::{Agenda, NO_TIME_LIMIT};
 use crate::jobs::saga;
 use crate::jobs::schedule::Occurrence;
 
+const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
+
 const SAGA_EXISTS: &str = "an earlier send has begun its saga, as when an inbox runs a message again after \
                            `remembered`; discard this send if it is a duplicate, or retry it to begin another saga";
 
@@ -47,7 +49,7 @@ async fn handle(agenda: &Agenda, mailbox: &Mailbox, pointers: &[StreamName]) -> 
         {
             return Ok(());
         }
-        let span = tracing::debug_span!("send", name, command = send.record.command.name);
+        let span = tracing::debug_span!(target: LOG_TARGET, "send", name, command = send.record.command.name);
         let (removal, context) = (send.removal(), send.record.context.to_context());
         let work = &mailbox.work;
         DueSend { agenda, work, name, send, context, removal }.run().instrument(span).await?;
@@ -165,7 +167,7 @@ impl DueSend<'_> {
                 }
                 if let Some(rejection) = rejection {
                     let correlation_id = self.context.correlation.as_deref();
-                    tracing::info!(
+                    tracing::info!(target: LOG_TARGET,
                         send,
                         command,
                         rejection,
@@ -203,7 +205,7 @@ impl DueSend<'_> {
             agenda.metrics.count_send("failed");
             let correlation_id = self.context.correlation.as_deref();
             if is_retried {
-                tracing::warn!(
+                tracing::warn!(target: LOG_TARGET,
                     send,
                     command,
                     attempts,
@@ -212,7 +214,7 @@ impl DueSend<'_> {
                     "a send failed; trying again"
                 );
             } else {
-                tracing::error!(
+                tracing::error!(target: LOG_TARGET,
                     send,
                     command,
                     attempts,
@@ -292,7 +294,7 @@ impl DueSend<'_> {
     fn report_joined(&self) {
         self.agenda.metrics.joined_sagas.inc();
         let record = &self.send.record;
-        tracing::info!(
+        tracing::info!(target: LOG_TARGET,
             command = record.command.name.as_str(),
             key = record.key.as_deref(),
             correlation_id = self.context.correlation.as_deref(),

@@ -29,6 +29,8 @@ use crate::upkeep::copies::page;
 use crate::upkeep::copies::source::Source;
 use crate::upkeep::hand_over::event_use::{self, EventWatch};
 
+const LOG_TARGET: &str = "catga_runtime::node::applications::audience";
+
 /// An export of a running node.
 pub(super) struct Audience {
     /// None for HTTP.
@@ -256,7 +258,7 @@ fn withhold(fault: &mut Fault, message: &str, correlation_id: Option<&str>) {
         fault.code(),
         Denied | InvalidMessage | NoHandler | NotFound | PayloadMismatch | WrongState
     ) {
-        tracing::warn!(message, fault = %FaultTexts::Withheld.logged(fault), correlation_id, "a call has failed");
+        tracing::warn!(target: LOG_TARGET, message, fault = %FaultTexts::Withheld.logged(fault), correlation_id, "a call has failed");
         let text = "the callee has personal data, and withholds the text; see its log";
         *fault = Fault::new(fault.code(), text).with_outcome(fault.outcome());
     }

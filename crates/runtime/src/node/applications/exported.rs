@@ -31,6 +31,8 @@ use crate::node::NodeInner;
 use crate::node::call::future::CallFuture;
 use crate::node::call::limited;
 
+const LOG_TARGET: &str = "catga_runtime::node::applications::exported";
+
 type Run = for<'a> fn(
     &'a NodeInner,
     &'a [u8],
@@ -177,7 +179,7 @@ impl ExportedMessage {
             (Said::Fault(fault), _) => {
                 if fault.status() == 500 {
                     let correlation_id = headers.context.correlation.as_deref();
-                    tracing::warn!(message = self.message.name, fault = %node.context.error_texts.in_logs().logged(&fault), correlation_id, "a call failed");
+                    tracing::warn!(target: LOG_TARGET, message = self.message.name, fault = %node.context.error_texts.in_logs().logged(&fault), correlation_id, "a call failed");
                 }
                 let postponed = Some(postponed.unwrap_or_default());
                 CallAnswer { postponed, ..for_caller(fault).into() }

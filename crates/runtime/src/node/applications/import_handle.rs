@@ -19,6 +19,8 @@ use crate::upkeep::copies::resumption::Resumption;
 use crate::upkeep::hand_over::{check_named_sends, hand_over};
 use crate::{BackupError, Backups, FindingCode, HandedOver, Node};
 
+const LOG_TARGET: &str = "catga_runtime::node::applications::import_handle";
+
 /// One import of a node, from [`Node::import`](crate::Node::import) or [`Wiring::import`](crate::Wiring::import). Its
 /// methods fail with `not-found` if the node has no such import.
 #[derive(Clone)]
@@ -211,7 +213,7 @@ pub(super) async fn resume(import: &CheckedImport, agenda: &Agenda) -> Result<Lo
         }
     };
     let (application, steps) = (&import.link.application, lost.steps.len());
-    tracing::info!(application, steps, lost.copied_effects, "resumed an import");
+    tracing::info!(target: LOG_TARGET, application, steps, lost.copied_effects, "resumed an import");
     Ok(lost)
 }
 

@@ -15,6 +15,8 @@ use super::callee_job::claim;
 use crate::command::admission::job_keys::{JobMark, job_key};
 use crate::node::NodeInner;
 
+const LOG_TARGET: &str = "catga_runtime::node::applications::job_turns";
+
 /// What the last note says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Turn {
@@ -74,7 +76,7 @@ impl<'a> JobTurns<'a> {
     pub(super) async fn end(&mut self, late_failure: Option<FaultCode>) {
         let note = late_failure.map_or("ended".to_owned(), |it| format!("ended {}", it.as_str()));
         if let Err(fault) = self.write(note).await {
-            tracing::debug!(command = self.command, %fault, "cannot record the end of an attempt");
+            tracing::debug!(target: LOG_TARGET, command = self.command, %fault, "cannot record the end of an attempt");
         }
     }
 

@@ -12,6 +12,8 @@ use crate::base::supervisor::{Interrupted, Work, WorkKind};
 use crate::jobs::agenda::NO_TIME_LIMIT;
 use crate::jobs::calls::answer::CallAnswer;
 
+const LOG_TARGET: &str = "catga_runtime::node::applications::running_jobs";
+
 /// The most handlers without a `Tx` that run for jobs: half of the calls that a node serves.
 const RUNNING_MAX: usize = 2048;
 
@@ -74,11 +76,11 @@ impl RunningJobs {
         work.advanced();
         attempted.map_err(|why| match why {
             Interrupted::Crashed(_) => {
-                tracing::error!(command, "a job of another application is refused: {why}");
+                tracing::error!(target: LOG_TARGET, command, "a job of another application is refused: {why}");
                 refused(self.0.lock().crashed.entry(key.to_owned()).or_insert(why))
             }
             _ => {
-                tracing::error!(command, "a job of another application has failed: {why}");
+                tracing::error!(target: LOG_TARGET, command, "a job of another application has failed: {why}");
                 Fault::new(FaultCode::Panicked, "the request was not completed")
                     .with_outcome(Outcome::Unknown)
             }

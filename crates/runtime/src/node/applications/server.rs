@@ -28,6 +28,8 @@ use crate::node::NodeInner;
 use crate::node::shards::OwnShard;
 use crate::upkeep::copies::page;
 
+const LOG_TARGET: &str = "catga_runtime::node::applications::server";
+
 /// The most requests that a node serves at once.
 const IN_FLIGHT_MAX: usize = 4096;
 
@@ -268,7 +270,7 @@ impl Medium {
                 return;
             };
             let response = response.unwrap_or_else(|panic| {
-                tracing::error!(caller, panic, "decoding or encoding a call has panicked");
+                tracing::error!(target: LOG_TARGET, caller, panic, "decoding or encoding a call has panicked");
                 Err(Fault::new(FaultCode::Panicked, "the request was not completed")
                     .with_outcome(Outcome::Unknown))
             });

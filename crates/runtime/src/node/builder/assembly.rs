@@ -57,6 +57,8 @@ use crate::upkeep::single_node_upgrade::SingleNodeUpgrade;
 use crate::upkeep::view_copies::ViewCopies;
 use crate::{Node, OpenListener, SagaHook, StartFault, Wiring};
 
+const LOG_TARGET: &str = "catga_runtime::node::builder::assembly";
+
 /// Boxed, so that the registration is compiled for each service, and not for each closure that makes it.
 pub(super) type MakeService<S> = Box<dyn FnOnce(&mut Wiring) -> Result<Arc<S>, String> + Send>;
 
@@ -327,7 +329,7 @@ impl Assembly {
         tasks.extend(self.subscriptions.start(&commands, now));
         let leases = Leases::new(agenda.clone());
         tasks.push(host.spawn("leases", Box::pin(leases.clone().run())));
-        tracing::info!(node = %name, log = journal.guarantees().log, "started");
+        tracing::info!(target: LOG_TARGET, node = %name, log = journal.guarantees().log, "started");
         let node = Arc::new(NodeInner {
             context,
             backups: BackupMaker::new(commands.clone(), metrics.clone(), view_copies.clone()),

@@ -42,6 +42,8 @@ use crate::upkeep::unknown_events;
 use crate::upkeep::view_copies::{Recovery, ViewCopies};
 use crate::{Backend, Limits, Node, Parts, Rehearsal, StartError, StartFault, ViewStore};
 
+const LOG_TARGET: &str = "catga_runtime::node::builder::start";
+
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Opens the journal and starts the node. Returns once all projections and tables have caught up.
     ///
@@ -120,7 +122,7 @@ impl Plan {
             let started = match select(start, pin!(signals.next())).await {
                 Either::Left((started, _)) => started,
                 Either::Right(_) => {
-                    tracing::info!(
+                    tracing::info!(target: LOG_TARGET,
                         "stopping: the process got a signal before the node had started"
                     );
                     if is_custom {
@@ -162,7 +164,7 @@ impl Plan {
         assembly.person_cipher = options.person_cipher;
         let unused = options.unused_layers.findings();
         if !unused.is_empty() {
-            unused.iter().for_each(|finding| tracing::error!("{finding}"));
+            unused.iter().for_each(|finding| tracing::error!(target: LOG_TARGET, "{finding}"));
             assembly.checks.add(Arc::new(move || Some(unused.clone())));
         }
         assembly.person_ids_are_global = options.person_ids_are_global;

@@ -14,6 +14,8 @@ use crate::jobs::leases::Leases;
 use crate::node::NodeInner;
 use crate::{Finding, FindingCode, Lease, Node, StartFault};
 
+const LOG_TARGET: &str = "catga_runtime::node::leases::singleton";
+
 /// A failure within this time after another continues its streak. A streak is a finding for as long.
 const STREAK_GAP: Duration = Duration::from_mins(10);
 
@@ -74,7 +76,7 @@ impl Singleton {
         let runs = async move {
             let mut short_runs = 0_u32;
             while let Some((error, lasted)) = self.run_once(&leases, &weak).await {
-                tracing::warn!(
+                tracing::warn!(target: LOG_TARGET,
                     singleton = self.name,
                     error,
                     "a singleton has ended; starting it again"
@@ -103,7 +105,7 @@ impl Singleton {
             Err(fault) => return Some((fault.to_string(), Duration::ZERO)),
         };
         let (node, RevokeOnDrop(held)) = (Node(node.upgrade()?), &lease);
-        tracing::info!(
+        tracing::info!(target: LOG_TARGET,
             singleton = self.name,
             token = held.token(),
             "a singleton runs on this node"

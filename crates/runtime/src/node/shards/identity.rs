@@ -17,6 +17,8 @@ use crate::jobs::agenda::conflicts::Conflicts;
 use crate::jobs::calls::description::Description;
 use crate::jobs::calls::origin;
 
+const LOG_TARGET: &str = "catga_runtime::node::shards::identity";
+
 /// How long the first start of a shard waits for shard 0, and how often it asks.
 const FIRST_WAIT: Duration = Duration::from_mins(1);
 const PAUSE: Duration = Duration::from_millis(100);
@@ -139,7 +141,7 @@ async fn ask_first_shard(shard: &OwnShard, agenda: &Agenda) -> Result<(), Fault>
     let (host, first) = (&agenda.node.host, &shard.shards.applications()[0]);
     let link = agenda.links.get(first).map_err(Fault::internal)?;
     let until = host.now() + FIRST_WAIT;
-    tracing::info!("a new shard waits until `{first}` has confirmed the list of shards");
+    tracing::info!(target: LOG_TARGET, "a new shard waits until `{first}` has confirmed the list of shards");
     let why = loop {
         match link.describe(agenda).await {
             Ok(first) => match first.shard_mismatch(link) {

@@ -9,6 +9,8 @@ use crate::command::faults::invalid_effect;
 use crate::command::sends::ids::check_unused;
 use crate::command::sends::{SendOrigin, report_forbidden};
 
+const LOG_TARGET: &str = "catga_runtime::read::bridge::execution";
+
 /// Commits the single effect of a broker message.
 pub(crate) struct MessageEffect<'a> {
     pub(crate) handlers: &'a Handlers,
@@ -35,7 +37,7 @@ impl MessageEffect<'_> {
             if let StepResult::Rejection(error) = answer {
                 let (command, rejection) = (&*command.name, (entry.rejection)(&error));
                 let correlation_id = context.correlation.as_deref();
-                tracing::info!(
+                tracing::info!(target: LOG_TARGET,
                     origin,
                     command,
                     rejection,

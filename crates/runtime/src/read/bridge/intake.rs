@@ -24,6 +24,8 @@ use crate::command::catalog::{Handler, Handlers, JoinedError};
 use crate::command::commit::Writes;
 use crate::command::sends::ids::OF_MESSAGE;
 
+const LOG_TARGET: &str = "catga_runtime::read::bridge::intake";
+
 /// How often a full dead letter queue is checked for room, and a waiting message for a skip.
 const PAUSE_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -214,7 +216,7 @@ impl Intake<'_> {
                         (inbox.name, &origin.name, BACKOFF.delay(attempts, self.host().random()));
                     attempts += 1;
                     let correlation_id = context.correlation.as_deref();
-                    tracing::warn!(
+                    tracing::warn!(target: LOG_TARGET,
                         bridge,
                         attempts,
                         error,

@@ -19,6 +19,8 @@ use crate::command::commit::Writes;
 use crate::command::stored::read;
 use crate::read::subscription::is_settled;
 
+const LOG_TARGET: &str = "catga_runtime::read::bridge::partition";
+
 /// The minimum interval between offset commits for ignored messages.
 const IGNORED_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -153,7 +155,7 @@ impl<'a> PartitionIntake<'a> {
             self.former.keep(self.bookmark);
         }
         self.record(former).await?;
-        tracing::warn!(
+        tracing::warn!(target: LOG_TARGET,
             inbox = self.intake.target.inbox.name,
             partition = self.partition,
             offset = former.offset,
@@ -234,7 +236,7 @@ impl<'a> PartitionIntake<'a> {
         );
         let next = Bookmark { offset: first, ..self.bookmark };
         if !self.is_settled(self.removal).await? {
-            tracing::error!(inbox = self.intake.target.inbox.name, "{error}");
+            tracing::error!(target: LOG_TARGET, inbox = self.intake.target.inbox.name, "{error}");
             return self.record(next).await;
         }
         // A topic at wrong brokers may begin beyond the bookmark.

@@ -8,6 +8,8 @@ use catga_broker::{CommandTable, Consumer, WaitingRows};
 use crate::base::context::NodeContext;
 use crate::base::supervisor::WorkKind;
 
+const LOG_TARGET: &str = "catga_runtime::read::bridge::waiting_rows";
+
 /// The bounds of the time between two checks, which is `limits.stall_wait`. Each check opens a connection.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
@@ -35,7 +37,9 @@ pub(super) async fn report_waiting_rows(
                 work.recovered();
             }
             // The connection that takes the rows reports an outage of the database.
-            Err(error) => tracing::debug!(%error, "{work} cannot look for rows"),
+            Err(error) => {
+                tracing::debug!(target: LOG_TARGET, %error, "{work} cannot look for rows")
+            }
         }
     }
 }

@@ -29,6 +29,8 @@ use crate::read::provenance::{Doubt, Proof, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::read::projector::checkpointer";
+
 /// The further pause before a failed checkpoint of a large state is repeated.
 const LARGE_RETRY_PAUSE: Duration = Duration::from_mins(10);
 
@@ -359,9 +361,9 @@ impl Checkpointer {
                 let projection = self.key.projection;
                 self.schedule.lock().set_retry(None);
                 if self.failures.lock().take().is_some() {
-                    tracing::info!(projection, %offset, "checkpoints are written again");
+                    tracing::info!(target: LOG_TARGET, projection, %offset, "checkpoints are written again");
                 } else {
-                    tracing::debug!(projection, %offset, bytes, "checkpoint written");
+                    tracing::debug!(target: LOG_TARGET, projection, %offset, bytes, "checkpoint written");
                 }
             }
             Err(error) => self.note_failure(&error),
@@ -376,9 +378,9 @@ impl Checkpointer {
         let before = self.failures.lock().as_ref().map_or(0, |(count, _)| *count);
         *self.failures.lock() = Some((before.saturating_add(1), error.to_string()));
         if before > 0 {
-            tracing::debug!(projection, %error, "still cannot write a checkpoint");
+            tracing::debug!(target: LOG_TARGET, projection, %error, "still cannot write a checkpoint");
         } else {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 projection, %error,
                 "cannot write a checkpoint; the node continues, and the next start folds more \
                  events"

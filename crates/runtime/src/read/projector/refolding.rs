@@ -19,6 +19,8 @@ use crate::command::Commands;
 use crate::read::panics::unless_panicked;
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::read::projector::refolding";
+
 /// How long a start waits for the copy, before it serves the view of the checkpoint.
 const START_WAIT: Duration = Duration::from_secs(1);
 
@@ -90,7 +92,7 @@ impl Projector {
         work.recovered();
         self.is_refolding.store(false, Ordering::Relaxed);
         if let Some(error) = error {
-            tracing::warn!(projection, %error, "cannot fold all events again; the checkpoint stays in use");
+            tracing::warn!(target: LOG_TARGET, projection, %error, "cannot fold all events again; the checkpoint stays in use");
             let text = format!(
                 "projection `{projection}` may be wrong: this executable cannot fold its events again: {error}"
             );
@@ -141,11 +143,11 @@ impl Projector {
                 };
                 drop(host.spawn_behind("checkpoint", Box::pin(task)));
             }
-            tracing::info!(projection, "this executable has folded all events again");
+            tracing::info!(target: LOG_TARGET, projection, "this executable has folded all events again");
         } else if checkpointer.is_view_inherited.load(Ordering::Relaxed)
             && self.provenance.digest_to_compare().is_none()
         {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 projection,
                 "another executable has folded the checkpoint, and events are forgotten, so this one cannot check \
                  it; raise `version` if what its folds do has changed"

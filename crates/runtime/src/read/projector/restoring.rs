@@ -10,6 +10,8 @@ use crate::base::stamp::has_history;
 use crate::read::provenance::{Doubt, Origin, Proof, Provenance};
 use crate::read::view_store::{CheckpointKey, ViewStore};
 
+const LOG_TARGET: &str = "catga_runtime::read::projector::restoring";
+
 /// What the files of a projection have given.
 pub(super) struct Stored {
     checkpoint: Result<Option<StoredState>, ReadError>,
@@ -60,11 +62,11 @@ pub(super) async fn restore(
         Ok(found) => found?,
         Err(error @ (ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))) => {
             let version = key.version;
-            tracing::info!(projection, version, %error, "folding all events: the checkpoint is not used");
+            tracing::info!(target: LOG_TARGET, projection, version, %error, "folding all events: the checkpoint is not used");
             return None;
         }
         Err(error) => {
-            tracing::warn!(projection, %error, "folding all events: cannot read the checkpoint");
+            tracing::warn!(target: LOG_TARGET, projection, %error, "folding all events: cannot read the checkpoint");
             return None;
         }
     };
@@ -74,7 +76,7 @@ pub(super) async fn restore(
         Ok(None) if stamp.is_some() => (None, Some(Doubt::NoProof)),
         Ok(proof) => (proof, None),
         Err(error) => {
-            tracing::warn!(projection, %error, "cannot read the proof of a checkpoint");
+            tracing::warn!(target: LOG_TARGET, projection, %error, "cannot read the proof of a checkpoint");
             (None, Some(Doubt::UnreadableProof))
         }
     };
@@ -85,7 +87,7 @@ pub(super) async fn restore(
     match &origin {
         Origin::Same => doubt = doubt.or_else(|| state.unsaved_field(cell)),
         Origin::OtherJournal => {
-            tracing::warn!(projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
+            tracing::warn!(target: LOG_TARGET, projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
             return None;
         }
         Origin::OtherCode(why) => doubt = Some(*why),
@@ -95,7 +97,7 @@ pub(super) async fn restore(
         && (!provenance.needs_forgotten
             || provenance.has_forgotten(journal, (Offset::ZERO, offset)).await == Ok(false))
     {
-        tracing::warn!(projection, "folding all events: {}", Doubt::message(&why));
+        tracing::warn!(target: LOG_TARGET, projection, "folding all events: {}", Doubt::message(&why));
         return None;
     }
     decode_into(cell, projection, state)?;
@@ -117,7 +119,7 @@ pub(super) async fn restore(
     if proof.as_ref() != Some(&current)
         && let Err(error) = store.write_proof(key, &current).await
     {
-        tracing::warn!(projection, %error, "cannot write the proof of a checkpoint");
+        tracing::warn!(target: LOG_TARGET, projection, %error, "cannot write the proof of a checkpoint");
     }
     Some((offset, len, is_inherited))
 }
@@ -127,12 +129,14 @@ fn decode_into(cell: &dyn ErasedProjection, projection: &str, state: StoredState
     match state.into_copy(cell) {
         Ok(Some(mut copy)) => {
             cell.swap(&mut *copy);
-            tracing::info!(projection, %offset, "restored from its checkpoint");
+            tracing::info!(target: LOG_TARGET, projection, %offset, "restored from its checkpoint");
             return cell.fold(&[], offset).ok();
         }
-        Ok(None) => tracing::debug!(projection, "the projection no longer has checkpoints"),
+        Ok(None) => {
+            tracing::debug!(target: LOG_TARGET, projection, "the projection no longer has checkpoints")
+        }
         Err(error) => {
-            tracing::warn!(projection, %error, "folding all events: cannot decode the checkpoint");
+            tracing::warn!(target: LOG_TARGET, projection, %error, "folding all events: cannot decode the checkpoint");
         }
     }
     None

@@ -11,6 +11,8 @@ use crate::base::misses::Wants;
 use crate::command::releases::Namesakes;
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::read::provenance::findings";
+
 /// Begins the only lack that `needs_forgotten = false` excuses. Stored proofs have this text.
 const FORGOTTEN: &str = "events that were forgotten before it folded them";
 
@@ -55,7 +57,7 @@ impl Provenance {
             return;
         }
         if self.lacks.get().is_none() {
-            tracing::warn!(kind = self.kind, name = self.name, "the view lacks {what}");
+            tracing::warn!(target: LOG_TARGET, kind = self.kind, name = self.name, "the view lacks {what}");
         }
         // The first reason is kept.
         let _ = self.lacks.set(what);
@@ -84,7 +86,7 @@ impl Provenance {
 
     fn log_doubt(&self, key: &str) {
         let why = Doubt::message(key);
-        tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {why}");
+        tracing::warn!(target: LOG_TARGET, kind = self.kind, name = self.name, "the view may be wrong: {why}");
     }
 
     fn accepts(&self, key: &str) -> bool {

@@ -19,6 +19,8 @@ use super::cursor::Cursor;
 use super::former_names::FormerNames;
 use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout, may_pass};
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription::cursor_store";
+
 const EXTENSION: &str = ".cursor";
 
 /// The layout of a cursor within its file.
@@ -95,7 +97,7 @@ impl CursorStore {
             Ok(found) => found,
             Err(error) if may_pass(&error) => return Err(error),
             Err(error) => {
-                tracing::warn!(subscriber, %error, "events that were handed over get the keys of the new name");
+                tracing::warn!(target: LOG_TARGET, subscriber, %error, "events that were handed over get the keys of the new name");
                 None
             }
         };

@@ -22,6 +22,8 @@ use crate::command::streams::{boundary_writes, not_ended};
 use crate::command::views::{Decider, GuardedViews};
 use crate::read::events::DELIVERY_WITH_TX;
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription::delivery";
+
 /// What a run of the subscriber has staged; none if there is nothing to commit.
 pub(super) type Handled = Result<Option<Staged>, Unhandled>;
 
@@ -124,7 +126,7 @@ impl OwnershipEpoch<'_> {
             return Ok(DeliveryOutcome::Failed(error));
         }
         if is_outage {
-            tracing::info!(
+            tracing::info!(target: LOG_TARGET,
                 subscriber = subscription.name,
                 "the outage is over: retrying its events"
             );

@@ -30,6 +30,8 @@ use crate::Pausable;
 use crate::command::commit::Writes;
 use crate::command::forward::subscribers_of;
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription::handover";
+
 /// How often a successor checks whether a returning subscriber has copied its cursor.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -261,7 +263,7 @@ async fn take_linked(
     match find_predecessor(journal, (subscriber, &key), follows).await {
         Ok(Some(Predecessor::Removed { at })) => {
             if next.cursor.upto < at {
-                tracing::warn!(subscriber, offset = %at, "the subscriber was removed earlier, and continues after its removal");
+                tracing::warn!(target: LOG_TARGET, subscriber, offset = %at, "the subscriber was removed earlier, and continues after its removal");
                 next.reach(at);
                 if is_new {
                     // It has processed nothing, so it still pauses for another name.
@@ -274,7 +276,7 @@ async fn take_linked(
             if subscription.siblings().contains(&former.name) =>
         {
             if follows {
-                tracing::warn!(
+                tracing::warn!(target: LOG_TARGET,
                     subscriber,
                     successor = former.name,
                     "the subscriber was handed over earlier, and continues at the cursor of its successor"
@@ -294,10 +296,10 @@ async fn take_linked(
             let has_passed = |it| next.has_processed(it);
             if former.first_passed_over(journal, subscriber, &has_passed).await?.is_some() {
                 // The predecessor stays a finding, and the next request is rejected with the event.
-                tracing::error!(subscriber, predecessor = name, "the handover would drop an event");
+                tracing::error!(target: LOG_TARGET, subscriber, predecessor = name, "the handover would drop an event");
                 writes.delete(RecordKeys::of(name).successor);
             } else {
-                tracing::info!(subscriber, predecessor = name, "taking over a subscriber");
+                tracing::info!(target: LOG_TARGET, subscriber, predecessor = name, "taking over a subscriber");
                 if next.queue().is_empty() {
                     next.requests_upto = request.offset;
                 }
@@ -309,7 +311,7 @@ async fn take_linked(
         Ok(None) => {}
         // The predecessor stays a finding. Without its progress, a new subscriber could repeat its work.
         Err(fault) if fault.code() == FaultCode::Unreadable && !is_new => {
-            tracing::error!(subscriber, %fault, "cannot take over a subscriber");
+            tracing::error!(target: LOG_TARGET, subscriber, %fault, "cannot take over a subscriber");
         }
         Err(fault) => return Err(fault.into()),
     }

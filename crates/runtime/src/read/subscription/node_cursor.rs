@@ -14,6 +14,8 @@ use crate::base::named_files::{ReadError, WriteError, may_pass};
 use crate::base::stamp::{has_history, stamp};
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription::node_cursor";
+
 /// The maximum number of effects without a matching event before the cursor is written. The next start rereads them.
 const SKIPPED_MAX: u64 = 65_536;
 
@@ -73,7 +75,7 @@ impl NodeCursor {
                 None
             }
             Ok(Some((file, cursor))) => {
-                tracing::info!(subscriber, offset = %cursor.upto, "the subscriber continues after its cursor");
+                tracing::info!(target: LOG_TARGET, subscriber, offset = %cursor.upto, "the subscriber continues after its cursor");
                 is_new = false;
                 // Otherwise the file is created again: its name may not be durable, and no sync makes up for a failed one.
                 if store.began(key)?.is_some() {
@@ -90,11 +92,11 @@ impl NodeCursor {
                 None
             }
             Ok(None) => {
-                tracing::info!(subscriber, %offset, "the subscriber is new on this node");
+                tracing::info!(target: LOG_TARGET, subscriber, %offset, "the subscriber is new on this node");
                 Some(beginning)
             }
             Err(error @ ReadError::OtherIncarnation(_)) => {
-                tracing::warn!(subscriber, %offset, %error, "the subscriber starts again: its cursor is not used");
+                tracing::warn!(target: LOG_TARGET, subscriber, %offset, %error, "the subscriber starts again: its cursor is not used");
                 Some(beginning)
             }
             // A node starts on a full disk.
@@ -117,7 +119,7 @@ impl NodeCursor {
         if this.save(true).await
             && let Err(error) = this.store.remember(key, began).await
         {
-            tracing::warn!(subscriber, %error, "cannot note that the subscriber has a cursor; the next start tries again");
+            tracing::warn!(target: LOG_TARGET, subscriber, %error, "cannot note that the subscriber has a cursor; the next start tries again");
         }
         Ok(this)
     }
@@ -242,12 +244,14 @@ impl NodeCursor {
         let former = mem::replace(&mut self.current.lock().error, error.clone());
         let subscriber = self.key.subscriber;
         match (error, former) {
-            (Some(error), None) => tracing::warn!(
+            (Some(error), None) => tracing::warn!(target: LOG_TARGET,
                 subscriber,
                 error,
                 "cannot write the cursor; deliveries continue, and the write is retried each second"
             ),
-            (None, Some(_)) => tracing::info!(subscriber, "the cursor is written again"),
+            (None, Some(_)) => {
+                tracing::info!(target: LOG_TARGET, subscriber, "the cursor is written again")
+            }
             _ => {}
         }
         saved.unwrap_or(false)

@@ -12,6 +12,8 @@ use super::Subscription;
 use super::cursor_store::{CursorKey, CursorStore};
 use super::node_cursor::NodeCursor;
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription::node_cursors";
+
 const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The time from a write to its sync.
@@ -100,7 +102,7 @@ impl NodeCursors {
         let save = async move { _ = last.save(true).await };
         let mut saved = host.spawn_thread("cursors", Box::pin(save));
         if timeout(&**host, FINAL_WRITE_WAIT, &mut saved).await.is_err() {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 "the cursors of subscribers were not written within {FINAL_WRITE_WAIT:?}; the next \
                  start may repeat deliveries"
             );

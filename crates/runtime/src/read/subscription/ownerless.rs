@@ -17,6 +17,8 @@ use crate::command::Commands;
 use crate::command::balance::Workload;
 use crate::{Finding, FindingCode};
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription::ownerless";
+
 /// The minimum time between two reads of the records, which change with each delivery.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -74,7 +76,9 @@ impl ForeignCursors {
                     watch.changed().await;
                 }
                 // The journal has a finding of its own.
-                Err(fault) => tracing::debug!(%fault, "cannot list the cursors of subscribers"),
+                Err(fault) => {
+                    tracing::debug!(target: LOG_TARGET, %fault, "cannot list the cursors of subscribers")
+                }
             }
             commands.node.host.sleep(READ_INTERVAL).await;
         }

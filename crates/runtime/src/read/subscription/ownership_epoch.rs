@@ -27,6 +27,8 @@ use crate::base::misses::MissCheck;
 use crate::base::race::{race, unless, yield_now};
 use crate::read::projector::is_outage_of_reads;
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription::ownership_epoch";
+
 /// One period in which this node owns a subscriber.
 pub(super) struct OwnershipEpoch<'o> {
     pub(super) owner: &'o Owner,
@@ -74,7 +76,7 @@ impl<'o> OwnershipEpoch<'o> {
         if matches!(reason, StopReason::Draining)
             && let Err(why) = Box::pin(epoch.drain(window)).await
         {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 subscriber,
                 ?why,
                 "cannot record the cursor; the next owner repeats deliveries"

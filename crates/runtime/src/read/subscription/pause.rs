@@ -9,6 +9,8 @@ use crate::base::race::unless;
 use crate::base::supervisor::Work;
 use crate::{HistoryCursor, SubscriberState, SubscriberStatus};
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription::pause";
+
 /// The reason for the pause of a subscriber on a node that was started with its jobs held.
 pub(super) const HELD: &str = "the jobs of this node are held";
 
@@ -113,7 +115,7 @@ impl Subscription {
         self.await_resume(work).await;
         let is_skipped = skippable.end();
         if is_skipped {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 subscriber = self.name,
                 event = place,
                 correlation_id,
@@ -126,12 +128,12 @@ impl Subscription {
     /// Awaits `wait`, after which a dependency may be available. True if an operator skips the event instead.
     pub(super) async fn postpone(&self, attempts: u32, error: &str, wait: impl Future) -> bool {
         let (error, skippable) = (error.to_string(), Skippable::new(&self.skip, Skip::Possible));
-        tracing::debug!(subscriber = self.name, error, "delivery postponed");
+        tracing::debug!(target: LOG_TARGET, subscriber = self.name, error, "delivery postponed");
         self.status.lock().state = SubscriberState::Retrying { attempts, error };
         unless(self.resumed.notified(), wait).await;
         let is_skipped = skippable.end();
         if is_skipped {
-            tracing::warn!(subscriber = self.name, "an operator skips the postponed event");
+            tracing::warn!(target: LOG_TARGET, subscriber = self.name, "an operator skips the postponed event");
         }
         is_skipped
     }
@@ -150,7 +152,7 @@ impl Subscription {
     pub(super) fn retrying(&self, event: &RecordedEvent, attempt: u32, error: &str) {
         let position = event.meta.position;
         let correlation_id = event.meta.correlation.as_deref();
-        tracing::warn!(subscriber = self.name, %position, attempt, error, correlation_id, "delivery failed");
+        tracing::warn!(target: LOG_TARGET, subscriber = self.name, %position, attempt, error, correlation_id, "delivery failed");
         let error = error.to_owned();
         let state = &mut self.status.lock().state;
         // An attempt of the window may fail during a pause.
@@ -164,7 +166,7 @@ impl Subscription {
     }
 
     fn paused(&self, error: String, correlation_id: Option<&str>) {
-        tracing::error!(subscriber = self.name, error, correlation_id, "subscriber paused");
+        tracing::error!(target: LOG_TARGET, subscriber = self.name, error, correlation_id, "subscriber paused");
         self.status.lock().state = SubscriberState::Paused { error };
     }
 }

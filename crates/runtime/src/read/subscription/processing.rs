@@ -23,6 +23,8 @@ use crate::base::race::race;
 use crate::base::supervisor::BACKOFF;
 use crate::command::commit::Writes;
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription::processing";
+
 /// The delay between the attempts at a deferred event during an outage of the node.
 const OUTAGE_INTERVAL: Duration = Duration::from_secs(5);
 const STILL_RUNNING: &str = "an attempt has not returned yet, or keeps conflicting";
@@ -203,7 +205,7 @@ impl OwnershipEpoch<'_> {
                 }) =>
             {
                 self.retries.last_probe = Some(position);
-                tracing::debug!(subscriber = owner.subscription.name, %error, "delivery postponed");
+                tracing::debug!(target: LOG_TARGET, subscriber = owner.subscription.name, %error, "delivery postponed");
                 let wait = OUTAGE_INTERVAL.max(Marks::of(&error).wait);
                 self.retries.postpone(position, commands.node.host.now().saturating_add(wait));
                 return Ok(());

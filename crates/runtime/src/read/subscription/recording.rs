@@ -22,6 +22,8 @@ use crate::command::faults::invalid_effect;
 use crate::command::lineage::Lineage;
 use crate::command::sends::Cause;
 
+const LOG_TARGET: &str = "catga_runtime::read::subscription::recording";
+
 /// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many.
 const BATCH: usize = 64;
 
@@ -188,7 +190,7 @@ impl<'o> Recorder<'o> {
             let (subscriber, position) = (subscription.name, event.meta.position);
             let (attempts, error) = (failed.attempts, &*failed.last_error);
             let correlation_id = event.meta.correlation.as_deref();
-            tracing::error!(subscriber, %position, attempts, error, correlation_id, "delivery gave up: the event is a dead letter");
+            tracing::error!(target: LOG_TARGET, subscriber, %position, attempts, error, correlation_id, "delivery gave up: the event is a dead letter");
         }
         if next.queue().is_empty() {
             // Older requests cannot refer to this event.

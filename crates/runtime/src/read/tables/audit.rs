@@ -20,6 +20,8 @@ use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::read::provenance::{Doubt, Proof, StatementDigest, StatementRanges};
 
+const LOG_TARGET: &str = "catga_runtime::read::tables::audit";
+
 /// How often each fold must give the same statements before a difference counts. A value may depend on the order of a
 /// `HashMap`.
 const RUNS_TO_DIFFER: usize = 24;
@@ -121,7 +123,7 @@ impl Check {
             }
             Err(error) => {
                 let table = self.table.definition.name;
-                tracing::warn!(table, %error, "cannot check the statements of a table; the next start tries again");
+                tracing::warn!(target: LOG_TARGET, table, %error, "cannot check the statements of a table; the next start tries again");
             }
         }
     }

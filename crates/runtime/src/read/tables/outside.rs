@@ -5,6 +5,8 @@ use catga_core::TableStore;
 use super::TableState;
 use crate::FindingCode;
 
+const LOG_TARGET: &str = "catga_runtime::read::tables::outside";
+
 /// Updates the finding of `table`, and logs a new one.
 pub(super) fn check(table: &TableState, store: &dyn TableStore) {
     let (name, written) = (table.definition.name, store.written_outside());
@@ -20,6 +22,6 @@ pub(super) fn check(table: &TableState, store: &dyn TableStore) {
     );
     let finding = FindingCode::TableWritesOutside.finding(message).with("table", name);
     if table.writes_outside.lock().replace(finding.clone()).as_ref() != Some(&finding) {
-        tracing::error!("{finding}");
+        tracing::error!(target: LOG_TARGET, "{finding}");
     }
 }

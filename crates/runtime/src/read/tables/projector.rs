@@ -22,6 +22,8 @@ use crate::base::race::yield_now;
 use crate::command::Commands;
 use crate::read::provenance::{Doubt, Origin, Proof};
 
+const LOG_TARGET: &str = "catga_runtime::read::tables::projector";
+
 /// The maximum number of events in one read from the journal.
 pub(super) const PAGE: usize = 1024;
 
@@ -301,7 +303,7 @@ impl TableProjector {
             if change.at > 0 {
                 if !change.replaces && change.added.counts().0 > 0 {
                     let table = self.table.definition.name;
-                    tracing::warn!(
+                    tracing::warn!(target: LOG_TARGET,
                         table,
                         "an effect has become a dead letter of a table; see `letters table:{table}`"
                     );
@@ -365,7 +367,7 @@ impl TableProjector {
             self.looked_ahead = Offset::ZERO;
         }
         if position < stored {
-            tracing::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 table,
                 %position,
                 before = %stored,

@@ -10,6 +10,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use crate::Limits;
 use crate::base::lifecycle::shutting_down;
 
+const LOG_TARGET: &str = "catga_runtime::read::tables::queries";
+
 /// The maximum number of concurrent queries of one table, each on its own thread.
 const THREADS: usize = 4;
 
@@ -199,7 +201,7 @@ impl Queries {
         // In an outage each query fails.
         let second = self.host.now().as_secs() + 1;
         if self.logged_in.swap(second, Ordering::Relaxed) != second {
-            tracing::warn!(sql, reason, "{message}");
+            tracing::warn!(target: LOG_TARGET, sql, reason, "{message}");
         }
         Fault::new(code, message)
     }

@@ -6,6 +6,8 @@ use parking_lot::Mutex;
 
 use crate::read::projector::is_outage_of_reads;
 
+const LOG_TARGET: &str = "catga_runtime::read::tables::stop";
+
 /// Why the table does not advance.
 pub(super) enum Setback {
     /// It may succeed later.
@@ -57,7 +59,7 @@ impl Stop {
     /// Stops the table. Its rows stay as they are.
     pub(super) fn set(&self, why: Quarantined, folded: &Watermark) {
         let Quarantined { projection, position, reason } = &why;
-        tracing::error!(table = projection, %position, reason, "table stopped");
+        tracing::error!(target: LOG_TARGET, table = projection, %position, reason, "table stopped");
         *self.0.lock() = Some(Stopped { why: Box::leak(Box::new(why)), due: None });
         folded.close();
     }
@@ -73,7 +75,7 @@ impl Stop {
             *due = journal.applied().get();
         }
         if folded.get() >= *due {
-            tracing::info!(table = why.projection, "the table runs again");
+            tracing::info!(target: LOG_TARGET, table = why.projection, "the table runs again");
             *stopped = None;
         }
     }

@@ -19,6 +19,8 @@ use crate::base::metrics::gauge_value;
 use crate::base::race::unless;
 use crate::{Backup, Backups, FindingCode, StartFault};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::backup::schedule";
+
 /// How often each node reads the newest backup at least. A follower so finds wrong credentials before it leads.
 const LOOK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -102,7 +104,7 @@ impl BackupTimer {
             node.findings.warn(FindingCode::BackupsFailing.finding(message));
         };
         if self.interval() > every {
-            tracing::info!(
+            tracing::info!(target: LOG_TARGET,
                 "until engine version 6 is active, the directory gets one backup an hour"
             );
         }

@@ -13,6 +13,8 @@ use crate::FindingCode;
 use crate::command::Commands;
 use crate::command::people::keys::{RecordedPerson, person_erased};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::people::erasures";
+
 /// The most people that a finding names.
 const NAMED_MAX: usize = 100;
 
@@ -64,7 +66,7 @@ pub(crate) async fn erase_again(
             count += 1;
         }
     }
-    tracing::info!(count, "repeated the erasures of people after a restore");
+    tracing::info!(target: LOG_TARGET, count, "repeated the erasures of people after a restore");
     ErasedPeople::remove(files, dir).map_err(unusable)?;
     Ok((count > 0).then_some(before))
 }

@@ -16,6 +16,8 @@ use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::people::later_erasures";
+
 /// The pause after each write, so that many erasures share one.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -134,7 +136,7 @@ impl Listing {
                     continue;
                 }
                 if !warned.contains(&path) {
-                    tracing::warn!("{message}");
+                    tracing::warn!(target: LOG_TARGET, "{message}");
                 }
                 warnings.push(path);
             }

@@ -5,6 +5,8 @@ use catga_core::{Fault, FaultCode, Person, StagedPerson};
 use crate::command::Commands;
 use crate::command::people::keys::{RecordedPerson, people_added};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::people::root_key_check";
+
 /// A reserved person id. Each node verifies its root keys against the key in this record.
 pub(super) const CHECK: &str = "";
 
@@ -26,7 +28,7 @@ pub(crate) async fn check_root_keys(commands: &Commands) -> Result<(), Fault> {
         for event in events {
             if let Err(fault) = commands.append_with_records(event, records.clone()).await {
                 // The next start tries again.
-                tracing::warn!(%fault, "cannot record a key that checks the root keys of other nodes");
+                tracing::warn!(target: LOG_TARGET, %fault, "cannot record a key that checks the root keys of other nodes");
                 return Ok(());
             }
         }

@@ -23,6 +23,8 @@ use crate::jobs::saga::event::ANSWERED;
 use crate::jobs::saga::{receipts_before, saga_needing};
 use crate::read::subscription::{recorded_subscribers, streams_with_dead_letters};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::retention::forgetting";
+
 /// The maximum number of entries in one effect.
 const BATCH: usize = 256;
 
@@ -81,7 +83,7 @@ impl Retention {
                 continue;
             };
             if held == 0 {
-                tracing::debug!(stream = %entry.stream, why, "cannot forget events yet");
+                tracing::debug!(target: LOG_TARGET, stream = %entry.stream, why, "cannot forget events yet");
             }
             held = held.saturating_add(1);
             if Duration::from_millis(now_ms.saturating_sub(entry.due_ms)) >= WARN_AFTER {
@@ -224,7 +226,7 @@ impl Batch {
         if !writes.records.is_empty()
             && let Some(offset) = commands.committer.commit_writes(writes, &NO_CONTEXT).await?
         {
-            tracing::debug!(streams, %offset, "forgot the earlier events of streams");
+            tracing::debug!(target: LOG_TARGET, streams, %offset, "forgot the earlier events of streams");
             for removal in removals {
                 commands.committer.commit_writes(removal, &NO_CONTEXT).await?;
             }

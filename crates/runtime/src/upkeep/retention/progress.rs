@@ -9,6 +9,8 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::retention::progress";
+
 /// The prefix of the records in which members report their progress to the leader.
 pub(super) const REPORTS: &str = "catga.agenda/progress/";
 
@@ -47,7 +49,7 @@ pub(crate) async fn withdraw_report(commands: &Commands) {
     };
     // Such as while the journal is full. A view that then misses an event is a finding.
     if let Err(fault) = withdraw.await {
-        tracing::warn!(%fault, "cannot withdraw this node's report of what it has read");
+        tracing::warn!(target: LOG_TARGET, %fault, "cannot withdraw this node's report of what it has read");
     }
 }
 

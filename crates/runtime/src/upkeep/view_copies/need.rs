@@ -14,6 +14,8 @@ use crate::command::lineage::Lineage;
 use crate::read::provenance::Origin;
 use crate::read::stored_view::{Contents, CopyError, StoredView, on_thread};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::view_copies::need";
+
 /// A view that would be incomplete with the files of this node.
 pub(super) struct Need<'a> {
     node: &'a NodeContext,
@@ -109,7 +111,7 @@ impl<'a> Need<'a> {
     }
 
     async fn download(&self, fetch: &Fetch<'_>, dir: &Path) -> Result<(), CopyError> {
-        tracing::info!(member = %fetch.member, "fetching {}", self.view.provenance());
+        tracing::info!(target: LOG_TARGET, member = %fetch.member, "fetching {}", self.view.provenance());
         match fetch.download(dir).await {
             // A member that has restarted meanwhile makes another copy.
             Err(CopyError::Unusable(_)) => fetch.download(dir).await?,

@@ -22,6 +22,8 @@ use crate::read::stored_view::{
 use crate::read::tables::{TableFile, TableProjector, TableState};
 use crate::{StartFault, ViewStore};
 
+const LOG_TARGET: &str = "catga_runtime::upkeep::view_copies::recovery";
+
 /// How long a start waits for silent members. It is bounded, since they may be starting and waiting too.
 const MEMBERS_WAIT: Duration = Duration::from_secs(15);
 
@@ -195,7 +197,7 @@ impl Recovery {
             (Ok(true), _) => {
                 Probe::RestoredView.report_if(matches!(supply, Supply::Backup));
                 Probe::FetchedView.report_if(matches!(supply, Supply::Members { .. }));
-                tracing::info!("adopted a copy of {name}");
+                tracing::info!(target: LOG_TARGET, "adopted a copy of {name}");
             }
             (Ok(false), _) => {}
             // A running node would forget events that the copy needs.
@@ -203,10 +205,12 @@ impl Recovery {
                 return Err(not_adopted(view, dir, &why));
             }
             (Err(error), Supply::Backup) => {
-                tracing::warn!(%error, dir = %dir.display(), "the restored {name} is not used");
+                tracing::warn!(target: LOG_TARGET, %error, dir = %dir.display(), "the restored {name} is not used");
                 return Ok(());
             }
-            (Err(error), _) => tracing::warn!(%error, "cannot fetch {name} from a member"),
+            (Err(error), _) => {
+                tracing::warn!(target: LOG_TARGET, %error, "cannot fetch {name} from a member")
+            }
         }
         view.file_names()
             .iter()

@@ -16,6 +16,8 @@ use crate::jobs::saga::function::Function;
 use crate::jobs::saga::record::Blocker;
 use crate::jobs::saga::upcast::{current_result, stored_result};
 
+const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::results";
+
 impl Run {
     /// The event that records `result`.
     pub(in crate::jobs::saga) fn change_for(
@@ -89,7 +91,7 @@ impl Run {
         };
         self.agenda.metrics.count_step(outcome);
         let correlation_id = self.context.correlation.as_deref();
-        tracing::debug!(saga = %self.saga.id, step = self.saga.history.step(step).plan.label(), outcome, correlation_id, "step ended");
+        tracing::debug!(target: LOG_TARGET, saga = %self.saga.id, step = self.saga.history.step(step).plan.label(), outcome, correlation_id, "step ended");
         self.push_noted(step, change, note);
     }
 
@@ -113,7 +115,7 @@ impl Run {
             );
         }
         let correlation_id = self.context.correlation.as_deref();
-        tracing::warn!(saga = %self.saga.id, what, attempts, error = error.to_string(), correlation_id, "a step of a saga failed; trying again");
+        tracing::warn!(target: LOG_TARGET, saga = %self.saga.id, what, attempts, error = error.to_string(), correlation_id, "a step of a saga failed; trying again");
         Ok(())
     }
 

@@ -18,6 +18,8 @@ use crate::jobs::agenda::time::Now;
 use crate::jobs::saga::event::{Plan, SagaChange};
 use crate::jobs::saga::function::Function;
 
+const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::retry_policy";
+
 /// A delay of zero would never grow, and each failure is an effect.
 const DELAY_MIN: Duration = Duration::from_millis(1);
 
@@ -94,9 +96,9 @@ fn count(run: &mut Run, (step, retry): (u32, Retry), error: &JobError, postponed
     let (saga, what, error) = (&run.saga.id, plan.label(), error.to_string());
     let correlation_id = run.context.correlation.as_deref();
     if delay.is_some() {
-        tracing::warn!(%saga, what, attempts, error, correlation_id, "a step of a saga failed; trying again");
+        tracing::warn!(target: LOG_TARGET, %saga, what, attempts, error, correlation_id, "a step of a saga failed; trying again");
     } else {
-        tracing::warn!(%saga, what, attempts, error, correlation_id, "the last attempt at a step of a saga failed");
+        tracing::warn!(target: LOG_TARGET, %saga, what, attempts, error, correlation_id, "the last attempt at a step of a saga failed");
         let plan = Plan { due: Some(now.time_of(Due::NOW)), is_queued: false, ..plan.clone() };
         run.push(step, SagaChange::Planned(Box::new(plan)));
     }

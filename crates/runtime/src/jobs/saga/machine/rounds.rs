@@ -26,6 +26,8 @@ use crate::jobs::saga::receipts::{early_key, last_key};
 use crate::jobs::saga::searched::Search;
 use crate::jobs::saga::{PREFIX, SagaId};
 
+const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::rounds";
+
 /// The number of results in one read, and the most reads in the search for the saga that has got an event.
 const PAGE: usize = 256;
 const PAGES_MAX: usize = 64;
@@ -248,7 +250,7 @@ impl EventWait<'_> {
             "saga {} has passed over an event that it waits for: {why}; check the saga",
             self.saga.id
         );
-        tracing::warn!(stream = %self.stream, "{text}");
+        tracing::warn!(target: LOG_TARGET, stream = %self.stream, "{text}");
         self.node.findings.raise(FindingCode::SagaMissedEvents.finding(text));
     }
 }

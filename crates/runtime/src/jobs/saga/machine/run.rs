@@ -20,6 +20,8 @@ use crate::jobs::saga::instance::Instance;
 use crate::jobs::saga::note::Note;
 use crate::jobs::saga::run_history::RecordedStep;
 
+const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::run";
+
 /// The current run of a saga. It holds no future, so the next owner can rebuild it from the journal.
 pub(in crate::jobs::saga) struct Run {
     pub(super) agenda: Arc<Agenda>,
@@ -131,7 +133,7 @@ impl Run {
     pub(in crate::jobs::saga) fn span(&self, step: u32) -> Span {
         let (history, attempt) = (&self.saga.history, self.saga.failures.attempts(step) + 1);
         let (step, compensation) = (history.step(step).plan.label(), history.outcome.is_some());
-        tracing::debug_span!("saga_step", step, compensation, attempt)
+        tracing::debug_span!(target: LOG_TARGET, "saga_step", step, compensation, attempt)
     }
 
     /// The first deferred result that the function awaits.
