@@ -7,13 +7,26 @@
 //! The crate has six layers, and each imports only those before it: `base`, `command`, `read`, `jobs`, `upkeep` and
 //! `node`. `docs/internals/runtime.md` says what each owns.
 
+mod applications;
 mod base;
+mod calls;
 mod command;
-mod jobs;
+mod history;
+mod leases;
+mod maintenance;
 mod node;
-mod read;
-mod upkeep;
+mod outside;
+mod sagas;
+mod scheduler;
+mod sends;
+mod subscribers;
+mod views;
 
+pub use applications::module_move::HandedOver;
+pub use applications::shards::{ShardAnswers, Shards};
+pub use applications::{
+    APPLICATION_PREFIX, Export, Exports, Import, ImportHandle, Lost, NoMessages,
+};
 #[doc(hidden)]
 pub use base::findings::{FindingCode, FindingStore};
 pub use base::history_cursor::{HistoryCursor, ParseCursorError};
@@ -41,49 +54,30 @@ pub use command::admission::check_key_retention;
 pub use command::forward::question::Unanswered;
 pub use command::pause_gate::Pausable;
 pub use command::people::{BlindIndex, People};
-pub use jobs::agenda::listing::Listing;
+pub use history::event_lines::{EventExport, EventImport, ImportProgress};
 #[doc(hidden)]
-pub use jobs::incident::{Incident, IncidentRun};
-pub use jobs::leases::{Lease, LeaseStatus};
-pub use jobs::outside::{Breaker, Outside, OutsideError, Rate};
+pub use history::event_lines::{ExportedPage, ImportTarget};
+pub use history::events::{At, EventPage, Events, LiveEvents, PastState, StateError, StateHistory};
+pub use leases::request::LeaseRequest;
+pub use leases::singleton::SingletonResult;
+pub use leases::{Lease, LeaseStatus};
 #[doc(hidden)]
-pub use jobs::saga::OpenSaga;
-#[doc(hidden)]
-pub use jobs::saga::RecordedCall;
-#[doc(hidden)]
-pub use jobs::saga::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
-pub use jobs::saga::{
-    Callee, DecodedSagaEvent, FailedAttempts, FoundSaga, FoundSagas, PlannedStep, SagaCount,
-    SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair, SagaScope, SagasSeen,
-};
-pub use jobs::saga::{
-    CompensationState, LostStep, Rehearsal, SagaAnswer, SagaHandle, SagaState, SagaStatus,
-    SagaSummary, Sagas, StepState, StepStatus,
-};
-pub use jobs::schedule::{Missed, Schedule, ScheduleStatus};
-pub use jobs::sends::{SendStatus, Sends};
+pub use maintenance::database_checkpoint::port::{CheckpointDatabase, DatabaseCheckpoint};
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use node::OwnNode;
-pub use node::applications::{
-    APPLICATION_PREFIX, Export, Exports, Import, ImportHandle, Lost, NoMessages,
-};
 pub use node::backend::{Backend, Memory, OpenListener, Parts};
 #[doc(hidden)]
 pub use node::builder::{AnyBackend, OPERATOR_PROGRAM, Overridable};
 pub use node::builder::{Builder, Module, Wiring};
 pub use node::call::{Appended, Appending, Asking, CallOptions, Client, Sending};
+#[doc(hidden)]
+pub use node::causation::{Actor, Trail, Trails};
 pub use node::cluster_changes::ClusterChanges;
 pub use node::cluster_view::ClusterView;
-pub use node::event_lines::{EventExport, EventImport, ImportProgress};
-#[doc(hidden)]
-pub use node::event_lines::{ExportedPage, ImportTarget};
 pub use node::health::Health;
 #[doc(hidden)]
 pub use node::inventory::{DeclaredEvent, DeclaredRequest, Inventory};
-pub use node::leases::LeaseRequest;
-pub use node::leases::singleton::SingletonResult;
 pub use node::modules::ModuleStatus;
-pub use node::outlines::SagaOutline;
 #[doc(hidden)]
 pub use node::pass_records::{PassRecord, PassRecords};
 pub use node::pauses::{Pause, Pauses};
@@ -93,16 +87,30 @@ pub use node::performance::Performance;
 pub use node::questions::{Question, Questions, Responder};
 #[doc(hidden)]
 pub use node::route_keys::RouteKeys;
-pub use node::shards::{ShardAnswers, Shards};
-#[doc(hidden)]
-pub use node::trails::{Actor, Trail, Trails};
 pub use node::{Node, NodeHandle};
-pub use read::bridge::{EventSet, Inbox, MapError, Outbox};
-pub use read::events::{At, EventPage, Events, LiveEvents, PastState, StateError, StateHistory};
-pub use read::subscription::{CursorStore, DeadLetter, OwnerlessSubscriber};
+pub use outside::{Breaker, Outside, OutsideError, Rate};
 #[doc(hidden)]
-pub use read::subscription::{Delivered, EventReader};
-pub use read::view_store::ViewStore;
+pub use sagas::OpenSaga;
 #[doc(hidden)]
-pub use upkeep::database_checkpoint::port::{CheckpointDatabase, DatabaseCheckpoint};
-pub use upkeep::hand_over::HandedOver;
+pub use sagas::RecordedCall;
+#[doc(hidden)]
+pub use sagas::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
+#[doc(hidden)]
+pub use sagas::operators::incident::{Incident, IncidentRun};
+pub use sagas::operators::outlines::SagaOutline;
+pub use sagas::{
+    Callee, DecodedSagaEvent, FailedAttempts, FoundSaga, FoundSagas, PlannedStep, SagaCount,
+    SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair, SagaScope, SagasSeen,
+};
+pub use sagas::{
+    CompensationState, LostStep, Rehearsal, SagaAnswer, SagaHandle, SagaState, SagaStatus,
+    SagaSummary, Sagas, StepState, StepStatus,
+};
+pub use scheduler::listing::Listing;
+pub use sends::schedules::{Missed, Schedule, ScheduleStatus};
+pub use sends::{SendStatus, Sends};
+pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
+pub use subscribers::{CursorStore, DeadLetter, OwnerlessSubscriber};
+#[doc(hidden)]
+pub use subscribers::{Delivered, EventReader};
+pub use views::projections::view_store::ViewStore;

@@ -1,21 +1,18 @@
 //! `Node` and its builder: the only layer that programs call. Services and a backend go in; a running node comes out,
 //! which hands each call to the layer that owns it.
 
-pub(crate) mod applications;
 pub(crate) mod backend;
 pub(crate) mod builder;
 pub(crate) mod call;
+pub(crate) mod causation;
 pub(crate) mod cluster_changes;
 pub(crate) mod cluster_view;
-pub(crate) mod event_lines;
 mod features;
 mod handle;
 pub(crate) mod health;
 pub(crate) mod inventory;
-pub(crate) mod leases;
 pub(crate) mod metrics;
 pub(crate) mod modules;
-pub(crate) mod outlines;
 pub(crate) mod pass_records;
 pub(crate) mod pauses;
 pub(crate) mod peer_requests;
@@ -23,11 +20,8 @@ pub(crate) mod performance;
 pub(crate) mod questions;
 pub(crate) mod remote_dispatch;
 pub(crate) mod route_keys;
-pub(crate) mod shards;
 mod shutdown;
 mod subscribers;
-mod table_watch;
-pub(crate) mod trails;
 
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
@@ -52,6 +46,7 @@ pub use self::handle::NodeHandle;
 pub use self::handle::OwnNode;
 use self::metrics::Gauges;
 use self::route_keys::RouteRecords;
+use crate::applications::{self, shards};
 use crate::base::context::{NodeContext, check_incarnation, not_reached};
 use crate::base::metrics::Metrics;
 use crate::base::status::NodeState;
@@ -59,17 +54,20 @@ use crate::command::forward::RemoteHandlers;
 use crate::command::peer_effects::PeerEffects;
 use crate::command::views::Views;
 use crate::command::{Commands, Running};
-use crate::jobs::agenda::Agenda;
-use crate::jobs::leases::Leases;
-use crate::jobs::outside::Dependencies;
+use crate::history::event_lines;
+use crate::leases::Leases;
+use crate::maintenance::backups::BackupMaker;
 use crate::node::call::future::CallFuture;
 use crate::node::health::checks::Checks;
 use crate::node::modules::ModuleParts;
-use crate::read::projector::Projections;
-use crate::read::subscription::Subscriptions;
-use crate::read::tables::Tables;
-use crate::upkeep::backup::BackupMaker;
-use crate::upkeep::view_copies::ViewCopies;
+use crate::outside::Dependencies;
+use crate::sagas::operators::outlines;
+use crate::scheduler::Agenda;
+use crate::subscribers::Subscriptions;
+use crate::views::copies::ViewCopies;
+use crate::views::projections::Projections;
+use crate::views::tables::Tables;
+use crate::views::tables::watch::TableWatch;
 use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending};
 
 /// A running node, to which commands, queries and events are sent.
@@ -92,7 +90,7 @@ pub(crate) struct NodeInner {
     pub(crate) peer_effects: PeerEffects,
     pub(crate) projections: Projections,
     pub(crate) tables: Tables,
-    pub(crate) table_watch: Arc<table_watch::TableWatch>,
+    pub(crate) table_watch: Arc<TableWatch>,
     pub(crate) dependencies: Dependencies,
     pub(crate) inventory: inventory::Inventory,
     pub(crate) portable: Option<event_lines::PortableEvents>,

@@ -1,9 +1,9 @@
 //! The people whose data is encrypted: their keys in the journal, decryption and erasure.
 
 mod blind_index;
-pub(super) mod comparing_cipher;
-pub(super) mod id_tenants;
-pub(super) mod id_types;
+pub(crate) mod comparing_cipher;
+pub(crate) mod id_tenants;
+pub(crate) mod id_types;
 pub(crate) mod keys;
 pub(super) mod unknown_reads;
 

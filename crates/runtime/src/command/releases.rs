@@ -6,10 +6,10 @@ mod added_tags;
 pub(crate) mod alike_variants;
 mod assessment;
 mod event_sample;
-pub(super) mod field_probe;
+pub(crate) mod field_probe;
 mod gate;
 mod moved_events;
-mod namesakes;
+pub(crate) mod name_collisions;
 pub(crate) mod peer_fields;
 mod registrations;
 pub(crate) mod renamed_fields;
@@ -22,7 +22,7 @@ mod variant_probe;
 mod fuzz;
 
 pub(crate) use self::gate::ReleaseGate;
-pub(crate) use self::namesakes::Namesakes;
+pub(crate) use self::name_collisions::Namesakes;
 pub(crate) use self::registrations::is_registration;
 pub(crate) use self::schema::{EventSchemas, Release};
 

@@ -28,7 +28,7 @@ pub use self::module::Module;
 pub use self::overrides::{AnyBackend, Overridable};
 use self::unused_layers::UnusedLayers;
 pub use self::wiring::Wiring;
-use crate::upkeep::backup::BackupSchedule;
+use crate::maintenance::backups::BackupSchedule;
 use crate::{Backend, Export, Inbox, Limits, Memory, Schedule};
 
 /// Builds and starts a node.

@@ -2,7 +2,7 @@
 
 #![warn(clippy::too_many_lines)]
 
-pub(super) mod appending;
+pub(crate) mod appending;
 mod asking;
 mod client;
 pub(crate) mod future;

@@ -14,7 +14,7 @@ use crate::{ClusterStatus, Node};
 pub struct ClusterChanges(Pin<Box<dyn Stream<Item = ClusterStatus> + Send>>);
 
 impl ClusterChanges {
-    pub(super) fn new(node: Node) -> Self {
+    pub(crate) fn new(node: Node) -> Self {
         let next = async |(node, last): (Node, Option<ClusterStatus>)| {
             let status = next_status(&node, last.as_ref()).await?;
             Some((status.clone(), (node, Some(status))))

@@ -11,14 +11,14 @@ use catga_host::BoxFuture;
 use futures_util::future::join_all;
 
 use super::Node;
+use crate::applications::module_move::adopt;
 use crate::base::late::Late;
 use crate::command::Running;
 use crate::command::commit::Writes;
 use crate::command::people::{erase, person};
-use crate::jobs::leases;
-use crate::jobs::schedule::Schedules;
-use crate::upkeep::hand_over::adopt;
-use crate::upkeep::people::{find_person, rotate_keys};
+use crate::leases;
+use crate::maintenance::people::{find_person, rotate_keys};
+use crate::sends::schedules::Schedules;
 use crate::{
     Appending, Backup, BackupError, Backups, EventExport, EventImport, Events, Exports,
     ImportHandle, LeaseRequest, LeaseStatus, Listing, Pauses, People, SagaHandle, Sagas,

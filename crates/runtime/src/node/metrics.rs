@@ -8,9 +8,9 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
 use crate::Node;
+use crate::applications::ApplicationMetrics;
 use crate::base::metrics::{Family, Metrics, gauge_value};
 use crate::base::supervisor::WorkMetrics;
-use crate::node::applications::ApplicationMetrics;
 use crate::node::health::disk_space::free_disk_bytes;
 use crate::node::health::memory::Memory;
 use crate::node::health::processor::processor_seconds;
@@ -35,7 +35,7 @@ pub(crate) struct Gauges {
     held_most: Family<Gauge>,
     processor: Family<Counter<f64, AtomicU64>>,
     /// External tables.
-    pub(super) tables: Mutex<Vec<Table>>,
+    pub(crate) tables: Mutex<Vec<Table>>,
     /// Registered if the node has a data directory.
     disk_free: OnceLock<Gauge>,
     /// The resident memory and its limit. Registered if the system reports them.
@@ -107,7 +107,7 @@ impl Gauges {
         }
     }
 
-    pub(super) fn tables(&self) -> Vec<FillLevel> {
+    pub(crate) fn tables(&self) -> Vec<FillLevel> {
         let mut all = Vec::new();
         self.tables.lock().retain(|table| {
             let held = table();

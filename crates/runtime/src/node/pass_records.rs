@@ -17,7 +17,7 @@ use crate::Node;
 use crate::base::context::not_reached;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::jobs::agenda::listing::{RecordScan, ScannedRecord};
+use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 const PREFIX: &str = "catga.agenda/pass/";
 

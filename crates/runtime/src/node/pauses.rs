@@ -13,15 +13,15 @@ use super::NodeInner;
 use crate::command::commit::Writes;
 use crate::command::pause_gate::{KEY, StoredPause};
 use crate::command::stored::encode;
-use crate::jobs::agenda::Tasks;
-use crate::jobs::agenda::conflicts::Conflicts;
-use crate::jobs::schedule::Schedules;
-use crate::read::subscription::apply_pauses;
+use crate::scheduler::Tasks;
+use crate::scheduler::conflicts::Conflicts;
+use crate::sends::schedules::Schedules;
+use crate::subscribers::apply_pauses;
 use crate::{Finding, FindingCode, Node, Pausable, Question, Questions, Unanswered};
 
 /// With the body `KIND/NAME`, a member applies the current pauses, wakes the subscriber `NAME` if there is one, and
 /// answers with its names of that kind. The wait is short, since a member may be down during an outage.
-pub(super) const QUESTION: Question =
+pub(crate) const QUESTION: Question =
     Question { name: "pauses", bytes_max: 1 << 20, wait: Duration::from_secs(2) };
 
 const TEXT_CHARS_MAX: usize = 500;
@@ -188,7 +188,7 @@ impl<'a> Pauses<'a> {
     }
 }
 
-pub(super) fn answer(node: &NodeInner, body: Bytes) -> BoxFuture<'_, Result<Bytes, Unanswered>> {
+pub(crate) fn answer(node: &NodeInner, body: Bytes) -> BoxFuture<'_, Result<Bytes, Unanswered>> {
     Box::pin(async move {
         catch_up(node).await.map_err(|_| Unanswered::Silent)?;
         let body = String::from_utf8_lossy(&body);
@@ -204,7 +204,7 @@ pub(super) fn answer(node: &NodeInner, body: Bytes) -> BoxFuture<'_, Result<Byte
 }
 
 /// Replaces the failures of paused work by one finding for each pause, which the leader reports.
-pub(super) fn report(node: &NodeInner, findings: &mut Vec<Finding>) {
+pub(crate) fn report(node: &NodeInner, findings: &mut Vec<Finding>) {
     for Pause { kind, name, by, reason, since } in applied(node) {
         let (kind, colon) = (kind.as_str(), if reason.is_empty() { "" } else { ": " });
         let message = format!(

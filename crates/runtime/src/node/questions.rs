@@ -10,9 +10,10 @@ use catga_core::NodeName;
 use catga_host::{BoxFuture, timeout};
 use parking_lot::Mutex;
 
-use super::{NodeInner, event_lines, pauses};
+use super::{NodeInner, pauses};
 use crate::command::forward::question::IncomingQuestion;
-use crate::upkeep::view_copies;
+use crate::history::event_lines;
+use crate::views::copies as view_copies;
 use crate::{Node, Unanswered};
 
 /// The longest time that a node works on one answer, whatever its peer asks for.
@@ -83,7 +84,7 @@ impl<'n> Questions<'n> {
     }
 }
 
-pub(super) async fn answer(
+pub(crate) async fn answer(
     node: &NodeInner,
     question: IncomingQuestion,
 ) -> Result<Bytes, Unanswered> {

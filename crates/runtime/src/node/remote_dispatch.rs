@@ -18,8 +18,8 @@ use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload};
 use crate::command::releases::peer_fields;
 use crate::command::views::Views;
-use crate::jobs::agenda::Agenda;
-use crate::jobs::saga::call_saga;
+use crate::sagas::call_saga;
+use crate::scheduler::Agenda;
 
 pub(crate) struct RemoteDispatch<E> {
     pub(crate) agenda: Arc<Agenda>,

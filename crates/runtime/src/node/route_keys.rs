@@ -17,7 +17,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use crate::base::context::{Feature, last_event};
 use crate::command::admission::call_context::idempotency_key;
 use crate::command::commit::Writes;
-use crate::jobs::saga::SagaId;
+use crate::sagas::SagaId;
 use crate::{FindingCode, Node};
 
 const PREFIX: &str = "catga.agenda/route/";

@@ -4,9 +4,9 @@ use catga_core::{Fault, Position};
 use catga_host::BoxFuture;
 
 use super::Node;
-use crate::jobs::calls::origin;
-use crate::read::subscription::{DeadLetterRequest, Expected, SubscriberAdmin};
-use crate::read::tables::TableRequests;
+use crate::calls::origin;
+use crate::subscribers::{DeadLetterRequest, Expected, SubscriberAdmin};
+use crate::views::tables::TableRequests;
 use crate::{DeadLetter, HistoryCursor, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
 
 impl Node {

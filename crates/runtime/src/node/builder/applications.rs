@@ -7,13 +7,13 @@ use catga_core::{DeclaredContract, Layer, Request, RequestVisitor};
 
 use super::Builder;
 use super::assembly::Assembly;
-use crate::base::metrics::Metrics;
-use crate::jobs::agenda::Agenda;
-use crate::jobs::calls::description::MessageDescription;
-use crate::node::applications::{
+use crate::applications::copies::event_type::EventTypes;
+use crate::applications::{
     Callee, CheckedImport, ImportDispatch, ImportOptions, bad_import, is_command, start_tasks,
 };
-use crate::upkeep::copies::event_type::EventTypes;
+use crate::base::metrics::Metrics;
+use crate::calls::description::MessageDescription;
+use crate::scheduler::Agenda;
 use crate::{Backend, Export, Import, StartFault};
 
 /// Stands for the service of an imported message.

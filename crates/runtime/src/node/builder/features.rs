@@ -7,11 +7,11 @@ use catga_core::{Aggregate, Command, IndexName, Layer, Service, Stream, StreamEv
 
 use super::Builder;
 use super::assembly::Assembly;
-use crate::node::leases::singleton::Singleton;
-use crate::read::bridge::TableIntake;
-use crate::read::subscription::Subscription;
-use crate::upkeep::backup::BackupSchedule;
-use crate::upkeep::open_work::open_for;
+use crate::leases::singleton::Singleton;
+use crate::maintenance::backups::BackupSchedule;
+use crate::maintenance::open_work::open_for;
+use crate::subscribers::Subscription;
+use crate::subscribers::bridges::TableIntake;
 use crate::{
     Backend, Backups, Inbox, Lease, Node, Outbox, SagaHook, Schedule, SingletonResult, StartFault,
     Wiring,

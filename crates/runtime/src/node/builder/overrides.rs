@@ -11,7 +11,7 @@ use catga_host::{BoxFuture, Environment, Host};
 use super::assembly::Assembly;
 use super::{Builder, Plan};
 use crate::base::limits::add_origins;
-use crate::upkeep::backup::BackupSchedule;
+use crate::maintenance::backups::BackupSchedule;
 use crate::{Backend, Backups, FindingCode, Limits, Parts, StartFault};
 
 /// The settings that a configuration can override before a node starts.

@@ -8,12 +8,12 @@ use catga_core::{DeclaredContract, Dispatch, Format, Identity, Layer, Request, R
 use super::Builder;
 use super::applications::dispatch_to;
 use super::assembly::Assembly;
+use crate::applications::shards::identity::NEXT_ASKED;
+use crate::applications::shards::people::ShardPeople;
+use crate::applications::shards::{OwnShard, ShardDispatch, saga_search};
+use crate::applications::{ImportOptions, is_command};
 use crate::base::late::Late;
-use crate::jobs::calls::description::MessageDescription;
-use crate::node::applications::{ImportOptions, is_command};
-use crate::node::shards::identity::NEXT_ASKED;
-use crate::node::shards::people::ShardPeople;
-use crate::node::shards::{OwnShard, ShardDispatch, saga_search};
+use crate::calls::description::MessageDescription;
 use crate::{Backend, Export, Import, Shards, StartFault};
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {

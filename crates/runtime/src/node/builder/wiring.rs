@@ -15,11 +15,11 @@ use crate::command::Running;
 use crate::command::releases::{EventSchemas, Namesakes};
 use crate::command::streams::tenants::TenantRules;
 use crate::command::views::{DeclaredTags, ViewReach, Views};
-use crate::jobs::outside::Dependencies;
 use crate::node::NodeInner;
 use crate::node::inventory::Inventory;
-use crate::read::projector::Projector;
-use crate::read::tables::{DeferredReader, TableState};
+use crate::outside::Dependencies;
+use crate::views::projections::Projector;
+use crate::views::tables::{DeferredReader, TableState};
 use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault};
 
 /// Gives a service its dependencies while it is built: views of projections, tables, and clients of other

@@ -9,7 +9,7 @@ use catga_core::StreamName;
 
 use crate::base::context::NodeContext;
 use crate::base::supervisor::WorkKind;
-use crate::jobs::schedule;
+use crate::sends::schedules;
 use crate::{FindingCode, Node};
 
 /// How long a rolling release may take to reach the leader.
@@ -31,7 +31,7 @@ impl Unstarted {
     pub(super) fn of(node: &Node) -> Self {
         let schedules = node.0.agenda.schedules.iter();
         let schedules =
-            schedules.map(|it| (WorkKind::Schedule, &*it.name, schedule::key(&it.name)));
+            schedules.map(|it| (WorkKind::Schedule, &*it.name, schedules::key(&it.name)));
         let works = node.0.subscriptions.cursor_keys().chain(schedules);
         let works = works.map(|(kind, name, record)| Expected {
             kind,

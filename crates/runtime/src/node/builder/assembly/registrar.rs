@@ -9,13 +9,13 @@ use catga_core::{
 use super::Assembly;
 use super::timed_dispatch::TimedDispatch;
 use crate::StartFault;
+use crate::applications::shards::passed_job::UnlessPassedJob;
 use crate::command::durable::{
     CommandPath, CommandVersions, DurableDispatch, LayeredService, UntypedDispatch,
 };
 use crate::command::views::Views;
-use crate::jobs::saga::SagaDispatch;
-use crate::node::outlines::SagaOutline;
-use crate::node::shards::passed_job::UnlessPassedJob;
+use crate::sagas::SagaDispatch;
+use crate::sagas::operators::outlines::SagaOutline;
 
 /// Registers the handlers and subscribers of one service.
 pub(super) struct ServiceRegistrar<'a, S, E, H> {

@@ -1,0 +1,6 @@
+//! The imports.
+
+pub(crate) mod dispatch;
+pub(crate) mod handle;
+pub(crate) mod import;
+pub(crate) mod watch;

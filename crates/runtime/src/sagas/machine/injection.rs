@@ -1,0 +1,60 @@
+//! Lets the hook of a test replace attempts.
+
+use std::future::poll_fn;
+use std::task::Poll;
+
+use crate::command::catalog::Handler;
+use crate::command::sends::CurrentJob;
+use crate::command::stored::StoredCommand;
+use crate::sagas::records::instance::Instance;
+use crate::sagas::replay::function::Function;
+use crate::scheduler::Agenda;
+use crate::{AttemptFuture, DueAttempt, SagaHook};
+
+/// What `hook` runs in place of the attempt at `step`. `command` is none for a call.
+#[cold]
+pub(super) fn injected(
+    (agenda, hook): (&Agenda, &dyn SagaHook),
+    (saga, step): (&Instance, u32),
+    command: Option<&StoredCommand>,
+) -> Option<AttemptFuture> {
+    let (history, plan) = (&saga.history, &saga.history.step(step).plan);
+    let handler = command.and_then(|it| agenda.catalog.handler(&it.name));
+    let attempt = DueAttempt {
+        saga: saga.id.job(),
+        run: history.began.run,
+        step,
+        label: plan.label(),
+        is_compensation: history.outcome.is_some(),
+        is_external: !matches!(handler, Some(Handler::Durable)),
+        has_compensation: plan.compensation.is_some(),
+        has_time_limit: plan.due.is_some(),
+    };
+    hook.attempt(&attempt, &|| match (command, handler) {
+        (None, _) => detached_call(agenda, saga, step),
+        (Some(command), Some(Handler::Plain(run))) => {
+            let journal = agenda.journal();
+            let job = CurrentJob::of_handler(journal, saga.cause_of_step(step));
+            let context = history.began.context.to_context();
+            Some(run(command.payload.clone(), context, journal.applied().get(), job))
+        }
+        _ => None,
+    })
+}
+
+/// Runs a call in another replay of the function, as a deposed leader does.
+fn detached_call(agenda: &Agenda, saga: &Instance, step: u32) -> Option<AttemptFuture> {
+    let build = agenda.node.host.build_id();
+    let mut function = Function::start(&agenda.catalog, saga, build).ok()?;
+    function.replay(&saga.history).ok()?;
+    saga.pass_cause(agenda.journal(), &mut function);
+    let mut driver = function.driver;
+    driver.start_call(function.open.get(&step)?.0);
+    Some(Box::pin(poll_fn(move |cx| {
+        if driver.poll_woken(cx).is_ready() {
+            driver.poll();
+            cx.waker().wake_by_ref();
+        }
+        driver.take_ended_call().map_or(Poll::Pending, |(_, attempted)| Poll::Ready(attempted))
+    })))
+}

@@ -1,0 +1,67 @@
+//! Exports the run of a saga for an incident file, and replays such a run.
+
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode};
+
+use super::incident::IncidentRun;
+use crate::command::catalog::Catalog;
+use crate::command::stored::decode;
+use crate::sagas::records::event::{SagaChange, SagaEvent};
+use crate::sagas::records::instance::Instance;
+use crate::sagas::replay::rehearsal::check;
+use crate::sagas::{PREFIX, SagaHandle, SagaId};
+
+impl SagaHandle<'_> {
+    /// Reads the current run as it is stored, for an incident file.
+    ///
+    /// # Errors
+    /// `forgotten` if retention has removed its steps.
+    #[doc(hidden)]
+    pub async fn export(&self) -> Result<IncidentRun, Fault> {
+        let (node, saga) = (&self.agenda.node, self.load().await?);
+        let (stream, record) = (saga.id.stream(), &saga.record);
+        let mut events = node.journal.stream_after(stream, record.run_start).await?.events;
+        events.retain(|event| event.meta.version <= record.version);
+        if events.first().is_none_or(|first| first.meta.version > record.run_start + 1) {
+            let why = format!("the steps of saga {} are forgotten (`limits.ended_sagas`)", saga.id);
+            return Err(Fault::new(FaultCode::Forgotten, why));
+        }
+        let mut reason = record.block.as_ref().map(|block| block.reason.clone());
+        if let Some(reason) = &mut reason {
+            node.error_texts.show(reason);
+        }
+        let events = events.into_iter().map(|event| event.payload).collect();
+        Ok(IncidentRun { stream: stream.clone(), reason, events })
+    }
+}
+
+/// The warnings of a replay, or the reason for which the saga would pause.
+type Replay = Result<Vec<String>, String>;
+
+/// Replays `run` as the rehearsal does. That skips a function which has ended, so such a run is also replayed as it
+/// was before its end. Fails if the run cannot be decoded.
+pub(crate) fn replay_run(catalog: Catalog, run: &IncidentRun) -> Result<Replay, Fault> {
+    let catalog = &Arc::new(catalog);
+    let damaged = |why| Fault::new(FaultCode::Unreadable, format!("{}: {why}", run.stream));
+    let job = run.stream.as_str().strip_prefix(PREFIX).ok_or_else(|| damaged("it is no saga"))?;
+    let mut saga = Instance::of_record(SagaId::of_job(job), None);
+    let (mut warnings, mut checked) = (Vec::new(), Ok(()));
+    if run.events.is_empty() {
+        return Err(damaged("the run has no events"));
+    }
+    for (index, payload) in run.events.iter().enumerate() {
+        let event: SagaEvent = decode(&run.stream, payload)?;
+        if (index == 0) != matches!(event.change, Some(SagaChange::Began(_))) {
+            return Err(damaged("the events are not those of one run"));
+        }
+        if matches!(event.change, Some(SagaChange::Answered(_) | SagaChange::Continued(_))) {
+            checked = checked.and(check(catalog, &saga, None, &mut warnings, &mut drop));
+        }
+        let unknown =
+            || damaged("an event is unknown; use the release of the node that exported it");
+        saga.history.apply(event).ok_or_else(unknown)?;
+    }
+    let checked = checked.and(check(catalog, &saga, None, &mut warnings, &mut drop));
+    Ok(checked.map(|()| warnings))
+}

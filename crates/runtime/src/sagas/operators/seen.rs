@@ -1,0 +1,82 @@
+//! Tells the sagas that an operator has seen in a group from those that have changed or joined it since.
+
+use std::fmt;
+use std::str::FromStr;
+
+use catga_core::{Fault, Offset, Position};
+use catga_journal::Journal;
+use serde::{Serialize, Serializer};
+
+use crate::command::Commands;
+use crate::sagas::{SagaId, SagaRecord};
+use crate::scheduler::listing::ScannedRecord;
+use crate::scheduler::time::Now;
+
+/// The moment at which [`Sagas::groups`](crate::sagas::Sagas::groups) began to read. Its text is valid on any node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SagasSeen {
+    position: Position,
+    journal_ms: u64,
+}
+
+impl SagasSeen {
+    pub(crate) fn now(commands: &Commands) -> Self {
+        let position = commands.node.position(commands.node.journal.applied().get());
+        Self { position, journal_ms: Now::of(commands).journal_ms }
+    }
+
+    /// Fails unless `journal` has passed this moment.
+    pub(crate) fn check(self, journal: &dyn Journal) -> Result<(), Fault> {
+        let Position { incarnation, offset, .. } = self.position;
+        if incarnation == journal.incarnation() && offset <= journal.applied().get() {
+            return Ok(());
+        }
+        Err(Fault::invalid(format!(
+            "`{self}` is from another journal, or from before a restore; look at the groups again"
+        )))
+    }
+
+    /// True if the saga was blocked or failing then, and has not moved on.
+    pub(super) async fn includes(
+        self,
+        journal: &dyn Journal,
+        saga: &ScannedRecord<SagaRecord>,
+    ) -> Result<bool, Fault> {
+        let (record, seen) = (&saga.record, self.position.offset);
+        if saga.offset <= seen {
+            return Ok(record.has_trouble());
+        }
+        // Each failed attempt rewrites the record, but adds no event.
+        let was_failing = record.most_failures().is_some_and(|it| it.since_ms <= self.journal_ms);
+        if record.block.is_some() || !was_failing {
+            return Ok(false);
+        }
+        let id = SagaId::of_job(&saga.name);
+        let last = journal.stream_page_before(id.stream(), Offset(u64::MAX), 1).await?;
+        Ok(last.events.first().is_some_and(|event| event.meta.position.offset <= seen))
+    }
+}
+
+impl fmt::Display for SagasSeen {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.position, self.journal_ms)
+    }
+}
+
+impl FromStr for SagasSeen {
+    type Err = Fault;
+
+    fn from_str(text: &str) -> Result<Self, Fault> {
+        let parsed = text.split_once('.').and_then(|(position, ms)| {
+            Some(Self { position: position.parse().ok()?, journal_ms: ms.parse().ok()? })
+        });
+        parsed
+            .ok_or_else(|| Fault::invalid(format!("expected the `seen` of a group, got `{text}`")))
+    }
+}
+
+impl Serialize for SagasSeen {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}

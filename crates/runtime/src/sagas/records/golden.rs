@@ -1,0 +1,38 @@
+//! Stored bytes of the fields that no directory in `tests/golden` has. They are never changed.
+
+use prost::Message;
+
+use super::event::{Plan, RunStart, SagaEvent};
+use super::record::{Blocker, SagaRecord};
+use crate::command::sends::Cause;
+use crate::sagas::waits::receipts::Receipt;
+use crate::scheduler::failures::Failures;
+
+fn read<T: Message + Default>(stored: &[u8]) -> T {
+    let value = T::decode(stored).expect("it is decoded");
+    assert_eq!(value.encode_to_vec(), stored, "no field is unknown");
+    value
+}
+
+#[test]
+fn fields_of_earlier_releases_keep_their_meaning() {
+    let failing = &read::<SagaRecord>(b"\x22\x08\x08\x03\x12\x04\x08\x02\x22\x00").failures[0];
+    assert_eq!((failing.step, failing.failures.attempts), (3, 2));
+    assert!(read::<Plan>(b"\x70\x01").is_queued);
+    assert!(read::<Failures>(b"\x22\x00\x28\x01").is_by_crash);
+    assert!(read::<Blocker>(b"\x78\x01").is_by_crash);
+    assert_eq!(read::<Blocker>(b"\x32\x05\x12\x03pay").asked.expect("a plan").operation, "pay");
+    let chain = read::<Cause>(b"\x30\x05\x3a\x07order/1\x40\x02").chain("pay", 9);
+    assert_eq!((chain.offset, chain.version_in("order/1")), (5, 2));
+    let receipt = read::<Receipt>(b"\x0a\x04\x08\x05\x10\x02\x11\x07\0\0\0\0\0\0\0");
+    assert_eq!((receipt.event.offset, receipt.event.version, receipt.family), (5, 2, 7));
+    assert_eq!(RunStart::decode(&b"\x59\x07\0\0\0\0\0\0\0"[..]).map(|it| it.series), Ok(7));
+    let origin = read::<Blocker>(b"\x3a\x06\x08\x09\x12\x02no").origin.expect("an origin");
+    assert_eq!((origin.at_ms, origin.code.as_deref()), (9, Some("no")));
+    let noted = read::<SagaEvent>(b"\xa2\x01\x0d\x08\x02\x12\x02no\x18\x09\x22\x03ann");
+    let note = noted.note.expect("a note");
+    assert_eq!((note.failures, &*note.last_error, note.retried_ms), (2, "no", 9));
+    assert_eq!(note.operator.as_deref(), Some("ann"));
+    let linked = read::<Cause>(b"\x2a\x10\x0a\x0cpaid order/1\x10\x07");
+    assert_eq!(linked.version_in("order/1", &["paid order/1".to_owned()]), 7);
+}

@@ -1,0 +1,141 @@
+//! Starts the limited sends of one command, and notices when each has ended.
+
+use std::sync::Arc;
+
+use catga_core::{Fault, StreamName};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
+
+use super::lanes::{Entry, Lanes};
+use super::{Limit, Place, drive};
+use crate::base::race::unless;
+use crate::base::supervisor::Work;
+use crate::command::Commands;
+use crate::scheduler::Tasks;
+use crate::scheduler::owner::Owner;
+use crate::scheduler::pointer::{JobKind, nonce_of, parse};
+use crate::scheduler::slots::{Slot, Slots};
+use crate::scheduler::time::{Clock, Now, Time};
+
+/// The most sends that count against their limits at once. Only open sagas reach it, since they need no slot.
+const RUNNING_MAX: usize = 100_000;
+
+pub(super) struct Dispatcher {
+    command: String,
+    lanes: Mutex<Lanes>,
+    changed: Notify,
+    waiting_max: usize,
+    /// How far the wall clock was ahead of the journal time at the start.
+    wall_ahead_ms: u64,
+}
+
+impl Dispatcher {
+    pub(super) fn new(commands: &Commands, command: &str) -> Self {
+        let now = Now::of(commands);
+        Self {
+            command: command.to_owned(),
+            lanes: Mutex::default(),
+            changed: Notify::new(),
+            // The pointer of a replaced or removed send waits for its turn too.
+            waiting_max: commands.node.limits.sends.saturating_mul(2),
+            wall_ahead_ms: now.wall.as_millis().saturating_sub(now.journal_ms),
+        }
+    }
+
+    pub(super) fn try_add(&self, (clock, key): (Clock, &StreamName), limit: Limit) -> bool {
+        let mut lanes = self.lanes.lock();
+        if lanes.waiting() >= self.waiting_max {
+            return false;
+        }
+        if let Some(((ms, _), nonce)) = parse(key.as_str()).zip(nonce_of(key.as_str())) {
+            let order = ms + self.shift_ms(clock);
+            lanes.add(Entry { lane: limit.lane, order, nonce, clock, most: limit.most });
+            self.changed.notify_one();
+        }
+        true
+    }
+
+    /// Runs until the node drains.
+    pub(super) async fn run(&self, owner: &Arc<Owner>) {
+        let (agenda, slots) = (&owner.agenda, owner.workers(JobKind::Send).slots(&self.command));
+        let (work, mut turns) = (&slots.work, Tasks::new());
+        let places = agenda.retrying(work, || Place::all(agenda.journal(), &self.command)).await;
+        let Some(places) = places else { return };
+        for entry in places {
+            self.lanes.lock().start(entry);
+            turns.push(Box::pin(self.turn(owner, work, entry, None)));
+        }
+        loop {
+            let mut slot = unless(drive(&mut turns), self.next_slot(owner, &slots)).await;
+            let mut lanes = self.lanes.lock();
+            while slot.is_some()
+                && lanes.running() < RUNNING_MAX
+                && let Some(entry) = lanes.start_next()
+            {
+                turns.push(Box::pin(self.turn(owner, work, entry, slot)));
+                slot = slots.try_take();
+            }
+            owner.limited.has_room.notify_waiters();
+        }
+    }
+
+    /// Waits until a lane can start a send, and for its slot.
+    async fn next_slot(&self, owner: &Owner, slots: &Slots) -> Slot {
+        while self.lanes.lock().peek().is_none() {
+            self.changed.notified().await;
+        }
+        // Only from here on is a wait a stall: the program has asked for its own limits.
+        let _waiting = slots.waiting();
+        while self.lanes.lock().running() >= RUNNING_MAX {
+            self.changed.notified().await;
+        }
+        let slot = slots.take().await;
+        owner.limited.read_until(owner.agenda.now()).await;
+        slot
+    }
+
+    /// Counts `entry` during its attempt and its saga. Without a slot, a former owner has made the attempt.
+    async fn turn(
+        &self,
+        owner: &Arc<Owner>,
+        work: &Work,
+        entry: Entry,
+        slot: Option<Slot>,
+    ) -> Result<(), Fault> {
+        let agenda = &owner.agenda;
+        if let Some(slot) = slot {
+            self.attempt(owner, work, entry, slot).await;
+        }
+        if agenda.catalog.is_saga(&self.command) {
+            agenda.retrying(work, || Place::vacated(agenda, &self.command, entry.nonce)).await;
+        }
+        self.lanes.lock().end(entry);
+        self.changed.notify_one();
+        Ok(())
+    }
+
+    /// Gives the pointer of `entry` to a worker, unless it is gone, and waits until the worker has handled it.
+    async fn attempt(
+        &self,
+        owner: &Arc<Owner>,
+        work: &Work,
+        entry: Entry,
+        slot: Slot,
+    ) -> Option<()> {
+        let (agenda, workers) = (&owner.agenda, owner.workers(JobKind::Send));
+        let time = Time::new(entry.clock, entry.order - self.shift_ms(entry.clock));
+        let prefix = JobKind::Send.pointer(time, entry.nonce, "");
+        let read = || agenda.journal().records(prefix.as_str(), prefix.as_str(), 1);
+        let (pointer, _) = agenda.retrying(work, read).await?.records.pop()?;
+        let ((_, job), (turn, handled)) = (parse(pointer.as_str())?, oneshot::channel());
+        if let Some(mailbox) = workers.open(job, &pointer, work, slot, Some(turn)) {
+            owner.spawn_worker(JobKind::Send, mailbox);
+        }
+        handled.await.ok()
+    }
+
+    /// What turns a time on `clock` into a wall time, so that no clock always comes first in a lane.
+    fn shift_ms(&self, clock: Clock) -> u64 {
+        if clock == Clock::Wall { 0 } else { self.wall_ahead_ms }
+    }
+}

@@ -1,0 +1,374 @@
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::saga::{AttemptError, StepResult};
+use catga_core::{Context, Failure, Fault, FaultCode, StreamName};
+use parking_lot::Mutex;
+use tracing::Instrument;
+
+use super::schedules::Occurrence;
+use super::stored::{StoredSend, failures_key};
+use super::{SendRecord, remote};
+use crate::Pausable;
+use crate::base::job_error::{JobError, JobErrorKind};
+use crate::base::supervisor::{Interrupted, Setback, Subject, Work};
+use crate::command::balance::Workload;
+use crate::command::catalog::{AttemptResult, Handler};
+use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
+use crate::command::sends::{CurrentJob, report_forbidden};
+use crate::command::stored::{StoredCommand, StoredContext, derived_key};
+use crate::sagas;
+use crate::scheduler::time::Now;
+use crate::scheduler::workers::Mailbox;
+use crate::scheduler::{Agenda, NO_TIME_LIMIT};
+
+const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
+
+const SAGA_EXISTS: &str = "an earlier send has begun its saga, as when an inbox runs a message again after \
+                           `remembered`; discard this send if it is a duplicate, or retry it to begin another saga";
+
+const NO_SAGA: &str = "it has a key, and its command is no saga of this application; retry this send to run it \
+                       without the key, or discard it";
+
+/// Runs the send of `mailbox` if the mailbox has its due pointer, and removes stale pointers.
+pub(crate) async fn run(agenda: &Agenda, mailbox: &Mailbox) -> Result<(), Fault> {
+    let pointers = mailbox.take();
+    handle(agenda, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
+}
+
+async fn handle(agenda: &Agenda, mailbox: &Mailbox, pointers: &[StreamName]) -> Result<(), Fault> {
+    let (commands, name) = (&agenda.commands, mailbox.job.as_str());
+    if let Some(mut send) = StoredSend::read(&*commands.node.journal, name).await?
+        && send.is_due(&*commands.node.journal, pointers).await?
+    {
+        // The send's owner receives the same pointers.
+        if !commands.balancer.owns(Workload::Sends(&send.record.command.name))
+            || agenda.holds(send.record.incarnation).await?
+            || Occurrence::paused_since_ms(agenda, &send.record.command.name, name).await?.is_some()
+        {
+            return Ok(());
+        }
+        let span = tracing::debug_span!(target: LOG_TARGET, "send", name, command = send.record.command.name);
+        let (removal, context) = (send.removal(), send.record.context.to_context());
+        let work = &mailbox.work;
+        DueSend { agenda, work, name, send, context, removal }.run().instrument(span).await?;
+        work.advanced();
+    }
+    remove_stale(agenda, name, pointers).await
+}
+
+/// Removes the pointers and the failures of a send that was replaced or removed.
+async fn remove_stale(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> Result<(), Fault> {
+    let (journal, mut stale) = (agenda.journal(), Writes::default());
+    for pointer in pointers {
+        if journal.record(pointer).await?.is_some() {
+            stale.delete(pointer.clone());
+        }
+    }
+    if stale.records.is_empty() {
+        return Ok(());
+    }
+    let failures = journal.record(&failures_key(name)).await?;
+    let send = StoredSend::read(journal, name).await?;
+    stale.records.retain(|write| !send.as_ref().is_some_and(|send| send.has_pointer(&write.key)));
+    if let Some(failures) = failures
+        && !send.is_some_and(|send| send.has_separate_failures())
+    {
+        stale.require(failures_key(name), Some(failures.offset));
+        stale.delete(failures_key(name));
+    }
+    if !stale.records.is_empty() {
+        agenda.commit(stale).await?.ok_or_else(changed_meanwhile)?;
+    }
+    Ok(())
+}
+
+/// The streaks in which a send counts: that of its command, and that of its name.
+fn subjects<'a>(command: &'a str, name: Option<&'a str>) -> impl Iterator<Item = Subject<'a>> {
+    let all = Subject { command, step: None, send: None };
+    std::iter::once(all).chain(name.is_some().then_some(Subject { send: name, ..all }))
+}
+
+fn is_resumed_lately(Agenda { commands, node, .. }: &Agenda, kind: Pausable, name: &str) -> bool {
+    commands.pauses.unpaused_for(kind, name, node.host.wall_ms()) < node.limits.retry_period
+}
+
+fn error_of_begin(fault: Fault) -> AttemptError {
+    match fault.is_permanent() || fault.code() == FaultCode::WrongState {
+        true => AttemptError::Permanent(fault.to_string()),
+        false => AttemptError::Transient(fault.to_string()),
+    }
+}
+
+struct DueSend<'a> {
+    agenda: &'a Agenda,
+    work: &'a Work,
+    name: &'a str,
+    send: StoredSend,
+    context: Context,
+    removal: Writes,
+}
+
+/// How the program's code has handled a send.
+struct Handled {
+    rejection: Option<String>,
+    /// The effect that removes the send; none if the handler's effect did.
+    uncommitted: Option<Writes>,
+}
+
+impl DueSend<'_> {
+    /// Makes one attempt, and records its success or its failure.
+    async fn run(mut self) -> Result<(), Fault> {
+        let may_be_remote = self.send.record.job.is_some() || !self.agenda.links.0.is_empty();
+        if may_be_remote && remote::rebind(self.agenda, &mut self.send.record).await? {
+            let commands = &self.agenda.commands;
+            let writes = self.send.rewrite(commands, Some(Now::of(commands).ready()));
+            return commands.committer.commit_writes(writes, &self.context).await.map(drop);
+        }
+        let occurrence =
+            Occurrence::find(self.agenda, &self.send.record.command.name, self.name).await?;
+        let texts = &self.agenda.node.error_texts;
+        let watch = texts.watch();
+        let given_name = (self.name != self.send.record.id).then_some(self.name);
+        let mut is_by_crash = false;
+        let attempted = self.attempt(&mut is_by_crash).await;
+        let is_error = |text| matches!(&attempted, Err(AttemptError::Permanent(it)) if it == text);
+        let has_saga = is_error(SAGA_EXISTS);
+        self.send.record.key.take_if(|_| is_error(NO_SAGA));
+        let attempted = attempted.map_err(|error| JobError::from(error).cleaned(texts, watch));
+        // A callee has recorded each final error under the key of the job, unless that has expired.
+        if let Err(JobError { kind: JobErrorKind::Permanent, marks, .. }) = &attempted
+            && (has_saga
+                || (self.send.record.job.is_some() && marks.code != Some(FaultCode::Expired)))
+        {
+            // The key of the saga or of the job that a retry begins.
+            let StoredSend { record, offset, .. } = &mut self.send;
+            (record.id, record.job) = (derived_key(&format!("{}/{offset}", record.id)), None);
+        }
+        self.send.record.failures.is_by_crash = is_by_crash;
+        let (agenda, send, command) =
+            (self.agenda, self.name, self.send.record.command.name.clone());
+        let (commands, failures) = (&agenda.commands, &mut self.send.record.failures);
+        let extend_streak = |setback: Setback<'_>| {
+            for subject in subjects(&command, given_name) {
+                commands.node.supervisor.streaks.extend(subject, setback, commands.node.host.now());
+            }
+        };
+        let error = match attempted {
+            Ok(rejection) => {
+                commands.sends.add(-1);
+                agenda.metrics.count_send(if rejection.is_some() { "rejected" } else { "done" });
+                // A saga has only begun.
+                if let Some(occurrence) = occurrence
+                    && !agenda.catalog.is_saga(&command)
+                {
+                    Box::pin(occurrence.answered(rejection.is_none(), "the log")).await;
+                }
+                if let Some(rejection) = rejection {
+                    let correlation_id = self.context.correlation.as_deref();
+                    tracing::info!(target: LOG_TARGET,
+                        send,
+                        command,
+                        rejection,
+                        correlation_id,
+                        "the handler rejected a send"
+                    );
+                }
+                return Ok(());
+            }
+            Err(error @ JobError { kind: JobErrorKind::Postponed(wait), .. }) => {
+                failures.postpone(&error, wait, commands);
+                extend_streak(failures.setback(wait, true));
+                agenda.metrics.count_send("postponed");
+                let writes = self.send.retry_later(commands);
+                return commands.committer.commit_writes(writes, &self.context).await.map(drop);
+            }
+            Err(error) => error,
+        };
+        let is_in_time = failures.add(&error, commands)
+            || is_resumed_lately(agenda, Pausable::Sends, &command)
+            || occurrence
+                .is_some_and(|it| is_resumed_lately(agenda, Pausable::Schedule, it.schedule()));
+        let is_retried = is_in_time && error.kind == JobErrorKind::Transient;
+        let (attempts, failures, error) = (failures.attempts, failures.clone(), error.to_string());
+        let writes = match is_retried {
+            true => self.send.retry_later(commands),
+            false => self.send.rewrite(commands, None),
+        };
+        // A conflict means that the attempt did commit, or that the send was replaced or removed.
+        let is_recorded = commands.committer.commit_writes(writes, &self.context).await?.is_some();
+        let mut setback = failures.setback(Duration::ZERO, is_recorded);
+        setback.is_reported |= is_recorded && !is_retried;
+        extend_streak(setback);
+        if is_recorded {
+            agenda.metrics.count_send("failed");
+            let correlation_id = self.context.correlation.as_deref();
+            if is_retried {
+                tracing::warn!(target: LOG_TARGET,
+                    send,
+                    command,
+                    attempts,
+                    error,
+                    correlation_id,
+                    "a send failed; trying again"
+                );
+            } else {
+                tracing::error!(target: LOG_TARGET,
+                    send,
+                    command,
+                    attempts,
+                    error,
+                    correlation_id,
+                    "a send gave up: it is a dead letter"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs the command and removes the send. Returns the rejection, if there is one.
+    async fn attempt(&self, is_by_crash: &mut bool) -> Result<Option<String>, AttemptError> {
+        let (agenda, record) = (self.agenda, &self.send.record);
+        let time_limit = match agenda.catalog.handler(&record.command.name) {
+            Some(Handler::Plain(_)) if record.job.is_none() => agenda.node.limits.attempt_timeout,
+            // `limits.deadline` bounds a handler with a `Tx`.
+            _ => NO_TIME_LIMIT,
+        };
+        // With the offset, a send that an operator retries is a new item.
+        let item = (record.id.as_str(), self.send.offset.0);
+        let attempted = {
+            let handler = pin!(self.call_handler());
+            match record.job {
+                // Its handler cannot end this process, so it is never a suspect.
+                Some(_) => Ok(handler.await),
+                None => self.work.attempt(item, time_limit, handler).await,
+            }
+        };
+        *is_by_crash = matches!(attempted, Err(Interrupted::Crashed(_)));
+        let Handled { rejection, uncommitted } =
+            attempted.map_err(|why| match *is_by_crash {
+                true => AttemptError::Permanent(why.to_string()),
+                false => AttemptError::Transient(why.to_string()),
+            })??;
+        // Before the commit, which fails if the send was replaced meanwhile.
+        for subject in subjects(&record.command.name, Some(self.name)) {
+            agenda.node.supervisor.streaks.end(subject);
+        }
+        if let Some(writes) = uncommitted {
+            // Only the commit is retried, so that a full disk does not rerun the handler.
+            let commit = || Box::pin(self.commit_success(writes.clone()));
+            let committed = agenda.retrying(self.work, commit).await.flatten();
+            committed.ok_or_else(|| AttemptError::Transient(changed_meanwhile().to_string()))?;
+        }
+        Ok(rejection)
+    }
+
+    /// Commits the `writes` that end the send; none after a conflict. An operator's retry may have rewritten the record
+    /// as the attempt began. A handler without a `Tx` has had its effect, so that record is removed too.
+    async fn commit_success(&self, writes: Writes) -> Result<Option<()>, Fault> {
+        let (commands, own) = (&self.agenda.commands, &self.send.record);
+        if commands.committer.commit_writes(writes, &self.context).await?.is_some() {
+            return Ok(Some(()));
+        }
+        // Another send or a call may have just begun the saga of its key.
+        if own.key.is_some()
+            && let Ok(Handled { uncommitted: Some(writes), .. }) =
+                Box::pin(self.call_handler()).await
+        {
+            return Ok(commands.committer.commit_writes(writes, &self.context).await?.map(drop));
+        }
+        let is_plain = self.agenda.catalog.is_plain(&own.command.name);
+        let now = Box::pin(StoredSend::read(&*commands.node.journal, self.name)).await?;
+        let Some(mut now) = now.filter(|it| {
+            let SendRecord { id, sent_at, job, .. } = &it.record;
+            is_plain && job.is_none() && *id == own.id && *sent_at == own.sent_at
+        }) else {
+            return Ok(None);
+        };
+        Ok(commands.committer.commit_writes(now.removal(), &self.context).await?.map(drop))
+    }
+
+    /// Reports that the send begins nothing, since its key has a saga. That is meant for a repeated request, but after
+    /// a sequence has gone back it is the only trace of a new order that never runs.
+    fn report_joined(&self) {
+        self.agenda.metrics.joined_sagas.inc();
+        let record = &self.send.record;
+        tracing::info!(target: LOG_TARGET,
+            command = record.command.name.as_str(),
+            key = record.key.as_deref(),
+            correlation_id = self.context.correlation.as_deref(),
+            "a send has joined the earlier saga of its key, and begins no other"
+        );
+    }
+
+    async fn call_handler(&self) -> Result<Handled, AttemptError> {
+        let (Self { agenda, context, removal, .. }, record) = (self, &self.send.record);
+        let (commands, command) = (&agenda.commands, &record.command);
+        // Another release may decode the command.
+        let (entry, payload) = agenda.catalog.entry_of(command).map_err(AttemptError::Transient)?;
+        agenda.catalog.check_fields(&commands.node, command);
+        if record.key.is_some() && !matches!(entry.handler, Handler::Saga(_)) {
+            return Err(AttemptError::Permanent(NO_SAGA.to_owned()));
+        }
+        let (answer, uncommitted): (AttemptResult, _) = match (&record.job, &entry.handler) {
+            (Some(job), _) => {
+                let command =
+                    StoredCommand { schema: entry.schemas.version, payload, ..command.clone() };
+                let answer =
+                    Box::pin(remote::attempt(agenda, (record, job), command, context)).await;
+                (answer, Some(removal.clone()))
+            }
+            (None, Handler::Imported(_)) => unreachable!("the send has recorded its job"),
+            (None, Handler::Durable) => {
+                let last = Mutex::new(StepResult::Reply(Bytes::new()));
+                let joined = |answer| {
+                    *last.lock() = answer;
+                    Ok(removal.clone())
+                };
+                let cause = record.cause_of_handler();
+                let joined = JoinedJob { origin: &record.id, cause: Some(&cause), writes: &joined };
+                let handler = &agenda.joined_handlers[command.name.as_str()];
+                match handler.try_joined(&payload, context, &joined, None).await {
+                    Ok(_) => (Ok(last.lock().clone()), None),
+                    Err(Failure::Fault(fault)) if fault.is_permanent() => {
+                        (Ok(StepResult::Fault(fault)), None)
+                    }
+                    Err(error) => (Err(AttemptError::Transient(error.to_string())), None),
+                }
+            }
+            (None, Handler::Plain(run)) => {
+                let applied = commands.node.journal.applied().get();
+                let job =
+                    CurrentJob::of_handler(&*commands.node.journal, record.cause_of_handler());
+                let answer = run(payload, context.clone(), applied, job).await;
+                (answer, Some(removal.clone()))
+            }
+            (None, Handler::Saga(_)) => {
+                let mut writes = removal.clone();
+                let begin = sagas::begin_by_send(commands, record, &entry.schemas, &payload);
+                match Box::pin(begin).await.map_err(error_of_begin)? {
+                    Some(begin) => writes.append(begin),
+                    None if record.key.is_some() => self.report_joined(),
+                    // A schedule repeats an occurrence if its clock is set far back.
+                    None if record.context == StoredContext::default() => {}
+                    None => return Err(AttemptError::Permanent(SAGA_EXISTS.to_owned())),
+                }
+                (Ok(StepResult::Reply(Bytes::new())), Some(writes))
+            }
+        };
+        let rejection = match answer {
+            Ok(StepResult::Fault(fault)) => return Err(AttemptError::Permanent(fault.to_string())),
+            Ok(StepResult::Rejection(error)) => {
+                if (entry.is_forbidden)(&error) {
+                    report_forbidden(&agenda.node, &command.name);
+                }
+                Some((entry.rejection)(&error))
+            }
+            // The latter is an answer that cannot be recorded, and a send does not record its answer.
+            Ok(_) | Err(AttemptError::Permanent(_)) => None,
+            Err(error) => return Err(error),
+        };
+        Ok(Handled { rejection, uncommitted })
+    }
+}

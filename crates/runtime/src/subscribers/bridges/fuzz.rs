@@ -1,0 +1,45 @@
+use catga_broker::BrokerMessage;
+use catga_core::StreamName;
+use catga_fuzz::Choices;
+
+use super::FailedMessage;
+use super::cloud_event::context_of;
+use super::inbox::failed_message::PartitionNotice;
+
+#[test]
+fn failed_messages_round_trip_or_are_rejected() {
+    catga_fuzz::target!(2_000, 1024, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let mut message = BrokerMessage::default();
+        message.id = choices.flip().then(|| choices.text(20));
+        message.key = choices.flip().then(|| choices.text(20));
+        message.route = choices.flip().then(|| choices.text(20));
+        message.content_type = choices.flip().then(|| choices.text(20));
+        message.attributes.insert("correlationid".to_owned(), choices.text(300));
+        message.headers.insert("traceparent".to_owned(), choices.text(60));
+        message.body = choices.bytes(100).to_vec().into();
+        assert!(context_of(&message).correlation.is_none_or(|text| text.len() <= 256));
+
+        let (attempts, error) = (choices.number() as u32, choices.text(40));
+        let retry_from = choices.flip().then(|| choices.number());
+        let partition = choices.flip().then(|| PartitionNotice {
+            name: choices.text(9),
+            retry_from,
+            halts: attempts,
+        });
+        let person = choices.flip().then(|| choices.text(9));
+        let origin = choices.flip().then(|| choices.text(9));
+        let failed =
+            FailedMessage { message: Some(message), attempts, error, partition, person, origin };
+        let event = failed.clone().into_event(StreamName::new("catga.inbox", "a"));
+        assert_eq!(FailedMessage::decode(event.schema, &event.payload), Ok(failed));
+        assert!(FailedMessage::decode(event.schema + 1, &event.payload).is_err());
+        let mut changed = event.payload.to_vec();
+        choices.change(&mut changed);
+        if let Ok(read) = FailedMessage::decode(event.schema, &changed) {
+            let event = read.clone().into_event(event.stream);
+            let again = FailedMessage::decode(event.schema, &event.payload);
+            assert_eq!(again.map(|again| again.message), Ok(read.message));
+        }
+    });
+}

@@ -1,0 +1,104 @@
+use catga_core::{Offset, StreamName, Timestamp};
+use catga_fuzz::{Choices, allocated};
+
+use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
+use super::records::{
+    RecordKeys, StoredCursor, changes_value, decode_position, encode_position, queue_value,
+};
+use crate::subscribers::dead_letters::parked::ParkedRange;
+use crate::subscribers::dead_letters::queue::{
+    DeadLetterQueue, FailedEvent, QueueChange, StreamEntry,
+};
+
+fn position(choices: &mut Choices<'_>) -> EventPosition {
+    EventPosition { offset: Offset(choices.number()), index: choices.number() as u32 }
+}
+
+fn range(choices: &mut Choices<'_>) -> ParkedRange {
+    let (single, last) = (ParkedRange::single(position(choices)), position(choices));
+    if last > single.first { single.extended(last) } else { single }
+}
+
+fn entry(choices: &mut Choices<'_>) -> StreamEntry {
+    StreamEntry {
+        stream: StreamName::new("order", &*choices.text(20)),
+        parks: choices.flip(),
+        dead_letter: choices.flip().then(|| FailedEvent {
+            position: position(choices),
+            event_name: choices.text(20),
+            attempts: choices.number() as u32,
+            last_error: choices.text(40),
+            at: Timestamp::from_millis(choices.number()),
+            attempts_left: choices.number() as u32,
+            is_deferred: choices.flip(),
+            is_doubtful: choices.flip(),
+        }),
+        parked: (0..choices.below(5)).map(|_| range(choices)).collect(),
+    }
+}
+
+#[test]
+fn records_of_a_subscriber_round_trip_or_are_rejected() {
+    let keys = RecordKeys::of("ship");
+    catga_fuzz::target!(5_000, 1024, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let cursor = Cursor { upto: Offset(choices.number()), done: choices.number() as u32 };
+        let requests_upto = Offset(choices.number());
+        let began = choices.flip().then(|| Offset(choices.number()));
+        let ahead = (0..choices.below(3))
+            .map(|_| ProcessedRange { after: Offset(choices.number()), end: cursor });
+        let coverage = Coverage { began, ahead: ahead.collect() };
+        let stored =
+            StoredCursor { cursor, requests_upto, coverage, changes: choices.number() as u32 };
+        let value = stored.encode();
+        assert_eq!(keys.decode_cursor(&value).ok(), Some(stored));
+        let name = choices.text(12) + ["", "%2F", "/%25"][usize::from(choices.byte() % 3)];
+        let named = RecordKeys::of(&name);
+        assert_eq!(RecordKeys::subscriber_of(&named.queue), None);
+        assert_eq!(RecordKeys::subscriber_of(&named.cursor), Some(name));
+        let entries = (0..choices.below(4)).map(|_| entry(&mut choices).into()).collect();
+        let queue = DeadLetterQueue { entries };
+        let with_changes = choices.flip();
+        let whole = queue_value(&queue, with_changes);
+        assert_eq!(keys.decode_queue(&whole).ok(), Some((queue.clone(), with_changes)));
+        let change = |StreamEntry { stream, parks, dead_letter, parked }| match dead_letter {
+            Some(event) => QueueChange::Failed { stream, parks, event },
+            None => match parked.front() {
+                Some(range) => QueueChange::Parked { stream, range },
+                None => QueueChange::Removed(EventPosition { offset: cursor.upto, index: 0 }),
+            },
+        };
+        let changes: Vec<_> = queue.entries.iter().map(|it| change((**it).clone())).collect();
+        assert_eq!(keys.decode_changes(&changes_value(&changes)).ok().as_ref(), Some(&changes));
+        let mut bytes = match choices.byte() % 5 {
+            0 => value.to_vec(),
+            1 => encode_position(position(&mut choices)).to_vec(),
+            2 => choices.bytes(200).to_vec(),
+            3 => changes_value(&changes).to_vec(),
+            _ => whole.to_vec(),
+        };
+        choices.change(&mut bytes);
+        match keys.decode_cursor(&bytes) {
+            Ok(stored) => {
+                let next = position(&mut choices);
+                assert!(stored.cursor.is_past(next) || next.offset > stored.cursor.upto);
+                assert_eq!(keys.decode_cursor(&stored.encode()).ok(), Some(stored));
+            }
+            Err(why) => assert!(why.to_string().contains(keys.cursor.as_str()), "{why}"),
+        }
+        let (read, took) = allocated(|| (keys.decode_queue(&bytes), keys.decode_changes(&bytes)));
+        assert!(took.largest <= 256 * bytes.len() + 1024, "{took:?} of {} bytes", bytes.len());
+        match read.0 {
+            Ok(read) => {
+                assert_eq!(keys.decode_queue(&queue_value(&read.0, read.1)).ok(), Some(read))
+            }
+            Err(why) => assert!(why.to_string().contains(keys.queue.as_str()), "{why}"),
+        }
+        let mut changed = queue;
+        read.1.into_iter().flatten().for_each(|change| changed.apply(change));
+        assert!(changed.dead_letters() <= changed.entries.len());
+        if let Some(position) = decode_position(&bytes) {
+            assert_eq!(decode_position(&encode_position(position)), Some(position));
+        }
+    });
+}

@@ -1,0 +1,115 @@
+//! Copies and adopts the file of a table, which has its proof and its dead letters too.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use catga_core::{Offset, TableBackend, TableCopies, TablePlace};
+use catga_host::{BoxFuture, File, Open};
+
+use super::dead_letters::DeadLetters;
+use super::notes::Notes;
+use super::opening::{open, place_of};
+use super::{TableProjector, TableState};
+use crate::StartFault;
+use crate::base::context::NodeContext;
+use crate::views::provenance::Provenance;
+use crate::views::stored_view::{Contents, CopyError, SCRATCH_DIR, StoredView, remove_copies};
+
+/// The space that a copy leaves, since a node with a full disk rejects commands.
+const SPARE_BYTES: u64 = 128 << 20;
+
+/// The file of one table, if its database has one.
+pub(crate) struct TableFile {
+    pub(crate) node: Arc<NodeContext>,
+    pub(crate) table: Arc<TableState>,
+    pub(crate) backend: Arc<dyn TableBackend>,
+    pub(crate) data_dir: PathBuf,
+}
+
+impl TableFile {
+    /// What the database of `projector` had when it was opened; none if it was empty.
+    pub(crate) fn own(projector: &TableProjector) -> Option<Contents> {
+        let Notes { position, proof, .. } = &projector.opened;
+        (*position > Offset::ZERO).then(|| Contents { offset: *position, proof: proof.clone() })
+    }
+
+    /// Closes the database of `projector`, which has not resumed, and replaces it by the copy in `dir`. Blocks.
+    pub(crate) fn adopt(&self, projector: TableProjector, dir: &Path) -> Result<(), CopyError> {
+        drop(projector);
+        self.table.queries.get().inspect(|queries| queries.set_store(None));
+        let (copies, path) = self.copy_in(dir)?;
+        Ok(copies.adopt_copy(&self.place(), &path)?)
+    }
+
+    /// Opens the database after [`adopt`](Self::adopt).
+    pub(crate) async fn reopen(&self) -> Result<Vec<TableProjector>, Vec<StartFault>> {
+        let NodeContext { host, supervisor, limits, journal, .. } = &*self.node;
+        let place = (Some(&*self.data_dir), journal.incarnation());
+        open(std::slice::from_ref(&self.table), &self.backend, (host, supervisor), limits, place)
+            .await
+    }
+
+    fn place(&self) -> TablePlace {
+        let place = (Some(&*self.data_dir), self.node.journal.incarnation());
+        place_of(&self.table, &*self.node.host, &self.node.limits, place)
+    }
+
+    fn file_name(&self) -> String {
+        format!("{}.{}.db", self.table.definition.name, self.table.definition.version)
+    }
+
+    /// The port, and the operating system's path of a copy in `dir`.
+    fn copy_in(&self, dir: &Path) -> Result<(&dyn TableCopies, PathBuf), CopyError> {
+        let path = self.node.host.files().real_path(&dir.join(self.file_name()));
+        let has_none = || CopyError::Unusable("its database has no file on this node".to_owned());
+        self.backend.copies().zip(path).ok_or_else(has_none)
+    }
+}
+
+impl StoredView for TableFile {
+    fn provenance(&self) -> &Provenance {
+        &self.table.provenance
+    }
+
+    fn file_names(&self) -> Vec<String> {
+        Vec::from_iter(self.copy_in(&self.data_dir).is_ok().then(|| self.file_name()))
+    }
+
+    fn complete_upto(&self) -> Offset {
+        // Read first, since the dead letters are known only up to `folded`.
+        let stored = self.table.folded.get().min(self.table.stored());
+        self.table.dead_letters().complete_upto().map_or(stored, |complete| complete.min(stored))
+    }
+
+    fn copy(&self) -> BoxFuture<'_, Result<Vec<Arc<dyn File>>, CopyError>> {
+        Box::pin(async {
+            let (files, dir) = (self.node.host.files(), self.data_dir.join(SCRATCH_DIR));
+            files.create_dir(&dir).await.map_err(|error| CopyError::io(&dir, &error))?;
+            let (_, path) = self.copy_in(&dir)?;
+            let store = self.table.queries.get().and_then(|queries| queries.store());
+            let closed = || CopyError::Unavailable("the table is closed".to_owned());
+            let store = store.ok_or_else(closed)?;
+            let needed = store.file_bytes().unwrap_or(0) + SPARE_BYTES;
+            if files.space(&dir).is_ok_and(|free| free < needed) {
+                let why = format!("its copy needs {} MiB free in {}", needed >> 20, dir.display());
+                return Err(CopyError::Unavailable(why));
+            }
+            let written = store.write_copy(&path);
+            let opened = files.open(&dir.join(self.file_name()), Open::Read);
+            // Without a name, the file ends with its last reader, also in a crash.
+            remove_copies(&*files, &dir, &self.file_name());
+            written?;
+            Ok(vec![opened.map_err(|error| CopyError::io(&path, &error))?])
+        })
+    }
+
+    fn inspect<'a>(&'a self, dir: &'a Path) -> BoxFuture<'a, Result<Contents, CopyError>> {
+        Box::pin(async {
+            let (copies, path) = self.copy_in(dir)?;
+            let store = copies.open_copy(&self.place(), &path)?;
+            let offset = store.position().await?;
+            let notes = Notes::read(&*store, offset, &DeadLetters::default()).await?;
+            Ok(Contents { offset, proof: notes.proof })
+        })
+    }
+}
