@@ -68,14 +68,15 @@ pub(crate) async fn start(node: &Arc<NodeInner>) -> Vec<Task> {
 
 pub(crate) fn start_tasks(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<Task>> {
     Box::pin(async move {
-        let (host, mut tasks) = (&node.context.host, Vec::new());
+        let host = &node.context.host;
+        let mut tasks = Vec::new();
         for import in &node.applications.imports {
             tasks.push(host.spawn(
                 "import",
-                Box::pin(imports::watch::run(import.clone(), node.agenda.clone())),
+                Box::pin(imports::watch::run(import.clone(), node.scheduler.clone())),
             ));
             if let Some(copy) = import.copy.clone() {
-                tasks.push(host.spawn("copy", Box::pin(copy.run(node.agenda.clone()))));
+                tasks.push(host.spawn("copy", Box::pin(copy.run(node.scheduler.clone()))));
             }
         }
         if let Some(server) = &node.applications.server {

@@ -34,7 +34,7 @@ pub(crate) use self::link::{Link, Repeat};
 pub(crate) use self::shard_link::ShardLink;
 pub(crate) use self::span::CallSpan;
 use crate::command::Commands;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// The links of a node, one for each import.
 #[derive(Debug, Default)]
@@ -43,7 +43,8 @@ pub(crate) struct Links(pub(crate) Vec<Arc<Link>>);
 impl Links {
     /// The names of the events that the program reads, and that no import copies.
     pub(crate) fn uncopied_events(&self, commands: &Commands) -> Vec<&'static str> {
-        let mut names = commands.releases.namesakes.get().map(|it| it.names()).unwrap_or_default();
+        let mut names =
+            commands.releases.name_collisions.get().map(|it| it.names()).unwrap_or_default();
         let copied = || self.0.iter().flat_map(|link| &link.copied);
         names.retain(|name| !copied().any(|it| it.contains(name)));
         names
@@ -57,8 +58,8 @@ impl Links {
 
 /// Fails while the journal is a restored one that no operator has resumed. It may be a copy for tests, so it neither
 /// makes nor serves calls.
-pub(crate) async fn check_resumed(agenda: &Agenda) -> Result<(), Fault> {
-    if !agenda.awaits_resume().await? {
+pub(crate) async fn check_resumed(scheduler: &Scheduler) -> Result<(), Fault> {
+    if !scheduler.awaits_resume().await? {
         return Ok(());
     }
     let message =

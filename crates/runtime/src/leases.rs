@@ -28,7 +28,7 @@ use self::table::Table;
 use crate::base::lifecycle::shutting_down;
 use crate::base::race::unless;
 use crate::command::leases::checked_name;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// How long a stopping node waits for the effect that releases its leases.
 const RELEASE_WAIT: Duration = Duration::from_secs(2);
@@ -39,7 +39,7 @@ const STOP_WAIT_MAX: Duration = Duration::from_secs(3);
 /// The leases of one node.
 #[derive(Clone)]
 pub(crate) struct Leases {
-    agenda: Arc<Agenda>,
+    scheduler: Arc<Scheduler>,
     table: Arc<Table>,
 }
 
@@ -47,17 +47,18 @@ pub(crate) struct Leases {
 struct CloseOnDrop(Arc<Table>);
 
 impl Leases {
-    pub(crate) fn new(agenda: Arc<Agenda>) -> Self {
-        let table = Arc::new(Table::new(&agenda.node));
-        Self { agenda, table }
+    pub(crate) fn new(scheduler: Arc<Scheduler>) -> Self {
+        let table = Arc::new(Table::new(&scheduler.node));
+        Self { scheduler, table }
     }
 
     /// Renews the leases of this process, and ends those of silent ones.
     pub(crate) fn run(self) -> impl Future<Output = ()> + Send {
         let guard = CloseOnDrop(self.table);
-        let started_at = self.agenda.node.journal.applied().get();
+        let started_at = self.scheduler.node.journal.applied().get();
         async move {
-            join(holder::run(&self.agenda, &guard.0), expiry::run(&self.agenda, started_at)).await;
+            join(holder::run(&self.scheduler, &guard.0), expiry::run(&self.scheduler, started_at))
+                .await;
         }
     }
 
@@ -67,13 +68,14 @@ impl Leases {
         name: &str,
         is_patient: bool,
     ) -> Result<Option<Lease>, Fault> {
-        let (name, node) = (checked_name(name)?, &self.agenda.node);
+        let name = checked_name(name)?;
+        let node = &self.scheduler.node;
         node.lifecycle.check_call()?;
         if !is_patient {
             node.confirmed_head(node.limits.deadline).await?;
         }
         let answer = self.table.wait(name, is_patient)?;
-        let answer = unless(self.agenda.callers_released(), answer).await;
+        let answer = unless(self.scheduler.callers_released(), answer).await;
         answer.and_then(Result::ok).unwrap_or_else(|| Err(shutting_down()))
     }
 

@@ -62,7 +62,7 @@ use crate::node::health::checks::Checks;
 use crate::node::modules::ModuleParts;
 use crate::outside::Dependencies;
 use crate::sagas::operators::outlines;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::subscribers::Subscriptions;
 use crate::views::copies::ViewCopies;
 use crate::views::projections::Projections;
@@ -99,7 +99,7 @@ pub(crate) struct NodeInner {
     /// The settings of the configuration, if the node has one.
     pub(crate) settings: Option<Arc<Settings>>,
     pub(crate) subscriptions: Subscriptions,
-    pub(crate) agenda: Arc<Agenda>,
+    pub(crate) scheduler: Arc<Scheduler>,
     pub(crate) leases: Leases,
     pub(crate) applications: applications::Applications,
     pub(crate) backups: Arc<BackupMaker>,

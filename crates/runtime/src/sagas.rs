@@ -1,4 +1,4 @@
-//! Runs sagas. `docs/internals/agenda.md` describes the records and the order of their effects.
+//! Runs sagas. `docs/internals/scheduler.md` describes the records and the order of their effects.
 //!
 //! From the bottom up: an [`instance`] is a stored saga, with its [`run_history`] and its [`record`]. [`function`] replays
 //! the function over the history. The [`machine`] decides what to record and to run next, without I/O. The [`worker`]

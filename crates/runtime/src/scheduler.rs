@@ -1,8 +1,8 @@
-//! The agenda: the sends and sagas that are due now or later. Their owner runs them. The owner is the leader, or a
+//! The scheduler: the sends and sagas that are due now or later. Their owner runs them. The owner is the leader, or a
 //! balanced node if the leader lacks the handler.
 //!
 //! Each such job has one record with its state, and [pointers](pointer) that sort by time. Every effect of a job has
-//! the condition that its record is unchanged, so two owners never both proceed. `docs/internals/agenda.md` describes
+//! the condition that its record is unchanged, so two owners never both proceed. `docs/internals/scheduler.md` describes
 //! the records.
 
 mod backlogs;
@@ -37,7 +37,7 @@ use parking_lot::Mutex;
 
 use self::downtime::LastReading;
 use self::drain::Drain;
-use self::metrics::AgendaMetrics;
+use self::metrics::SchedulerMetrics;
 pub(crate) use self::supervision::NO_TIME_LIMIT;
 use self::time::Now;
 use crate::base::context::NodeContext;
@@ -57,14 +57,14 @@ pub(crate) const SIGNALLED: Offset = Offset(1);
 pub(crate) type Tasks<'a> = FuturesUnordered<BoxFuture<'a, Result<(), Fault>>>;
 
 /// The shared state with which a node runs sends, schedules and sagas.
-pub(crate) struct Agenda {
+pub(crate) struct Scheduler {
     pub(crate) node: Arc<NodeContext>,
     pub(crate) commands: Arc<Commands>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) joined_handlers: Arc<JoinedHandlers>,
     pub(crate) schedules: Vec<CheckedSchedule>,
     pub(crate) links: Links,
-    pub(crate) metrics: AgendaMetrics,
+    pub(crate) metrics: SchedulerMetrics,
     pub(crate) hook: Option<Arc<dyn SagaHook>>,
     pub(crate) handovers: Handovers,
     pub(crate) crashed_replays: CrashedReplays,
@@ -82,7 +82,7 @@ pub(crate) struct Agenda {
     drain: Drain,
 }
 
-impl Agenda {
+impl Scheduler {
     pub(crate) fn new(
         commands: Arc<Commands>,
         catalog: Catalog,
@@ -99,7 +99,7 @@ impl Agenda {
             schedules,
             links,
             hook,
-            metrics: AgendaMetrics::register(metrics),
+            metrics: SchedulerMetrics::register(metrics),
             handovers: Handovers::default(),
             long_checks: LongChecks::default(),
             crashed_replays: CrashedReplays::default(),
@@ -127,7 +127,8 @@ impl Agenda {
 
     /// The handlers, for others that run commands by their names.
     pub(crate) fn handlers(&self) -> Arc<Handlers> {
-        let (catalog, joined) = (self.catalog.clone(), self.joined_handlers.clone());
+        let catalog = self.catalog.clone();
+        let joined = self.joined_handlers.clone();
         Arc::new(Handlers { commands: self.commands.clone(), catalog, joined })
     }
 
@@ -147,4 +148,4 @@ impl Agenda {
     }
 }
 
-catga_core::debug_struct!(Agenda, |it| node: it.node.name);
+catga_core::debug_struct!(Scheduler, |it| node: it.node.name);

@@ -45,7 +45,8 @@ impl ApplicationMetrics {
             family.raise_to(&[("application", name), ("outcome", "faulted")], faulted);
         };
         for import in &applications.imports {
-            let (link, counts) = (&import.link, &import.link.counts);
+            let link = &import.link;
+            let counts = &import.link.counts;
             let name = link.application.as_str();
             let label = [("application", name)];
             set(&self.import_calls, name, [counts.answered.get(), counts.faulted.get()]);

@@ -51,7 +51,8 @@ impl OwnShard {
     /// Fails if the caller of the query `name` would count this shard twice, or leave out a new one.
     pub(crate) fn check_query(&self, name: &str, headers: &Headers) -> Result<(), Fault> {
         let Some(meant_for) = headers.get(header::SHARD) else { return Ok(()) };
-        let (all, known) = (self.shards.applications(), headers.get(header::SHARDS));
+        let all = self.shards.applications();
+        let known = headers.get(header::SHARDS);
         let asks_all =
             || !name.starts_with("catga.") && self.shards.keyed().all(|it| it.name != name);
         let why = if meant_for != all[self.number] {
@@ -66,7 +67,8 @@ impl OwnShard {
 
     /// Fails if `stream` is of a [declared category](Shards::streams), and has the key of another shard.
     pub(crate) fn check_stream(&self, stream: &StreamName) -> Result<(), Fault> {
-        let (placement, category) = (&self.shards.placement, stream.category());
+        let placement = &self.shards.placement;
+        let category = stream.category();
         if self.shards.categories.iter().all(|it| it != category) {
             return Ok(());
         }

@@ -19,7 +19,8 @@ const BEFORE_STATUS: &[&str] =
 
 /// Replaces numbers, ids and addresses by `#`, and paths and quoted values by `…`.
 pub(crate) fn cause(error: &str) -> String {
-    let (mut kept, mut rest) = (String::new(), error.trim());
+    let mut kept = String::new();
+    let mut rest = error.trim();
     while let Some(first) = rest.chars().next() {
         let (part, after) = if let Some((text, close, after)) = quoted(rest, &kept) {
             let is_key = ends_with(&kept, &["{", ","]) && after.starts_with(':');
@@ -50,7 +51,8 @@ fn is_letter(c: char) -> bool {
 fn word_length(text: &str) -> usize {
     let run =
         |signs: &str| text.split(|c| !is_letter(c) && !signs.contains(c)).next().unwrap_or("");
-    let (word, with_colons) = (run("-_.+@/\\'"), run(":"));
+    let word = run("-_.+@/\\'");
+    let with_colons = run(":");
     let word = match word.contains('/') || text[word.len()..].starts_with("://") {
         true => run("-_.+@/:?=&%#~"),
         false if with_colons.trim_end_matches(':').parse::<Ipv6Addr>().is_ok() => with_colons,

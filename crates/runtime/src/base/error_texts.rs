@@ -139,7 +139,8 @@ impl ErrorTexts {
         if self.key.get().is_none() {
             let _ = self.key.set(cipher.create_key(ANY_PERSON).ok()?);
         }
-        let (key, mut plain) = (self.key.get()?, since.0.to_be_bytes().to_vec());
+        let key = self.key.get()?;
+        let mut plain = since.0.to_be_bytes().to_vec();
         plain.extend_from_slice(without_middle(text, ERROR_CHARS_MAX).as_bytes());
         let encrypted = cipher.encrypt(ANY_PERSON, key, &plain).ok()?;
         // The cipher of the test kit hides nothing, so that a failed test shows the text.
@@ -151,7 +152,8 @@ impl ErrorTexts {
 
     /// Also returns the offset at which the oldest of the decrypted errors began.
     fn decrypt_all(&self, mut text: &str) -> (String, Offset) {
-        let (mut shown, mut oldest) = (String::new(), Offset(u64::MAX));
+        let mut shown = String::new();
+        let mut oldest = Offset(u64::MAX);
         while let Some((before, encrypted, after)) = split_at_encrypted(text) {
             shown.push_str(before);
             match self.decrypt(encrypted).zip(self.last_erasure()) {
@@ -169,7 +171,8 @@ impl ErrorTexts {
 
     fn decrypt(&self, encrypted: &str) -> Option<(Offset, String)> {
         let (key, text) = encrypted.split_once('.')?;
-        let (key, text) = (BASE64.decode(key).ok()?, BASE64.decode(text).ok()?);
+        let key = BASE64.decode(key).ok()?;
+        let text = BASE64.decode(text).ok()?;
         let plain = self.cipher.as_ref()?.decrypt(ANY_PERSON, &key, &text).ok()?;
         let (since, text) = plain.split_first_chunk()?;
         Some((Offset(u64::from_be_bytes(*since)), String::from_utf8_lossy(text).into_owned()))
@@ -187,7 +190,8 @@ fn split_at_encrypted(text: &str) -> Option<(&str, &str, &str)> {
     text.match_indices(MARK).find_map(|(at, _)| {
         let rest = &text[at + MARK.len()..];
         let end = rest.find(|it: char| !it.is_ascii_alphanumeric() && !"+/.".contains(it))?;
-        let (encrypted, after) = (&rest[..end], rest[end..].strip_prefix(']')?);
+        let encrypted = &rest[..end];
+        let after = rest[end..].strip_prefix(']')?;
         let is_encrypted = end <= ENCRYPTED_BYTES_MAX && encrypted.contains('.');
         is_encrypted.then_some((&text[..at], encrypted, after))
     })
@@ -204,7 +208,8 @@ pub(crate) fn shortened(text: &str) -> String {
 
 /// At most `chars_max` characters of `error`. A chain of errors ends with its root cause, so the end is kept too.
 pub(crate) fn without_middle(error: &str, chars_max: usize) -> String {
-    let (chars, end) = (error.chars().count(), chars_max * 2 / 5);
+    let chars = error.chars().count();
+    let end = chars_max * 2 / 5;
     if chars <= chars_max {
         return error.to_owned();
     }

@@ -46,7 +46,8 @@ pub(crate) struct HandlerMetrics {
 impl Metrics {
     pub(crate) fn new(tracer: Option<Arc<NodeTracer>>, texts: FaultTexts) -> Self {
         let mut registry = Registry::with_prefix("catga");
-        let (commands, reruns) = (Family::default(), Family::default());
+        let commands = Family::default();
+        let reruns = Family::default();
         registry.register("commands", "Durable commands answered", commands.clone());
         // From 50 µs, an answer from memory, to 13 s, past the usual deadline.
         let durations = Family::new(|| Histogram::new(exponential_buckets(50e-6, 2.0, 19)));

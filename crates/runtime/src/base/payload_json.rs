@@ -48,7 +48,9 @@ pub fn payload_json_in(format: Option<&str>, payload: &[u8]) -> Value {
 /// Quotes the integers that a [`Value`] would round.
 fn with_wide_integers_quoted(json: &[u8]) -> Vec<u8> {
     let is_numeric = |byte: &u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
-    let (mut quoted, mut is_in_text, mut is_escaped) = (Vec::new(), false, false);
+    let mut quoted = Vec::new();
+    let mut is_in_text = false;
+    let mut is_escaped = false;
     for token in json.chunk_by(|a, b| is_numeric(a) && is_numeric(b)) {
         let is_wide = !is_in_text && str::from_utf8(token).is_ok_and(is_wide_integer);
         let quote: &[u8] = if is_wide { b"\"" } else { b"" };

@@ -53,7 +53,8 @@ impl SearchText {
         let value = value.to_lowercase();
         let is_inner = |it: char| it.is_alphanumeric() && !is_unspaced(it);
         let is_word = |(at, word): (usize, &str)| {
-            let (before, after) = (&value[..at], &value[at + word.len()..]);
+            let before = &value[..at];
+            let after = &value[at + word.len()..];
             // Among a million UUIDs, some have any number of four digits between their hyphens.
             let uuid_from =
                 |back| Uuid::try_parse(value.get(at.checked_sub(back)?..)?.get(..36)?).ok();

@@ -228,13 +228,16 @@ impl CallAnswer {
 
 impl Problem {
     fn new(kind: &str, code: &str, status: u16, detail: String) -> Self {
-        let (title, outcome) = (code.replace(['.', '-', '_'], " "), "not-executed".to_owned());
-        let (r#type, code) = ([kind, code].concat(), code.to_owned());
+        let title = code.replace(['.', '-', '_'], " ");
+        let outcome = "not-executed".to_owned();
+        let r#type = [kind, code].concat();
+        let code = code.to_owned();
         Self { r#type, title, status, detail, code, outcome, ..Self::default() }
     }
 
     fn of(fault: &Fault) -> Self {
-        let (code, detail) = (fault.code().as_str(), fault.message().to_owned());
+        let code = fault.code().as_str();
+        let detail = fault.message().to_owned();
         let mut problem = Self::new(FAULT, code, fault.status(), detail);
         if fault.outcome() == Outcome::Unknown {
             "unknown".clone_into(&mut problem.outcome);

@@ -90,7 +90,8 @@ impl Description {
         let Some(other) = self.messages.iter().find(|it| it.name == *name) else {
             return Some(format!("it does not export `{name}` to this application"));
         };
-        let (oldest, newest) = (other.oldest_version, other.version);
+        let oldest = other.oldest_version;
+        let newest = other.version;
         if (&other.kind, &other.format) != (&own.kind, &own.format) {
             return Some(format!("its `{name}` is a {} in {}", other.kind, other.format));
         }

@@ -19,7 +19,8 @@ fn the_user_of_a_call_crosses_unchanged_and_a_malformed_header_is_named() {
         header::DEADLINE,
     ];
     catga_fuzz::target!(2_000, 256, |input: &[u8]| {
-        let (mut choices, mut context) = (Choices::new(input), Context::default());
+        let mut choices = Choices::new(input);
+        let mut context = Context::default();
         context.principal = choices.flip().then(|| choices.text(20).into());
         context.tenant = choices.flip().then(|| choices.text(20).into());
         context.correlation = choices.flip().then(|| format!("<{}>", choices.text(20)).into());
@@ -52,8 +53,8 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
             partition: 0,
             offset: Offset(choices.number()),
         };
-        let (said, recorded_at) =
-            (choices.one_of(&all).clone(), choices.flip().then_some(position));
+        let said = choices.one_of(&all).clone();
+        let recorded_at = choices.flip().then_some(position);
         let answer = CallAnswer {
             has_side_effects: choices.flip() && !matches!(said, Said::Reply(_)),
             said,
@@ -73,7 +74,8 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
         };
         let mut response = answer.clone().into_response(false, Some(rejected));
         assert_eq!(CallAnswer::read("a.b", response.clone()), Ok(answer));
-        let (status, mut body) = (response.status, response.body.to_vec());
+        let status = response.status;
+        let mut body = response.body.to_vec();
         choices.change(&mut body);
         response.body = body.into();
         let is_reply = matches!(

@@ -10,7 +10,7 @@ use super::{Link, check_resumed, origin};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 const PREFIX: &str = "catga.agenda/import/";
@@ -88,11 +88,12 @@ impl ImportRecord {
 
     /// The application, the offset and the record of each import that any release has had.
     pub(crate) async fn all(journal: &dyn Journal) -> Result<Vec<(String, Offset, Self)>, Fault> {
-        // The journal of another backend may have no agenda, and then lists no records.
+        // The journal of another backend may have no scheduler, and then lists no records.
         if journal.time_ms().is_none() {
             return Ok(Vec::new());
         }
-        let (mut scan, mut all) = (RecordScan::new(journal, PREFIX, ""), Vec::new());
+        let mut scan = RecordScan::new(journal, PREFIX, "");
+        let mut all = Vec::new();
         while let Some(ScannedRecord { name, offset, record }) = scan.next().await? {
             all.push((name, offset, record));
         }
@@ -100,7 +101,8 @@ impl ImportRecord {
     }
 
     pub(crate) fn removal(application: &str, offset: Offset) -> Writes {
-        let (mut writes, key) = (Writes::default(), Self::key(application));
+        let mut writes = Writes::default();
+        let key = Self::key(application);
         writes.require(key.clone(), Some(offset));
         writes.delete(key);
         writes
@@ -120,14 +122,15 @@ impl ImportRecord {
     }
 
     /// As [`of`](Self::of), once the record has an incarnation. It asks the callee for the first one.
-    pub(crate) async fn bound(link: &Link, agenda: &Agenda) -> Result<(Offset, Self), Fault> {
+    pub(crate) async fn bound(link: &Link, scheduler: &Scheduler) -> Result<(Offset, Self), Fault> {
         loop {
-            let (offset, mut record) = Self::of(link, &agenda.commands).await?;
+            let (offset, mut record) = Self::of(link, &scheduler.commands).await?;
             if record.incarnation.is_some() {
                 return Ok((offset, record));
             }
-            let (callee, mut writes) = (link.describe(agenda).await?, Writes::default());
-            for (application, offset, former) in Self::of_former_imports(agenda).await? {
+            let callee = link.describe(scheduler).await?;
+            let mut writes = Writes::default();
+            for (application, offset, former) in Self::of_former_imports(scheduler).await? {
                 // The hand-over has named the application wrongly.
                 if let (None, Some(it)) = (&record.hand_over, former.awaited_hand_over())
                     && origin::has_backup_after(&callee.restored_from, it.position())
@@ -136,12 +139,13 @@ impl ImportRecord {
                     writes = Self::removal(&application, offset);
                 }
             }
-            let common = origin::check((agenda, link), record.hand_over.as_ref(), &callee).await?;
+            let common =
+                origin::check((scheduler, link), record.hand_over.as_ref(), &callee).await?;
             (record.begins_after, record.incarnation) =
                 (common.0, Some(callee.position.incarnation));
             record.hand_over.iter_mut().for_each(|it| _ = it.backup.get_or_insert(0));
             writes.append(record.writes(link, Some(offset)));
-            commit(writes, &agenda.commands).await?;
+            commit(writes, &scheduler.commands).await?;
         }
     }
 
@@ -149,24 +153,25 @@ impl ImportRecord {
     /// [`bound`](Self::bound) for up to `within`.
     pub(crate) async fn known_incarnation(
         link: &Link,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         within: Duration,
     ) -> Result<Option<u64>, Fault> {
-        let node = &agenda.node;
+        let node = &scheduler.node;
         if node.journal.guarantees().survives == Survives::Nothing
             || node.journal.time_ms().is_none()
         {
             return Ok(None);
         }
-        check_resumed(agenda).await?;
+        check_resumed(scheduler).await?;
         if let known @ Some(_) = Self::read(&*node.journal, &link.application).await?.incarnation {
             return Ok(known);
         }
-        let (until, mut refusal) = (node.host.now().saturating_add(within), None);
+        let until = node.host.now().saturating_add(within);
+        let mut refusal = None;
         let bound = async {
             loop {
                 let binding = link.binding.acquire().await;
-                match Self::bound(link, agenda).await {
+                match Self::bound(link, scheduler).await {
                     Ok((_, record)) => return Ok(record.incarnation),
                     Err(fault) if fault.is_retryable() => refusal = Some(fault),
                     Err(fault) => return Err(fault),
@@ -183,10 +188,10 @@ impl ImportRecord {
 
     /// As [`all`](Self::all), without the imports of this release.
     pub(crate) async fn of_former_imports(
-        agenda: &Agenda,
+        scheduler: &Scheduler,
     ) -> Result<Vec<(String, Offset, Self)>, Fault> {
-        let mut all = Self::all(agenda.journal()).await?;
-        all.retain(|(application, ..)| agenda.links.get(application).is_err());
+        let mut all = Self::all(scheduler.journal()).await?;
+        all.retain(|(application, ..)| scheduler.links.get(application).is_err());
         Ok(all)
     }
 
@@ -207,7 +212,8 @@ impl ImportRecord {
 
     /// The same for an import that this release may lack.
     pub(crate) fn writes_of(&self, application: &str, offset: Option<Offset>) -> Writes {
-        let (mut writes, key) = (Writes::default(), Self::key(application));
+        let mut writes = Writes::default();
+        let key = Self::key(application);
         writes.require(key.clone(), offset);
         writes.put(key, encode(self));
         writes

@@ -13,7 +13,7 @@ use super::answer::{CallAnswer, Said};
 use super::{ImportRecord, Link, Repeat, request};
 use crate::command::sends::{CauseOfJob, GotEvents};
 use crate::command::stored::StoredCommand;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// The least time of one attempt.
 const ATTEMPT_TIME: Duration = Duration::from_secs(10);
@@ -90,31 +90,31 @@ pub(crate) fn pause_before_timeout(wait: Duration, left: Duration) -> Duration {
 
 impl RemoteJob {
     /// True if this release lacks the import, and no release has sent the job, as when the move of a module is undone.
-    pub(crate) async fn is_void(&self, agenda: &Agenda) -> Result<bool, Fault> {
-        let journal = agenda.journal();
-        Ok(agenda.links.get(&self.application).is_err()
+    pub(crate) async fn is_void(&self, scheduler: &Scheduler) -> Result<bool, Fault> {
+        let journal = scheduler.journal();
+        Ok(scheduler.links.get(&self.application).is_err()
             && ImportRecord::has_never_answered(journal, &self.application).await?)
     }
 }
 
 impl JobCall {
     /// Makes one attempt. It never fails permanently.
-    pub(crate) async fn attempt(self, agenda: &Agenda) -> Result<JobAnswer, AttemptError> {
+    pub(crate) async fn attempt(self, scheduler: &Scheduler) -> Result<JobAnswer, AttemptError> {
         if self
             .job
-            .is_void(agenda)
+            .is_void(scheduler)
             .await
             .map_err(|fault| AttemptError::Transient(fault.to_string()))?
         {
             return Ok(JobAnswer::Withdrawn(GotEvents::default()));
         }
-        let link = agenda.links.get(&self.job.application).map_err(AttemptError::Transient)?;
-        let age_ms = agenda.node.host.wall_ms().saturating_sub(self.job.since_ms);
+        let link = scheduler.links.get(&self.job.application).map_err(AttemptError::Transient)?;
+        let age_ms = scheduler.node.host.wall_ms().saturating_sub(self.job.since_ms);
         let wait = (Duration::from_millis(age_ms) / 10).min(WAIT_MAX);
         let waits_for_saga = self.waits_for_saga;
-        let texts = &agenda.node.error_texts;
+        let texts = &scheduler.node.error_texts;
         let watch = texts.watch();
-        let answer = self.send(link, agenda).await.unwrap_or_else(CallAnswer::from);
+        let answer = self.send(link, scheduler).await.unwrap_or_else(CallAnswer::from);
         let is_unrecorded_final = Failpoint::UnrecordedRejectionEndsJob.is_active();
         let (result, at) = match (answer.said, answer.recorded_at) {
             (Said::Withdrawn, _) => return Ok(JobAnswer::Withdrawn(answer.got)),
@@ -147,14 +147,14 @@ impl JobCall {
         Ok(JobAnswer::Recorded { result, is_external: answer.is_external, got: answer.got, at })
     }
 
-    async fn send(self, link: &Link, agenda: &Agenda) -> Result<CallAnswer, Fault> {
+    async fn send(self, link: &Link, scheduler: &Scheduler) -> Result<CallAnswer, Fault> {
         let Self { job, origin, command, context, cause, is_withdrawal, waits_for_saga, .. } = self;
-        let (_, record) = ImportRecord::bound(link, agenda).await?;
+        let (_, record) = ImportRecord::bound(link, scheduler).await?;
         if record.begins_after == 0 {
-            link.wait_for_first_read(&agenda.node, ATTEMPT_TIME).await?;
+            link.wait_for_first_read(&scheduler.node, ATTEMPT_TIME).await?;
         }
         let round = match Failpoint::JobKeyOfAttempt.is_active() {
-            true => agenda.node.host.random() as u32,
+            true => scheduler.node.host.random() as u32,
             false => job.round,
         };
         let key = request::key_of(&[&record.secret, origin.as_bytes(), &round.to_le_bytes()]);
@@ -164,7 +164,7 @@ impl JobCall {
         let incarnation = record.incarnation.unwrap_or_default();
         request.headers.set(header::INCARNATION, format_args!("{incarnation:x}"));
         if let Some(cause) = cause {
-            request::set_cause(&mut request, &cause.to_remote(agenda.journal()).await?);
+            request::set_cause(&mut request, &cause.to_remote(scheduler.journal()).await?);
         }
         if let Some(key) = &self.saga_key {
             request.headers.set(header::SAGA_KEY, utf8_percent_encode(key, NON_ALPHANUMERIC));
@@ -182,7 +182,7 @@ impl JobCall {
             true => PROBE_TIME,
             false => ATTEMPT_TIME.max(link.deadline().min(request::DEADLINE_MAX) + FAULT_TIME),
         };
-        Ok(link.call(agenda, request, Repeat::Command, time).await)
+        Ok(link.call(scheduler, request, Repeat::Command, time).await)
     }
 }
 

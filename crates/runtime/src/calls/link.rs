@@ -26,7 +26,7 @@ use super::seen_position::SeenPosition;
 use super::{CallCounts, CallSpan, ShardLink, check_resumed, request};
 use crate::base::context::{NodeContext, last_event};
 use crate::base::race::yield_now;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// How long a callee may be down before new queries stop waiting for it.
 const RESTART_TIME: Duration = Duration::from_secs(5);
@@ -144,17 +144,18 @@ impl Link {
     }
 
     /// Fails if the callee has been down for longer than a restart takes, and still is. Returns what is left of `within`.
-    async fn check_up(&self, agenda: &Agenda, within: Duration) -> Result<Duration, Fault> {
-        let (host, since) = (&agenda.node.host, *self.down_since.lock());
+    async fn check_up(&self, scheduler: &Scheduler, within: Duration) -> Result<Duration, Fault> {
+        let (host, since) = (&scheduler.node.host, *self.down_since.lock());
         if since.is_none_or(|since| host.now() < since + RESTART_TIME) {
             return Ok(within);
         }
-        let (began, mut tried) = (host.now(), 0);
+        let began = host.now();
+        let mut tried = 0;
         let left = |of: Duration| of.saturating_sub(host.now() - began);
         loop {
             let request = request::new((description::NAME, 1), Bytes::new(), &NO_CONTEXT);
             let time = PROBE_TIME.min(within);
-            match self.reply(agenda, request, Repeat::Never, left(time)).await {
+            match self.reply(scheduler, request, Repeat::Never, left(time)).await {
                 Err(_) if self.is_down() && tried + 1 < NODES_TRIED => tried += 1,
                 Err(fault) if self.is_down() => return Err(fault),
                 _ => return Ok(left(within)),
@@ -191,7 +192,8 @@ impl Link {
             return Ok(None);
         }
         for names in self.copied.iter().filter(|_| self.first_read.is_none()) {
-            let (mut after, end) = (Offset::ZERO, journal.applied().get());
+            let mut after = Offset::ZERO;
+            let end = journal.applied().get();
             while after < end {
                 let page = journal.page(after, &Filter::Names(names), 1).await?;
                 if let Some(event) = page.events.first() {
@@ -231,12 +233,12 @@ impl Link {
     /// Asks what the callee exports.
     pub(crate) fn describe<'a>(
         &'a self,
-        agenda: &'a Agenda,
+        scheduler: &'a Scheduler,
     ) -> BoxFuture<'a, Result<Description, Fault>> {
         Box::pin(async move {
             let request = request::new((description::NAME, 1), Bytes::new(), &NO_CONTEXT);
             let repeat = if self.is_down() { Repeat::Never } else { Repeat::Query };
-            let body = self.reply(agenda, request, repeat, PATIENCE * 2).await?;
+            let body = self.reply(scheduler, request, repeat, PATIENCE * 2).await?;
             let described: Description =
                 serde_json::from_slice(&body).map_err(|error| self.unreadable(&error))?;
             self.deadline_ms.store(described.deadline_ms, Ordering::Relaxed);
@@ -247,13 +249,13 @@ impl Link {
     /// The reply to one of Catga's own queries.
     pub(crate) fn reply<'a>(
         &'a self,
-        agenda: &'a Agenda,
+        scheduler: &'a Scheduler,
         request: CallRequest,
         repeat: Repeat,
         within: Duration,
     ) -> BoxFuture<'a, Result<Bytes, Fault>> {
         Box::pin(async move {
-            match self.call(agenda, request, repeat, within).await.said {
+            match self.call(scheduler, request, repeat, within).await.said {
                 Said::Reply(body) => Ok(body),
                 Said::Fault(fault) => Err(fault),
                 other => Err(self.unreadable(&format_args!("it is {other:?}"))),
@@ -270,12 +272,12 @@ impl Link {
     /// proved that.
     pub(crate) async fn call(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         mut request: CallRequest,
         repeat: Repeat,
         within: Duration,
     ) -> CallAnswer {
-        if let Err(fault) = check_resumed(agenda).await {
+        if let Err(fault) = check_resumed(scheduler).await {
             return fault.into();
         }
         // The key of a command shows a wrong address by itself.
@@ -283,9 +285,12 @@ impl Link {
             request.headers.set(header::SHARD, &self.application);
             request.headers.set(header::SHARDS, shard.placement.applications.len());
         }
-        let (node, kind) = (&agenda.node, CallKind::of(&request));
-        let (mut attempts, is_counted) = (Attempts::default(), !request.name.starts_with("catga."));
-        let (_permit, within) = match self.admit(agenda, &request, (kind, repeat, within)).await {
+        let node = &scheduler.node;
+        let kind = CallKind::of(&request);
+        let mut attempts = Attempts::default();
+        let is_counted = !request.name.starts_with("catga.");
+        let (_permit, within) = match self.admit(scheduler, &request, (kind, repeat, within)).await
+        {
             Ok(admitted) => admitted,
             Err(fault) => {
                 self.counts.faulted.inc_by(is_counted.into());
@@ -312,7 +317,7 @@ impl Link {
         let is_in_doubt = attempts.is_in_doubt && repeat == Repeat::Command;
         match answer {
             Some(answer @ CallAnswer { recorded_at: Some(position), .. }) => {
-                self.seen.lock().note(position, &self.application, &agenda.node);
+                self.seen.lock().note(position, &self.application, &scheduler.node);
                 answer
             }
             Some(CallAnswer { said: Said::Fault(fault), postponed, .. }) if is_in_doubt => {
@@ -336,14 +341,15 @@ impl Link {
     /// Waits until `request` may be sent, and returns its permit and the time that is left.
     async fn admit(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         request: &CallRequest,
         (kind, repeat, mut within): (CallKind, Repeat, Duration),
     ) -> Result<(SemaphorePermit<'_>, Duration), Fault> {
         if (kind, repeat) == (CallKind::Direct, Repeat::Query) {
-            within = self.check_up(agenda, within).await?;
+            within = self.check_up(scheduler, within).await?;
         }
-        let permit = self.permits[kind as usize].acquire(&agenda.node, request.body.len(), within);
+        let permit =
+            self.permits[kind as usize].acquire(&scheduler.node, request.body.len(), within);
         permit.await.ok_or_else(|| {
             let message =
                 format!("too many calls wait for `{}`; try again later", self.application);
@@ -353,7 +359,8 @@ impl Link {
 
     pub(super) fn unanswered(&self, last_error: Option<Fault>, is_in_doubt: bool) -> Fault {
         let why = self.transport.problem().or(last_error.map(|it| it.message().to_owned()));
-        let (application, why) = (&self.application, why.as_deref().unwrap_or("no response came"));
+        let application = &self.application;
+        let why = why.as_deref().unwrap_or("no response came");
         match is_in_doubt {
             true => Fault::new(
                 FaultCode::DeadlineInDoubt,

@@ -193,7 +193,8 @@ impl Admission {
             proposed: RecordedAnswer::default(),
             version: command.version,
         };
-        let (id, bytes) = (command.id, command.payload.len());
+        let id = command.id;
+        let bytes = command.payload.len();
         let key = idempotency_key(name, context);
         let mut admitted =
             self.admit_of_peer(key, id, bytes, remaining, Box::new(forwarded)).await?;
@@ -289,7 +290,8 @@ impl Admission {
         if permit.is_err() {
             entry.got_no_permit();
             if self.backlog.is_warning_due(self.node.host.now()) {
-                let (node, in_flight) = (&self.node.name, self.node.limits.in_flight);
+                let node = &self.node.name;
+                let in_flight = self.node.limits.in_flight;
                 tracing::warn!(target: LOG_TARGET, %node, in_flight, "overloaded: commands time out waiting at `limits.in_flight`");
             }
         }

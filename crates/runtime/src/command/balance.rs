@@ -50,7 +50,8 @@ impl Balancer {
     ) -> Self {
         let balance = node.peers.as_ref().zip(own).map(|(peers, own)| {
             let batcher = || RequestBatcher::new(node.host.clone(), peers.clone());
-            let (directory, last_head) = (Directory::new(own), LastHead::default());
+            let directory = Directory::new(own);
+            let last_head = LastHead::default();
             Balance { directory, last_head, heads: batcher(), effects: batcher() }
         });
         Self { node, balance, sends }

@@ -121,7 +121,9 @@ impl CatalogEntry {
 
     /// Reports a `command` that is neither the type of the handler, nor a copy or another version of it.
     pub(crate) fn check_type(&self, node: &NodeContext, command: &EncodedCommand) {
-        let (name, sent, handled) = (&*command.name, command.rust_name, self.rust_name);
+        let name = &*command.name;
+        let sent = command.rust_name;
+        let handled = self.rust_name;
         if sent != handled
             && command.schema == self.schemas.version
             && without_path(sent) != without_path(handled)
@@ -147,7 +149,8 @@ impl Catalog {
     pub(crate) fn add_plain<M: Request>(&mut self, dispatch: impl Dispatch<M>, views: Views) {
         let dispatch = Arc::new(dispatch);
         self.add::<M>(Handler::Plain(Box::new(move |payload, context, offset, job| {
-            let (dispatch, views) = (Arc::clone(&dispatch), views.clone());
+            let dispatch = Arc::clone(&dispatch);
+            let views = views.clone();
             Box::pin(async move {
                 views.reach(offset).await;
                 let message = decode::<M>(&payload).map_err(AttemptError::Permanent)?;

@@ -64,7 +64,8 @@ impl ClockCheck {
         let Some(peers) = &self.node.peers else { return };
         let _turn = self.turn.lock().await;
         while !self.is_wall_confirmed(self.node.host.wall_ms()) {
-            let (at, wall_ms) = (self.node.host.now(), self.node.host.wall_ms());
+            let at = self.node.host.now();
+            let wall_ms = self.node.host.wall_ms();
             let problem = self.compare_clocks(&**peers, wall_ms).await.err();
             if let Some(problem) = problem.as_ref().filter(|_| self.clock_warning().is_none()) {
                 tracing::warn!(target: LOG_TARGET, "{problem}");
@@ -100,7 +101,8 @@ impl ClockCheck {
                 async move { Some((&member.name, wall_clock_of(peers, &member.name).await?)) },
             );
         }
-        let (mut agreeing, mut differing) = (1, Vec::new());
+        let mut agreeing = 1;
+        let mut differing = Vec::new();
         while 2 * agreeing <= others.len() + 1 {
             match answers.next().await {
                 Some(Some((_, ms))) if ms.abs_diff(wall_ms) <= SKEW_MAX_MS => agreeing += 1,

@@ -85,7 +85,7 @@ impl Committer {
         let hashes = command.recorded_hashes();
         effect.payload_hash = hashes.exact;
         // The only job with a digest is the message of an inbox, whose key keeps a hash of it anyway.
-        if self.records_digests() || (command.joined.is_some() && self.node.has(Feature::Agenda)) {
+        if self.records_digests() || (command.joined.is_some() && self.node.has(Feature::Jobs)) {
             effect.digest = hashes.digest;
         }
         effect.at = command.at;

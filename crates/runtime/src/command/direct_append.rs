@@ -74,7 +74,9 @@ impl DirectAppend {
         if context.key.as_deref().is_some_and(|key| key.trim().is_empty()) {
             return Err(Fault::invalid("the key of `append` is blank; give each append its own"));
         }
-        let (stream, node, payload) = (first.stream.clone(), &commands.node, self.payload());
+        let stream = first.stream.clone();
+        let node = &commands.node;
+        let payload = self.payload();
         let exact = payload_hash(&payload);
         let hashes = PayloadHashes { exact, digest: exact.max(1) };
         let mut call = commands.admission.admit_call(NAME, &payload, hashes, context).await?;
@@ -150,10 +152,11 @@ impl DirectAppend {
         context: &Context,
         mut conditions: Vec<Condition>,
     ) -> Result<Offset, Fault> {
-        let (node, first) = (&commands.node, &self.events[0]);
+        let node = &commands.node;
+        let first = &self.events[0];
         let stream = &first.stream;
-        node.wait_for(Feature::Agenda, call.until).await;
-        node.check_agenda()?;
+        node.wait_for(Feature::Jobs, call.until).await;
+        node.check_jobs()?;
         for event in &self.events {
             commands.gate.admit_published(event).await?;
         }

@@ -58,8 +58,10 @@ impl CommandPath {
         commands: &Arc<Commands>,
         metrics: &Metrics,
     ) -> Arc<Self> {
-        let (name, commands) = (versions.name, Arc::clone(commands));
-        let (handled, metrics) = (HandledMark::default(), metrics.handler(name));
+        let name = versions.name;
+        let commands = Arc::clone(commands);
+        let handled = HandledMark::default();
+        let metrics = metrics.handler(name);
         Arc::new(Self { name, commands, views, versions, handled, metrics })
     }
 

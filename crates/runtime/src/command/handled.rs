@@ -30,7 +30,7 @@ impl HandledMark {
         let key = key(command);
         // A replica reads a record at once.
         match futures_util::FutureExt::now_or_never(node.journal.record(&key)) {
-            Some(Ok(None)) if node.has(Feature::Agenda) => {
+            Some(Ok(None)) if node.has(Feature::Jobs) => {
                 effect.records.push(RecordWrite { key, value: Some(Bytes::new()) });
             }
             Some(Ok(None)) => {}

@@ -49,7 +49,9 @@ impl MessageIds {
         node: Arc<NodeContext>,
         forwarder: Arc<Forwarder>,
     ) -> Result<Self, Fault> {
-        let (host, journal, wait) = (&*node.host, &*node.journal, node.limits.start_wait);
+        let host = &*node.host;
+        let journal = &*node.journal;
+        let wait = node.limits.start_wait;
         let session = match open_session(
             host,
             journal,
@@ -156,7 +158,8 @@ impl MessageIds {
                      process of it was committed late; opening another"
                 );
             }
-            let (host, journal) = (&*self.node.host, &*self.node.journal);
+            let host = &*self.node.host;
+            let journal = &*self.node.journal;
             let wait = self.node.limits.start_wait;
             match open_session(
                 host,

@@ -51,7 +51,8 @@ impl PeerEffects {
         }
         call.term = Some(term);
         let streams = decided_streams(&effect);
-        let (now, mut permits) = (commands.node.host.now(), Vec::new());
+        let now = commands.node.host.now();
+        let mut permits = Vec::new();
         for (condition, stream) in &streams {
             let reserved = self.reservations.check(stream, from, now);
             let permit =
@@ -90,7 +91,8 @@ impl PeerEffects {
             (Verdict::Conflict { .. }, OnConflict::ToLeader) => Some(commands.node.name.clone()),
             (Verdict::Conflict { condition, .. }, OnConflict::ToPeer) => {
                 let failed = streams.iter().find(|(index, _)| *index == condition);
-                let (now, stream) = (commands.node.host.now(), failed.or(streams.first()));
+                let now = commands.node.host.now();
+                let stream = failed.or(streams.first());
                 stream.and_then(|(_, stream)| self.reservations.reserve(stream, from, now))
             }
             _ => None,
@@ -105,7 +107,8 @@ impl PeerEffects {
         remaining: Duration,
     ) -> ForwardResponse {
         let commands = &*self.commands;
-        let (id, bytes) = (effect.id, effect.events.iter().map(|event| event.payload.len()).sum());
+        let id = effect.id;
+        let bytes = effect.events.iter().map(|event| event.payload.len()).sum();
         let mut call = match commands
             .admission
             .admit_of_peer(None, id, bytes, remaining, Box::default())
@@ -121,7 +124,8 @@ impl PeerEffects {
         commands.releases.add_tags(&mut effect.events);
         match commands.committer.append_locally(&mut call, effect).await {
             Ok(offset) => {
-                let (refused, payload) = (false, Bytes::new());
+                let refused = false;
+                let payload = Bytes::new();
                 let outcome = RecordedOutcome {
                     message_id: id,
                     refused,

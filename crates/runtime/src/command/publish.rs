@@ -53,9 +53,9 @@ impl Commands {
                     return Err(Fault::stream_absent(&stream));
                 }
             }
-            // No stream can end before the engine has the agenda.
+            // No stream can end before the engine has the scheduler.
             let conditions =
-                Vec::from_iter(self.node.has(Feature::Agenda).then(|| not_ended(&stream)));
+                Vec::from_iter(self.node.has(Feature::Jobs).then(|| not_ended(&stream)));
             match self.append_on(event, Vec::new(), conditions).await {
                 Err(fault) if fault.code() == FaultCode::Contention => {
                     Err(Fault::stream_ended(&stream))
@@ -95,7 +95,8 @@ impl Commands {
         writes: Writes,
         context: &Context,
     ) -> Result<Offset, Fault> {
-        let (stream, tenant) = (&writes.events[0].stream, context.tenant.as_deref());
+        let stream = &writes.events[0].stream;
+        let tenant = context.tenant.as_deref();
         if let Some(absent) = self.streams.tenants.admit(stream, tenant).await? {
             let mut first = writes.clone();
             first.conditions.push(absent);
@@ -132,8 +133,8 @@ impl Commands {
     pub(crate) async fn request_effect(&self, writes: Writes) -> Result<Offset, Fault> {
         let mut call =
             self.admission.admit("a request", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
-        self.node.wait_for(Feature::Agenda, call.until).await;
-        self.node.check_agenda()?;
+        self.node.wait_for(Feature::Jobs, call.until).await;
+        self.node.check_jobs()?;
         self.committer.append_writes(&mut call, writes, &NO_CONTEXT).await
     }
 }

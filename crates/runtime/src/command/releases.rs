@@ -22,7 +22,7 @@ mod variant_probe;
 mod fuzz;
 
 pub(crate) use self::gate::ReleaseGate;
-pub(crate) use self::name_collisions::Namesakes;
+pub(crate) use self::name_collisions::NameCollisions;
 pub(crate) use self::registrations::is_registration;
 pub(crate) use self::schema::{EventSchemas, Release};
 
@@ -45,7 +45,7 @@ pub(crate) struct Releases {
     node: Arc<NodeContext>,
     pub(crate) own: Release,
     /// Set before the readers start.
-    pub(crate) namesakes: OnceLock<Namesakes>,
+    pub(crate) name_collisions: OnceLock<NameCollisions>,
     /// None without peers: no other node then writes a registration.
     registrations: Option<Registrations>,
     /// Lets one task write a registration for all waiting tasks.
@@ -71,7 +71,8 @@ struct ReleasesState {
 
 impl Releases {
     pub(crate) async fn open(node: Arc<NodeContext>, own: Release) -> Result<Self, Fault> {
-        let (journal, has_peers) = (&*node.journal, node.peers.is_some());
+        let journal = &*node.journal;
+        let has_peers = node.peers.is_some();
         // A journal without journal time does not support range reads of records.
         let can_register = journal.time_ms().is_some();
         let registrations = (has_peers && can_register).then(|| Registrations::new(journal));
@@ -79,7 +80,7 @@ impl Releases {
         let this = Self {
             node,
             own,
-            namesakes: OnceLock::new(),
+            name_collisions: OnceLock::new(),
             registrations,
             registering: ().into(),
             has_unregistered: has_unregistered.into(),
@@ -98,21 +99,21 @@ impl Releases {
     }
 
     /// Takes the event types of a node that starts at the offset `now`.
-    pub(crate) fn start(&self, mut namesakes: Namesakes, now: Offset) {
-        namesakes.renamed_fields.started = now;
-        self.namesakes.get_or_init(|| namesakes);
+    pub(crate) fn start(&self, mut name_collisions: NameCollisions, now: Offset) {
+        name_collisions.renamed_fields.started = now;
+        self.name_collisions.get_or_init(|| name_collisions);
     }
 
     /// Gives the events of a peer the tags that only this release has.
     pub(crate) fn add_tags(&self, events: &mut [NewEvent]) {
-        if let Some(types) = self.namesakes.get() {
+        if let Some(types) = self.name_collisions.get() {
             added_tags::add_missing(&self.node, types, events);
         }
     }
 
     /// True if `offset` was recorded before this node started, so possibly by another release.
     pub(crate) fn is_before_start(&self, offset: Offset) -> bool {
-        self.namesakes.get().is_some_and(|it| offset <= it.renamed_fields.started)
+        self.name_collisions.get().is_some_and(|it| offset <= it.renamed_fields.started)
     }
 
     /// The fault of this node, once the journal has a schema that this release cannot read.
@@ -146,10 +147,10 @@ impl Releases {
         limit: usize,
     ) -> Result<Page, Fault> {
         let page = journal.page(after, filter, limit).await?;
-        if let (Filter::Names(_), Some(namesakes)) = (filter, self.namesakes.get()) {
-            namesakes.check(&page.events);
+        if let (Filter::Names(_), Some(name_collisions)) = (filter, self.name_collisions.get()) {
+            name_collisions.check(&page.events);
             if self.node.peers.is_some() {
-                added_tags::note_missing(&self.node, namesakes, &page.events);
+                added_tags::note_missing(&self.node, name_collisions, &page.events);
             }
         }
         // A registration is in an earlier entry than its events, so its watch has been notified.

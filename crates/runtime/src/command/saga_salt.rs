@@ -35,7 +35,8 @@ impl SagaSalt {
 
     /// Records the chosen salt or a random one, unless another leader has been first.
     pub(crate) fn writes(&self, host: &dyn Host) -> Writes {
-        let (mut writes, key) = (Writes::default(), StreamName::from_stored(KEY));
+        let mut writes = Writes::default();
+        let key = StreamName::from_stored(KEY);
         writes.require(key.clone(), None);
         writes.put(key, encode(&self.0.get().copied().unwrap_or_else(|| host.random())));
         writes

@@ -63,7 +63,8 @@ impl CommandSchemas {
         other: &[u8],
         order: fn(PayloadOrder) -> u64,
     ) -> Result<bool, String> {
-        let (payload, digest) = (self.payload_of(stored)?, (self.digest)(other));
+        let payload = self.payload_of(stored)?;
+        let digest = (self.digest)(other);
         let has_digest = |payload: &[u8]| (self.digest)(payload) == digest;
         let order = |payload: &[u8]| (self.order)(payload).map_or(0, order);
         Ok((has_digest(&payload)

@@ -202,7 +202,7 @@ impl Source for Streams {
                 return Ok(AggregateSlice { state: Some(state), later, next: None });
             }
             self.node.copied.check_own(stream)?;
-            let types = self.releases.namesakes.get();
+            let types = self.releases.name_collisions.get();
             if let Some(check) = types.and_then(|it| it.move_check(aggregate.id, aggregate.events))
             {
                 // Damage in other streams must not fail this load.
@@ -215,10 +215,10 @@ impl Source for Streams {
             }
             let slice = self.read_page(stream, Offset::ZERO).await?;
             if !slice.later.events.is_empty()
-                && let Some(namesakes) = types
+                && let Some(name_collisions) = types
             {
-                namesakes.add_folded(aggregate.id, aggregate.events);
-                namesakes.check_fields(&slice.later.events);
+                name_collisions.add_folded(aggregate.id, aggregate.events);
+                name_collisions.check_fields(&slice.later.events);
             }
             if slice.next.is_some() {
                 // No state of an ended stream is cached, so each load would fold all of it.
@@ -236,8 +236,8 @@ impl Source for Streams {
         Box::pin(async move {
             yield_now().await;
             let slice = self.read_page(stream, after).await?;
-            if let Some(namesakes) = self.releases.namesakes.get() {
-                namesakes.check_fields(&slice.later.events);
+            if let Some(name_collisions) = self.releases.name_collisions.get() {
+                name_collisions.check_fields(&slice.later.events);
             }
             Ok(slice)
         })
@@ -250,8 +250,8 @@ impl Source for Streams {
     }
 
     fn note_appended(&self, event: EventIdentity) {
-        if let Some(namesakes) = self.releases.namesakes.get() {
-            namesakes.twins.add(event);
+        if let Some(name_collisions) = self.releases.name_collisions.get() {
+            name_collisions.twins.add(event);
         }
     }
 

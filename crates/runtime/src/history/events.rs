@@ -63,7 +63,8 @@ pub struct EventPage {
 
 impl Events {
     pub(crate) fn all(node: Arc<dyn Running>) -> Self {
-        let (selection, tenant) = (Selection::default(), Context::current().tenant);
+        let selection = Selection::default();
+        let tenant = Context::current().tenant;
         Self { node, selection, after: None, before: None, is_back: false, tenant }
     }
 
@@ -175,7 +176,8 @@ impl Events {
     }
 
     async fn read_page(&self, limit: usize) -> Result<EventPage, Fault> {
-        let (journal, host) = (&*self.context().journal, &self.context().host);
+        let journal = &*self.context().journal;
+        let host = &self.context().host;
         let limit = limit.clamp(1, PAGE_EVENTS);
         let (mut low, mut high) = self.range(journal)?;
         if self.is_back && self.before.is_some_and(|before| before.offset_upto() > high) {
@@ -192,7 +194,9 @@ impl Events {
         let bound = if self.is_back { self.before } else { self.after };
         let mut next = bound.unwrap_or_else(|| self.context().position(at).into());
         let is_end = |at: Offset| if self.is_back { at <= low.next() } else { at >= high };
-        let (mut events, mut bytes, mut read) = (Vec::<RecordedEvent>::new(), 0, limit);
+        let mut events = Vec::<RecordedEvent>::new();
+        let mut bytes = 0;
+        let mut read = limit;
         let search = self.selection.search();
         // A stream is read by its links. Summaries help only to pass the old part of a long stream.
         let mut skips = self.selection.stream.is_none();
@@ -276,8 +280,9 @@ impl Events {
 
     /// Reports the events after `low` that an earlier release has recorded without a selected tag.
     async fn check_tags(&self, low: Offset) {
-        let (commands, selection) = (self.node.commands(), &self.selection);
-        let Some(types) = commands.releases.namesakes.get() else { return };
+        let commands = self.node.commands();
+        let selection = &self.selection;
+        let Some(types) = commands.releases.name_collisions.get() else { return };
         let wants =
             |it: &RecordedEvent| it.meta.position.offset > low && selection.has_apart_from_tags(it);
         for tag in &selection.tags {

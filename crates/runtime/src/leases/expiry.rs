@@ -13,7 +13,7 @@ use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::commit::Writes;
 use crate::command::leases::{self, LeaseRecord};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::scheduler::restore::RESUMED;
 use crate::{Finding, FindingCode};
@@ -30,15 +30,16 @@ const USUAL_TIME_MAX: Duration = Duration::from_mins(10);
 type Holders = VecMap<u64, (Offset, Duration)>;
 
 /// Never ends. This node had applied `started_at` before it could hold a lease.
-pub(super) async fn run(agenda: &Agenda, started_at: Offset) {
-    let node = &agenda.node;
+pub(super) async fn run(scheduler: &Scheduler, started_at: Offset) {
+    let node = &scheduler.node;
     if node.journal.time_ms().is_none() {
         return;
     }
     let [renewals, resumed] = [holder::PREFIX, RESUMED].map(|key| node.journal.watch_records(key));
-    let (mut holders, mut work) = (Holders::new(), None);
+    let mut holders = Holders::new();
+    let mut work = None;
     loop {
-        if let Err(fault) = Box::pin(round(agenda, started_at, &mut holders)).await {
+        if let Err(fault) = Box::pin(round(scheduler, started_at, &mut holders)).await {
             let begin = || node.supervisor.work(WorkKind::Task, "expiry of leases");
             let longest = (node.limits.lease_time / 30).max(SCAN_PAUSE);
             node.host.sleep(work.get_or_insert_with(begin).failed(&fault).min(longest)).await;
@@ -62,13 +63,17 @@ pub(super) async fn run(agenda: &Agenda, started_at: Offset) {
     }
 }
 
-async fn round(agenda: &Agenda, started_at: Offset, holders: &mut Holders) -> Result<(), Fault> {
-    let node = &agenda.node;
-    let (mut scan, mut found) =
-        (RecordScan::new(&*node.journal, holder::PREFIX, ""), Holders::new());
+async fn round(
+    scheduler: &Scheduler,
+    started_at: Offset,
+    holders: &mut Holders,
+) -> Result<(), Fault> {
+    let node = &scheduler.node;
+    let mut scan = RecordScan::new(&*node.journal, holder::PREFIX, "");
+    let mut found = Holders::new();
     while let Some(ScannedRecord { offset, record, .. }) = scan.next::<HolderRecord>().await? {
         let is_of_backup = record.incarnation != node.journal.incarnation();
-        if is_of_backup && agenda.awaits_resume().await? {
+        if is_of_backup && scheduler.awaits_resume().await? {
             continue;
         }
         // A node without peers has locked its directory, so its former process has ended.
@@ -83,7 +88,7 @@ async fn round(agenda: &Agenda, started_at: Offset, holders: &mut Holders) -> Re
     *holders = found;
     for (&id, &(offset, at)) in &*holders {
         if at <= node.host.now() {
-            expire(agenda, id, offset).await?;
+            expire(scheduler, id, offset).await?;
         }
     }
     Ok(())
@@ -99,12 +104,13 @@ fn too_long(time: Duration) -> Finding {
 }
 
 /// Deletes the holder and its leases, unless it has renewed them. They do not change without its record.
-async fn expire(agenda: &Agenda, holder: u64, offset: Offset) -> Result<(), Fault> {
-    let (mut writes, mut of_node) = (Writes::default(), String::new());
+async fn expire(scheduler: &Scheduler, holder: u64, offset: Offset) -> Result<(), Fault> {
+    let mut writes = Writes::default();
+    let mut of_node = String::new();
     if !Failpoint::ExpiryWithoutCondition.is_active() {
         writes.require(HolderRecord::key(holder), Some(offset));
     }
-    let mut scan = RecordScan::new(agenda.journal(), leases::PREFIX, "");
+    let mut scan = RecordScan::new(scheduler.journal(), leases::PREFIX, "");
     while let Some(ScannedRecord { name, record, .. }) = scan.next::<LeaseRecord>().await? {
         if record.holder == holder {
             writes.delete(LeaseRecord::key(&name));
@@ -113,7 +119,7 @@ async fn expire(agenda: &Agenda, holder: u64, offset: Offset) -> Result<(), Faul
     }
     let leases = writes.records.len();
     writes.delete(HolderRecord::key(holder));
-    match agenda.commands.request_writes(writes).await {
+    match scheduler.commands.request_writes(writes).await {
         Ok(()) => {
             tracing::info!(target: LOG_TARGET, node = of_node, leases, "the leases of a process have expired")
         }

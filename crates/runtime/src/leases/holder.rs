@@ -24,7 +24,7 @@ use crate::base::supervisor::WorkKind;
 use crate::command::commit::Writes;
 use crate::command::leases::{self, LeaseRecord};
 use crate::command::stored::{encode, read};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 pub(super) const PREFIX: &str = "catga.agenda/holder/";
 
@@ -53,7 +53,7 @@ impl HolderRecord {
 }
 
 struct Holder<'a> {
-    agenda: &'a Agenda,
+    scheduler: &'a Scheduler,
     node: &'a NodeContext,
     table: &'a Arc<Table>,
     id: u64,
@@ -82,13 +82,13 @@ enum Step {
 }
 
 /// Never ends.
-pub(super) async fn run(agenda: &Agenda, table: &Arc<Table>) {
+pub(super) async fn run(scheduler: &Scheduler, table: &Arc<Table>) {
     table.changed.notified().await;
-    let node = &*agenda.node;
+    let node = &*scheduler.node;
     let work = node.supervisor.work(WorkKind::Task, "leases");
     let records = node.journal.watch_records(leases::PREFIX);
     let mut holder = Holder {
-        agenda,
+        scheduler,
         node,
         table,
         id: node.host.random(),
@@ -124,7 +124,8 @@ impl Holder<'_> {
     }
 
     async fn wait(&self, records: &RecordWatch, until: Option<Duration>) {
-        let (host, journal) = (&*self.node.host, &*self.node.journal);
+        let host = &*self.node.host;
+        let journal = &*self.node.journal;
         let caught_up = async {
             match self.recorded.filter(|_| !self.is_current()) {
                 Some(offset) if journal.applied().reach(offset).await => {}
@@ -155,7 +156,8 @@ impl Holder<'_> {
         let is_due = renewal.is_some_and(|at| at <= host.now());
         let ended = if is_current { ended } else { Vec::new() };
         let mut writes = Writes::default();
-        let (mut free, mut next_try) = (Vec::new(), None);
+        let mut free = Vec::new();
+        let mut next_try = None;
         if is_current {
             self.release(&ended, &mut writes).await?;
             (free, next_try) = self.free_names(wanted).await?;
@@ -201,7 +203,7 @@ impl Holder<'_> {
 
     /// A restored journal may be a copy for tests, which must run no singleton.
     async fn check_resumed(&mut self) -> Result<(), Fault> {
-        self.is_resumed = self.is_resumed || !self.agenda.awaits_resume().await?;
+        self.is_resumed = self.is_resumed || !self.scheduler.awaits_resume().await?;
         let message = "the journal was restored from a backup, and grants no lease until `resume`";
         self.is_resumed
             .then_some(())
@@ -247,7 +249,9 @@ impl Holder<'_> {
         &mut self,
         wanted: Vec<Arc<str>>,
     ) -> Result<(Vec<Arc<str>>, Option<Duration>), Fault> {
-        let (host, mut free, mut later) = (&*self.node.host, Vec::new(), Vec::new());
+        let host = &*self.node.host;
+        let mut free = Vec::new();
+        let mut later = Vec::new();
         for name in wanted {
             match self.holder_of(&name).await? {
                 None => match self.turns.next_try(&name, host) {
@@ -281,7 +285,7 @@ impl Holder<'_> {
     async fn take(&self, names: &[Arc<str>], writes: &mut Writes) -> Result<LeaseRecord, Fault> {
         let record = LeaseRecord {
             holder: self.id,
-            token_base: tokens::base(self.agenda, self.table.margin(), writes).await?,
+            token_base: tokens::base(self.scheduler, self.table.margin(), writes).await?,
             node: self.node.name.to_string(),
             since_ms: self.node.host.wall_ms(),
         };
@@ -299,7 +303,8 @@ impl Holder<'_> {
         taken: &[Arc<str>],
         stays: bool,
     ) -> Result<Option<Offset>, Fault> {
-        let (node, key) = (self.node, HolderRecord::key(self.id));
+        let node = self.node;
+        let key = HolderRecord::key(self.id);
         if !Failpoint::RenewalWithoutCondition.is_active() {
             writes.require(key.clone(), self.recorded);
         }
@@ -315,7 +320,7 @@ impl Holder<'_> {
             false => writes.delete(key),
         }
         let sent_at = node.host.now();
-        let fault = match self.agenda.commands.request_effect(writes).await {
+        let fault = match self.scheduler.commands.request_effect(writes).await {
             Ok(offset) => {
                 let counts_from_response = Failpoint::LeaseCountsFromResponse.is_active();
                 self.renewed_at = if counts_from_response { node.host.now() } else { sent_at };

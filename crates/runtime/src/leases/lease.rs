@@ -66,7 +66,8 @@ impl Lease {
     /// # Cancel safety
     /// Cancel safe.
     pub async fn lost(&self) {
-        let (grant, host) = (&self.0.grant, &*self.0.table.host);
+        let grant = &self.0.grant;
+        let host = &*self.0.table.host;
         while let Some(left) = grant.time_left(host) {
             let _ = timeout(host, left, grant.revoked.reach(SIGNALLED)).await;
         }

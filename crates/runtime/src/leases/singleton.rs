@@ -65,13 +65,16 @@ impl Singleton {
 
     /// Starts the task that runs it until the node drains.
     pub(crate) fn spawn(self, node: &Node) -> Task {
-        let (context, streak) = (node.0.context.clone(), Arc::<Mutex<Streak>>::default());
-        let (name, host, watched) =
-            (self.name.clone(), context.host.clone(), Arc::downgrade(&streak));
+        let context = node.0.context.clone();
+        let streak = Arc::<Mutex<Streak>>::default();
+        let name = self.name.clone();
+        let host = context.host.clone();
+        let watched = Arc::downgrade(&streak);
         node.register_check(move || {
             Some(Vec::from_iter(watched.upgrade()?.lock().finding(&name, host.now())))
         });
-        let (agenda, leases) = (node.0.agenda.clone(), node.0.leases.clone());
+        let scheduler = node.0.scheduler.clone();
+        let leases = node.0.leases.clone();
         let weak = Arc::downgrade(&node.0);
         let runs = async move {
             let mut short_runs = 0_u32;
@@ -89,8 +92,10 @@ impl Singleton {
                 context.host.sleep(pause).await;
             }
         };
-        node.host()
-            .spawn("singleton", Box::pin(async move { _ = unless(agenda.draining(), runs).await }))
+        node.host().spawn(
+            "singleton",
+            Box::pin(async move { _ = unless(scheduler.draining(), runs).await }),
+        )
     }
 
     /// Waits for the lease and runs the task. Returns why it has ended, and after how long; none if the node stops.
@@ -104,7 +109,8 @@ impl Singleton {
             Err(fault) if fault.code() == FaultCode::ShuttingDown => return None,
             Err(fault) => return Some((fault.to_string(), Duration::ZERO)),
         };
-        let (node, RevokeOnDrop(held)) = (Node(node.upgrade()?), &lease);
+        let node = Node(node.upgrade()?);
+        let RevokeOnDrop(held) = &lease;
         tracing::info!(target: LOG_TARGET,
             singleton = self.name,
             token = held.token(),

@@ -12,7 +12,7 @@ use prost::Message;
 
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 const KEY: &str = "catga.agenda/token-base";
 
@@ -32,12 +32,14 @@ struct BaseRecord {
 
 /// The base for the grants in `writes`, to which it adds its condition. It delays a renewal by `patience` at most.
 pub(super) async fn base(
-    agenda: &Agenda,
+    scheduler: &Scheduler,
     patience: Duration,
     writes: &mut Writes,
 ) -> Result<u64, Fault> {
-    let (node, clock) = (&agenda.node, &agenda.commands.clock);
-    let (key, incarnation) = (StreamName::from_stored(KEY), node.journal.incarnation());
+    let node = &scheduler.node;
+    let clock = &scheduler.commands.clock;
+    let key = StreamName::from_stored(KEY);
+    let incarnation = node.journal.incarnation();
     let recorded = read::<BaseRecord>(&*node.journal, &key).await?;
     writes.require(key.clone(), recorded.map(|(offset, _)| offset));
     let former = recorded.map_or(0, |(_, it)| it.base);

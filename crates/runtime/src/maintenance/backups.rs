@@ -105,7 +105,8 @@ impl BackupMaker {
                 Ok((into, head)) => self.views.clone().back_up(into, head),
                 Err(error) => Box::pin(std::future::ready(Err(error))),
             };
-            let (maker, (result, receiver)) = (Arc::downgrade(self), oneshot::channel());
+            let maker = Arc::downgrade(self);
+            let (result, receiver) = oneshot::channel();
             // Spawned, so that the metrics count the backup even if the caller drops this future.
             let task = async move {
                 let made = backup.await;

@@ -15,7 +15,8 @@ use crate::subscribers::oldest_dead_letter;
 
 /// The age of the oldest dead letter, send or open saga. They are read in the order in which one becomes the next.
 pub(crate) async fn open_for(node: &NodeContext) -> Result<Duration, Fault> {
-    let (journal, now_ms) = (node.current_journal().await?, node.host.wall_ms());
+    let journal = node.current_journal().await?;
+    let now_ms = node.host.wall_ms();
     let mut oldest = oldest_dead_letter(journal).await?;
     let mut scan = RecordScan::new(journal, sends::PREFIX, "");
     while let Some(send) = scan.next::<SendRecord>().await? {

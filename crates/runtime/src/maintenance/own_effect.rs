@@ -10,7 +10,8 @@ pub(crate) async fn commit(
     Writes { events, records, conditions }: Writes,
     directive: Option<Directive>,
 ) -> Result<Verdict, Fault> {
-    let (at, context) = (Timestamp::from_millis(commands.node.host.wall_ms()), &NO_CONTEXT);
+    let at = Timestamp::from_millis(commands.node.host.wall_ms());
+    let context = &NO_CONTEXT;
     let effect =
         InternalEffect { at, context, events, records, conditions, directive, cause: None };
     commands.committer.commit_internal(effect).await.1

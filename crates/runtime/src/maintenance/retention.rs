@@ -27,7 +27,7 @@ use crate::FindingCode;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::streams::retention_queue::{QUEUES, RetentionQueue};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::views::copies::ViewCopies;
 
 /// The pause after a check that found nothing due. It limits the rate of checks, since every saga adds an entry.
@@ -44,7 +44,7 @@ const HELD_FOR_COPIES_MAX: u32 = 500_000;
 
 /// The task that forgets events. It runs on every node.
 pub(crate) struct Retention {
-    pub(crate) agenda: Arc<Agenda>,
+    pub(crate) scheduler: Arc<Scheduler>,
     pub(crate) readers: Readers,
     pub(crate) view_copies: Arc<ViewCopies>,
 }
@@ -64,26 +64,28 @@ struct Demand {
 impl Retention {
     /// Runs until the node drains.
     pub(crate) async fn run(self) {
-        let agenda = &self.agenda;
-        if agenda.node.journal.time_ms().is_some() {
+        let scheduler = &self.scheduler;
+        if scheduler.node.journal.time_ms().is_some() {
             let task = (WorkKind::Task, "retention");
-            unless(agenda.draining(), agenda.supervise(task, || self.run_rounds())).await;
+            unless(scheduler.draining(), scheduler.supervise(task, || self.run_rounds())).await;
         }
     }
 
     /// Runs until the journal fails, or a snapshot cannot be removed.
     async fn run_rounds(&self) -> Result<(), Fault> {
-        let commands = &*self.agenda.commands;
-        let (host, journal) = (&commands.node.host, &commands.node.journal);
-        let (entries, reports) = (journal.watch_records(QUEUES), journal.watch_records(REPORTS));
-        let (mut queues, interval) =
-            (RetentionQueues::new(&**journal), commands.node.limits.forget_interval);
+        let commands = &*self.scheduler.commands;
+        let host = &commands.node.host;
+        let journal = &commands.node.journal;
+        let entries = journal.watch_records(QUEUES);
+        let reports = journal.watch_records(REPORTS);
+        let mut queues = RetentionQueues::new(&**journal);
+        let interval = commands.node.limits.forget_interval;
         if let Some(snapshots) = commands.streams.snapshots.get() {
             snapshots.sweep(&commands.node).await?;
         }
         loop {
             let wait = queues.next_due(commands).await?;
-            self.agenda.waits_to_forget.store(wait.is_some(), Ordering::Relaxed);
+            self.scheduler.waits_to_forget.store(wait.is_some(), Ordering::Relaxed);
             if wait != Some(Duration::ZERO) {
                 commands.node.findings.clear(FindingCode::ForgettingOverdue);
                 match wait {
@@ -109,8 +111,8 @@ impl Retention {
             let held = if commands.node.runs_here() {
                 let mut held = self.forget(&queues, &progress).await?;
                 // The other members begin their rounds at the same time.
-                let (mut has_time, until) =
-                    (commands.node.peers.is_some(), host.now().saturating_add(interval));
+                let mut has_time = commands.node.peers.is_some();
+                let until = host.now().saturating_add(interval);
                 while has_time && held > 0 {
                     has_time = commands.node.deadlines.by(until, reports.changed()).await.is_ok();
                     held = self.forget(&queues, &progress).await?;
@@ -127,7 +129,7 @@ impl Retention {
 
     /// Reads the due entries, and evicts the cached states of their streams.
     async fn demand(&self, queues: &RetentionQueues) -> Result<Demand, Fault> {
-        let commands = &*self.agenda.commands;
+        let commands = &*self.scheduler.commands;
         let mut demand = Demand { at_ms: commands.balancer.journal_time_ms(), ..Demand::default() };
         let mut entries = queues.due(commands, demand.at_ms);
         while let Some(entry) = entries.next().await? {

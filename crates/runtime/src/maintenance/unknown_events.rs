@@ -19,7 +19,7 @@ use crate::base::named_files::NamedFiles;
 use crate::base::race::yield_now;
 use crate::base::stamp::stamp;
 use crate::command::Commands;
-use crate::command::releases::Namesakes;
+use crate::command::releases::NameCollisions;
 use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::unknown_events";
@@ -60,7 +60,7 @@ pub(crate) fn search(
     bookmarks: Option<NamedFiles>,
 ) -> BoxFuture<'static, Option<Task>> {
     Box::pin(async move {
-        let types = commands.releases.namesakes.get().filter(|it| it.has_aggregates())?;
+        let types = commands.releases.name_collisions.get().filter(|it| it.has_aggregates())?;
         let end = commands.node.journal.applied().get();
         let mut search = Search {
             commands: commands.clone(),
@@ -87,8 +87,9 @@ impl Search {
     /// Blocks.
     async fn finish(mut self, bookmarks: Option<NamedFiles>) {
         let commands = self.commands.clone();
-        let Some(types) = commands.releases.namesakes.get() else { return };
-        let (host, journal) = (&commands.node.host, &*commands.node.journal);
+        let Some(types) = commands.releases.name_collisions.get() else { return };
+        let host = &commands.node.host;
+        let journal = &*commands.node.journal;
         // One executable may declare other types at each start.
         let bookmark = bookmarks.and_then(|files| {
             Some(Bookmark { files, reader: host.executable_hash()? ^ types.declared_hash() })
@@ -112,7 +113,7 @@ impl Search {
         }
     }
 
-    async fn read_to_end(&mut self, types: &Namesakes, bookmark: Option<&Bookmark>) {
+    async fn read_to_end(&mut self, types: &NameCollisions, bookmark: Option<&Bookmark>) {
         let mut reads = 0_u64;
         while self.upto < self.end {
             self.read_page(types).await;
@@ -131,7 +132,7 @@ impl Search {
         }
     }
 
-    async fn read_page(&mut self, types: &Namesakes) {
+    async fn read_page(&mut self, types: &NameCollisions) {
         let node = &self.commands.node;
         let page = match node.journal.page(self.upto, &Filter::All, PAGE).await {
             Ok(page) => page,
@@ -159,7 +160,8 @@ impl Search {
 }
 
 fn finding(event: &RecordedEvent) -> Finding {
-    let (name, category) = (&event.name, event.meta.stream.category());
+    let name = &event.name;
+    let category = event.meta.stream.category();
     let message = format!(
         "the streams `{category}` have the event `{name}` version {}, such as at {}, and their aggregate does not \
          fold it, so views skip it and loads fail; if it was renamed, declare a past schema with that name; \

@@ -93,7 +93,8 @@ impl Default for Builder {
 
 impl<B, E: Layer, H: Layer> Builder<B, E, H> {
     fn with_service<S: Service>(mut self, make: MakeService<S>) -> Self {
-        let (edge, handlers) = (self.edge.clone(), self.handlers.clone());
+        let edge = self.edge.clone();
+        let handlers = self.handlers.clone();
         self.options.unused_layers.add_service();
         self.steps.push(Box::new(move |assembly| assembly.add_service(make, edge, handlers)));
         self

@@ -151,7 +151,8 @@ impl<'n> Trails<'n> {
         let (owner, command) = scope.unzip();
         let mut callers = [owner, effect.metadata.principal.as_deref()].into_iter().flatten();
         let application = callers.find_map(|it| it.strip_prefix(APPLICATION_PREFIX));
-        let (command, application) = (command.map(str::to_owned), application.map(str::to_owned));
+        let command = command.map(str::to_owned);
+        let application = application.map(str::to_owned);
         let is_call = application.is_some() || owner == Some(OWNER);
         Ok(match is_call && effect.metadata.causation.is_none() {
             true => Actor::Call { command, application },
@@ -165,7 +166,7 @@ impl<'n> Trails<'n> {
         event: &RecordedEvent,
         command: Option<&str>,
     ) -> (Option<Offset>, Option<&'static str>) {
-        sagas::result_in(event, command, &self.0.0.agenda.catalog).unwrap_or_default()
+        sagas::result_in(event, command, &self.0.0.scheduler.catalog).unwrap_or_default()
     }
 
     /// The saga with this stream; none if it has ended.

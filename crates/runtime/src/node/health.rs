@@ -58,7 +58,8 @@ impl Node {
             let chosen = findings.iter().filter(|finding| finding.is_blocking == is_blocking);
             chosen.map(|finding| finding.message.clone()).collect()
         };
-        let (not_ready, degraded) = (messages(true), messages(false));
+        let not_ready = messages(true);
+        let degraded = messages(false);
         Health { ready: not_ready.is_empty(), degraded, not_ready, findings }
     }
 
@@ -126,7 +127,8 @@ impl Node {
 }
 
 fn unreadiness(node: &Node) -> impl Iterator<Item = Finding> {
-    let (journal, commands) = (&node.0.context.journal, &node.0.commands);
+    let journal = &node.0.context.journal;
+    let commands = &node.0.commands;
     let state = match node.0.state() {
         NodeState::Draining => Some(FindingCode::Draining.finding("the node is draining")),
         _ if journal.failure().is_some() => {
@@ -145,7 +147,8 @@ fn unreadiness(node: &Node) -> impl Iterator<Item = Finding> {
 }
 
 fn degradations(node: &Node) -> Vec<Finding> {
-    let (inner, commands) = (&node.0, &node.0.commands);
+    let inner = &node.0;
+    let commands = &node.0.commands;
     let mut findings = Vec::from_iter(module_warnings(node));
     findings.extend(
         inner.context.journal.degraded().map(|why| FindingCode::JournalDegraded.finding(why)),
@@ -155,12 +158,13 @@ fn degradations(node: &Node) -> Vec<Finding> {
     findings.extend(nearly_full::findings(node));
     findings.extend(inner.projections.warnings());
     findings.extend(inner.tables.warnings(inner.context.host.now()));
-    findings.extend(commands.releases.namesakes.get().into_iter().flat_map(|it| it.findings()));
+    findings
+        .extend(commands.releases.name_collisions.get().into_iter().flat_map(|it| it.findings()));
     findings.extend(commands.indexes.findings());
     findings.extend(inner.dependencies.warnings());
     findings.extend(inner.subscriptions.warnings());
     findings.extend(inner.subscriptions.ownerless_findings(&inner.commands));
-    findings.extend(inner.agenda.health_warnings());
+    findings.extend(inner.scheduler.health_warnings());
     findings.extend(commands.node.supervisor.findings());
     super::pauses::report(inner, &mut findings);
     findings
@@ -210,7 +214,8 @@ pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
     let Some(mut unstarted) = node.upgrade().map(|it| Unstarted::of(&Node(it))) else {
         return;
     };
-    let (mut applied, mut idle) = (0, 0);
+    let mut applied = 0;
+    let mut idle = 0;
     loop {
         host.sleep(if idle < IDLE_CHECKS { CHECK_INTERVAL } else { IDLE_INTERVAL }).await;
         let Some(node) = node.upgrade() else { return };

@@ -92,7 +92,8 @@ impl PassRecords {
 
     async fn try_add(&self, pass: &PassRecord) -> Result<(), Fault> {
         let journal = self.0.0.context.current_journal().await?;
-        let (mut writes, guard) = (Writes::default(), StreamName::from_stored(GUARD));
+        let mut writes = Writes::default();
+        let guard = StreamName::from_stored(GUARD);
         writes.require(guard.clone(), journal.record(&guard).await?.map(|head| head.offset));
         writes.put(guard, Bytes::new());
         let mut others = all(journal).await?;
@@ -109,7 +110,8 @@ impl PassRecords {
     /// # Errors
     /// When the record cannot be read.
     pub async fn find(&self, hash: &[u8]) -> Result<Option<PassRecord>, Fault> {
-        let (context, id) = (&self.0.0.context, PassRecord::id_of(hash));
+        let context = &self.0.0.context;
+        let id = PassRecord::id_of(hash);
         let mut found = current(&*context.journal, &id).await?;
         if found.is_none() && Box::pin(context.confirmed_head(CATCH_UP_WAIT)).await.is_ok() {
             found = current(&*context.journal, &id).await?;
@@ -165,7 +167,8 @@ async fn current(journal: &dyn Journal, id: &str) -> Result<Option<(Offset, Pass
 }
 
 async fn all(journal: &dyn Journal) -> Result<Vec<ScannedRecord<PassRecord>>, Fault> {
-    let (mut scan, mut all) = (RecordScan::new(journal, PREFIX, ""), Vec::new());
+    let mut scan = RecordScan::new(journal, PREFIX, "");
+    let mut all = Vec::new();
     // A journal without journal time reads no ranges of records, and stores no passes.
     while journal.time_ms().is_some()
         && let Some(scanned) = scan.next().await?

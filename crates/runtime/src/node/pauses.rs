@@ -101,7 +101,7 @@ impl<'a> Pauses<'a> {
         self.ask_members(kind, name, if kind == Pausable::Subscriber { name } else { "" }).await?;
         self.0.0.commands.pauses.check_unpaused(kind, name)?;
         match kind {
-            Pausable::Schedule => Schedules(&self.0.0.agenda).request_extra(name).await,
+            Pausable::Schedule => Schedules(&self.0.0.scheduler).request_extra(name).await,
             _ => Ok(()),
         }
     }
@@ -114,11 +114,13 @@ impl<'a> Pauses<'a> {
         pause: Option<(&'a str, &'a str)>,
     ) -> BoxFuture<'a, Result<bool, Fault>> {
         Box::pin(async move {
-            let (node, mut conflicts) = (&*self.0.0, Conflicts::default());
+            let node = &*self.0.0;
+            let mut conflicts = Conflicts::default();
             loop {
                 catch_up(node).await?;
                 let (offset, mut record) = node.commands.pauses.record.lock().clone();
-                let (since_ms, now_ms) = (record.since_ms(kind, name), node.context.host.wall_ms());
+                let since_ms = record.since_ms(kind, name);
+                let now_ms = node.context.host.wall_ms();
                 if since_ms.is_some() == pause.is_some() {
                     return Ok(false);
                 }
@@ -152,7 +154,8 @@ impl<'a> Pauses<'a> {
         woken: &'a str,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            let (context, kind) = (&self.0.0.context, kind.as_str());
+            let context = &self.0.0.context;
+            let kind = kind.as_str();
             catch_up(&self.0.0).await?;
             let members = context.peers.iter().flat_map(|it| it.members()).map(|it| it.name);
             let members: VecSet<_> = members.chain([context.name.clone()]).collect();
@@ -195,9 +198,9 @@ pub(crate) fn answer(node: &NodeInner, body: Bytes) -> BoxFuture<'_, Result<Byte
         let (kind, woken) = body.split_once('/').unwrap_or_default();
         node.subscriptions.wake(woken);
         let names: Vec<_> = match Pausable::named(kind).ok_or(Unanswered::OlderBuild)? {
-            Pausable::Schedule => node.agenda.schedules.iter().map(|it| &*it.name).collect(),
+            Pausable::Schedule => node.scheduler.schedules.iter().map(|it| &*it.name).collect(),
             Pausable::Subscriber => node.subscriptions.all().iter().map(|it| it.name()).collect(),
-            Pausable::Sends => node.agenda.catalog.handlers().map(|it| it.0).collect(),
+            Pausable::Sends => node.scheduler.catalog.handlers().map(|it| it.0).collect(),
         };
         Ok(names.join("\n").into())
     })
@@ -206,7 +209,8 @@ pub(crate) fn answer(node: &NodeInner, body: Bytes) -> BoxFuture<'_, Result<Byte
 /// Replaces the failures of paused work by one finding for each pause, which the leader reports.
 pub(crate) fn report(node: &NodeInner, findings: &mut Vec<Finding>) {
     for Pause { kind, name, by, reason, since } in applied(node) {
-        let (kind, colon) = (kind.as_str(), if reason.is_empty() { "" } else { ": " });
+        let kind = kind.as_str();
+        let colon = if reason.is_empty() { "" } else { ": " };
         let message = format!(
             "{by} has paused the {kind} `{name}` at {since}{colon}{reason}; see `{kind}s resume`"
         );

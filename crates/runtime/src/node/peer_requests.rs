@@ -28,7 +28,8 @@ pub(crate) struct PeerRequestHandler(pub(crate) Weak<NodeInner>);
 
 impl PeerRequests for PeerRequestHandler {
     fn handle(&self, from: &NodeName, request: Bytes) -> BoxFuture<'static, Bytes> {
-        let (node, from) = (self.0.upgrade(), from.clone());
+        let node = self.0.upgrade();
+        let from = from.clone();
         Box::pin(async move {
             let Some(node) = node else {
                 return ForwardResponse::retry(shutting_down()).encode();
@@ -83,7 +84,8 @@ impl NodeInner {
             .into_iter()
             .enumerate()
             .map(|(index, request)| {
-                let (node, from) = (Arc::clone(&self), from.clone());
+                let node = Arc::clone(&self);
+                let from = from.clone();
                 async move {
                     let response = match request {
                         Ok(request) => node.handle_request(&from, request).await,

@@ -71,7 +71,8 @@ impl<'n> Questions<'n> {
         question: Question,
         body: Bytes,
     ) -> Result<Bytes, Unanswered> {
-        let (node, Question { name, bytes_max, wait }) = (&*self.0.0, question);
+        let node = &*self.0.0;
+        let Question { name, bytes_max, wait } = question;
         let question = IncomingQuestion { name: name.to_owned(), body, bytes_max, wait };
         match &node.context.peers {
             _ if *member == node.context.name => answer(node, question).await,

@@ -48,7 +48,8 @@ impl RouteRecords {
         }
         if stored.is_none() {
             // A journal without journal time reads no ranges of records.
-            let (mut all, mut next) = (Vec::new(), journal.time_ms().map(|_| PREFIX.to_owned()));
+            let mut all = Vec::new();
+            let mut next = journal.time_ms().map(|_| PREFIX.to_owned());
             while let Some(from) = next {
                 let page = journal.records(PREFIX, &from, PAGE).await?;
                 all.extend(page.records.into_iter().map(|(key, _)| key));
@@ -125,14 +126,15 @@ impl RouteKeys {
 
     /// True if the record exists afterwards.
     async fn write_record(&self) -> bool {
-        let (node, commands) = (&self.node.0.context, &self.node.0.commands);
+        let node = &self.node.0.context;
+        let commands = &self.node.0.commands;
         if matches!(node.journal.record(&self.record).await, Ok(Some(_))) {
             return true;
         }
         let mut writes = Writes::default();
         writes.put(self.record.clone(), Bytes::new());
         let write = commands.request_writes(writes);
-        node.has(Feature::Agenda)
+        node.has(Feature::Jobs)
             && matches!(timeout(&*node.host, WRITE_WAIT, write).await, Ok(Ok(())))
     }
 

@@ -40,10 +40,11 @@ impl Node {
 
     /// Ends the deliveries that may call a saga, while sagas still run.
     async fn stop_callers_of_sagas(&self) {
-        let (inner, context) = (&self.0, &self.0.context);
+        let inner = &self.0;
+        let context = &self.0.context;
         let until = context.host.now().saturating_add(context.limits.drain_wait / 2);
         inner.subscriptions.stop_owned().await;
-        if inner.agenda.catalog.sagas().next().is_some() {
+        if inner.scheduler.catalog.sagas().next().is_some() {
             let stopped = inner.subscriptions.stop_durable_node_subscribers();
             // A slower delivery must not delay the transfer of the leadership.
             let left = until.saturating_sub(context.host.now());
@@ -67,7 +68,7 @@ impl Node {
         let until = inner.context.host.now().saturating_add(inner.context.limits.drain_wait);
         // Sends, steps and deliveries may need the admission of commands, so they end first.
         let idle = async {
-            inner.agenda.stop(self.stop_callers_of_sagas()).await;
+            inner.scheduler.stop(self.stop_callers_of_sagas()).await;
             inner.commands.admission.idle().await;
         };
         let drained =

@@ -35,12 +35,14 @@ impl<E: fmt::Display> Outside<E> {
     where
         F: Future<Output = Result<T, E>>,
     {
-        let (site, host) = (CallSite::current(), self.dependency.host());
+        let site = CallSite::current();
+        let host = self.dependency.host();
         if site == CallSite::Transaction {
             return Err(OutsideError::NotCalled(self.in_transaction()));
         }
         let deadline = Context::current().deadline.map(|left| host.now().saturating_add(left));
-        let (mut attempts, mut last_error) = (0, None);
+        let mut attempts = 0;
+        let mut last_error = None;
         loop {
             let error = match self.admit(site, deadline).await {
                 Ok(permit) => match self.attempt(permit, call()).await {
@@ -106,7 +108,8 @@ impl<E: fmt::Display> Outside<E> {
         permit: AttemptPermit<'_>,
         call: impl Future<Output = Result<T, E>>,
     ) -> Result<T, OutsideError<E>> {
-        let (dependency, metrics) = (&self.dependency, &self.dependency.metrics);
+        let dependency = &self.dependency;
+        let metrics = &self.dependency.metrics;
         let AttemptPermit { permit: _permit, breaker, timeout: time } = permit;
         let (result, counter) = match timeout(dependency.host(), time, call).await {
             Ok(Ok(value)) => (Ok(value), &metrics.succeeded),

@@ -203,8 +203,8 @@ impl Dependency {
             );
             warnings.push(FindingCode::BreakerOpen.finding(message).with("system", name));
         }
-        let (waiting, limit) =
-            (self.metrics.waiting.get(), state.concurrency.unwrap_or(CONCURRENCY).1);
+        let waiting = self.metrics.waiting.get();
+        let limit = state.concurrency.unwrap_or(CONCURRENCY).1;
         if waiting > 0 && waiting * 5 >= i64::from(limit) * 4 {
             let message = format!("{waiting} calls of `{name}` are waiting; the limit is {limit}");
             warnings.push(FindingCode::CallsWaiting.finding(message).with("system", name));
@@ -253,8 +253,8 @@ impl BreakerPermit<'_> {
         };
         state.last_error = shortened(&error);
         metrics.breaker_open.set(1);
-        let (failures, wait) =
-            (state.circuit.failures, state.circuit.wait(now).unwrap_or_default());
+        let failures = state.circuit.failures;
+        let wait = state.circuit.wait(now).unwrap_or_default();
         drop(state);
         if transition == Transition::Opened {
             tracing::error!(target: LOG_TARGET, name, failures, error, "circuit breaker opened: no calls for {wait:?}");

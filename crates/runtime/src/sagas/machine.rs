@@ -47,7 +47,7 @@ use crate::base::supervisor::{Interrupted, Work};
 use crate::command::catalog::AttemptResult;
 use crate::command::commit::changed_meanwhile;
 use crate::command::stored::StoredCommand;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::time::{Clock, Time};
 
 /// The size of pending events above which an effect is committed before the saga continues.
@@ -69,12 +69,12 @@ pub(crate) struct Machine {
 
 impl Machine {
     /// Boxed, since it passes between a caller and workers.
-    pub(super) fn new(agenda: &Arc<Agenda>, saga: Instance) -> Box<Self> {
-        let now = agenda.now();
+    pub(super) fn new(scheduler: &Arc<Scheduler>, saga: Instance) -> Box<Self> {
+        let now = scheduler.now();
         Box::new(Self {
-            error_watch: agenda.node.error_texts.watch(),
+            error_watch: scheduler.node.error_texts.watch(),
             run: Run {
-                agenda: Arc::clone(agenda),
+                scheduler: Arc::clone(scheduler),
                 context: saga.history.began.context.to_context(),
                 open: OpenSteps::of(&saga),
                 signals: Signals::of(&saga.history, now),
@@ -93,13 +93,14 @@ impl Machine {
 
     /// Prepares for a worker, which may have missed wake-ups.
     pub(super) fn take_over(&mut self) {
-        self.error_watch = self.run.agenda.node.error_texts.watch();
+        self.error_watch = self.run.scheduler.node.error_texts.watch();
         self.run.signals.expect(&self.run.saga);
     }
 
     /// Takes the due pointers, and reads the cancel request. A pointer is removed only after its signal has been read.
     pub(super) async fn wake(&mut self, pointers: &[StreamName]) -> Result<(), Fault> {
-        let (journal, saga) = (&self.run.agenda.node.journal, &mut self.run.saga);
+        let journal = &self.run.scheduler.node.journal;
+        let saga = &mut self.run.saga;
         for pointer in pointers {
             if journal.record(pointer).await?.is_some() {
                 saga.pointers.push(pointer.clone());
@@ -128,15 +129,17 @@ impl Machine {
     /// Reads the events and the children that the saga waits for.
     pub(super) async fn read_signals(&mut self, watcher: &EventWaits) -> Result<(), Fault> {
         while let Some(step) = self.run.signals.doubted_children.pop() {
-            let (agenda, history) = (&*self.run.agenda, &self.run.saga.history);
-            if Box::pin(answer_holds_event(agenda, &history.step(step).plan.target)).await?
+            let scheduler = &*self.run.scheduler;
+            let history = &self.run.saga.history;
+            if Box::pin(answer_holds_event(scheduler, &history.step(step).plan.target)).await?
                 && let Some(function) = &mut self.function
             {
-                function.report_dropped(&agenda.node, history, step);
+                function.report_dropped(&scheduler.node, history, step);
             }
         }
-        let (saga, function) = (&mut self.run.saga, self.function.as_deref_mut());
-        let results = self.run.signals.read((&self.run.agenda, watcher), saga, function).await?;
+        let saga = &mut self.run.saga;
+        let function = self.function.as_deref_mut();
+        let results = self.run.signals.read((&self.run.scheduler, watcher), saga, function).await?;
         self.attempts.results.extend(results);
         Ok(())
     }
@@ -153,7 +156,7 @@ impl Machine {
     /// Applies new results, and runs the function as far as possible without an effect.
     pub(super) fn advance(&mut self) {
         (self.run.now, self.run.has_more, self.attempts.is_woken) =
-            (self.run.agenda.now(), false, false);
+            (self.run.scheduler.now(), false, false);
         self.run.open.resume_retries(self.run.now.journal_ms, &self.run.saga.history);
         loop {
             match self.advance_once() {
@@ -214,7 +217,8 @@ impl Machine {
         let mut function = match self.function.take() {
             Some(function) => function,
             None => {
-                let (catalog, node) = (&self.run.agenda.catalog, &self.run.agenda.node);
+                let catalog = &self.run.scheduler.catalog;
+                let node = &self.run.scheduler.node;
                 if self.run.may_be_of_other_build() {
                     catalog.check_fields(node, &self.run.saga.history.began.input);
                 }
@@ -234,7 +238,7 @@ impl Machine {
         }
         let (answer, next_run) = planned?;
         if (answer.is_some() || next_run.is_some()) && !function.has_claimed_all() {
-            function.report_repeated(&self.run.agenda.node, &self.run.saga.history);
+            function.report_repeated(&self.run.scheduler.node, &self.run.saga.history);
         }
         self.function = Some(function);
         match (answer, next_run) {
@@ -247,7 +251,8 @@ impl Machine {
 
     /// Answers a cancelled saga once its running attempts have ended, and the function has the results that it awaits.
     fn cancel_if_idle(&mut self) -> bool {
-        let (run, function) = (&self.run, self.function.as_deref());
+        let run = &self.run;
+        let function = self.function.as_deref();
         if self.attempts.awaited(function).next().is_some()
             || run.next_deferred(function).is_some()
             || awaited_in(&run.saga.history.unsettled, function)
@@ -272,8 +277,8 @@ impl Machine {
             return;
         }
         self.run.open.resume_retries(u64::MAX, &self.run.saga.history);
-        let (history, is_by_crash) =
-            (&self.run.saga.history, matches!(why, Interrupted::Crashed(_)));
+        let history = &self.run.saga.history;
+        let is_by_crash = matches!(why, Interrupted::Crashed(_));
         let steps = self.run.open.commands.iter().chain(&self.run.open.external).copied();
         let steps: Vec<_> = steps.filter(|step| history.step(*step).is_open()).take(2).collect();
         // Of several open steps, it is not known which one an operator should skip.
@@ -288,7 +293,7 @@ impl Machine {
 
     fn block(&mut self, mut block: Blocker) {
         if let Some((explanation, quote)) = split_quote(&block.reason) {
-            let quote = self.run.agenda.node.error_texts.clean(self.error_watch, quote);
+            let quote = self.run.scheduler.node.error_texts.clean(self.error_watch, quote);
             block.reason = format!("{explanation}{QUOTE}{quote}");
         }
         block.origin.get_or_insert_default().at_ms = match self.run.saga.record.retried_block_ms {
@@ -303,7 +308,8 @@ impl Machine {
 
     /// The next result to record. Timers come last, unless they were due before the next event or end of a stream.
     fn next_result(&mut self) -> Option<(u32, AttemptResult)> {
-        let (run, function) = (&self.run, self.function.as_deref());
+        let run = &self.run;
+        let function = self.function.as_deref();
         let earlier = match self.attempts.results.front() {
             Some((_, Ok(StepResult::Event(event)))) => {
                 run.next_timer(Some(event.meta.at), function)
@@ -322,7 +328,7 @@ impl Machine {
     pub(super) fn start_attempts(&mut self) -> Option<(u32, StoredCommand)> {
         let Self { run, function, attempts, remote_calls, error_watch, .. } = self;
         if attempts.is_empty() {
-            *error_watch = run.agenda.node.error_texts.watch();
+            *error_watch = run.scheduler.node.error_texts.watch();
         }
         if run.saga.history.has_remote_steps {
             attempts.is_woken |= remote_calls.start(run, function.as_deref_mut());
@@ -367,7 +373,8 @@ impl Machine {
 
     /// The next time on each clock at which there is something to do.
     pub(super) fn next_times(&self) -> Vec<Time> {
-        let (run, function) = (&self.run, self.function.as_deref());
+        let run = &self.run;
+        let function = self.function.as_deref();
         let retry =
             run.saga.failures.next_retry(run.now).filter(|_| run.saga.record.block.is_none());
         let times = run.timers(function).map(|(_, due)| due).chain(run.deadline());
@@ -383,7 +390,8 @@ impl Machine {
         if self.run.saga.has_ended() {
             return self.run.saga.record.alarms.clear();
         }
-        let (run, function) = (&self.run, self.function.as_deref());
+        let run = &self.run;
+        let function = self.function.as_deref();
         let has_work = run.has_more
             || run.signals.is_unread
             || self.is_calling()

@@ -26,7 +26,7 @@ use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::{Attempt, Interrupted};
 use crate::command::commit::{JoinedJob, changed_meanwhile};
 use crate::command::stored::{StoredCommand, unreadable};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::workers::Mailbox;
 use crate::sends::schedules::Occurrence;
 
@@ -40,30 +40,32 @@ const LONG_REPLAY_STEPS: usize = 32;
 
 /// Runs the saga of `mailbox`.
 pub(crate) async fn run(
-    agenda: &Arc<Agenda>,
+    scheduler: &Arc<Scheduler>,
     event_waits: &EventWaits,
     resting: &RestingSagas,
     mailbox: &Mailbox,
 ) -> Result<(), Fault> {
     let id = SagaId::of_job(&mailbox.job);
-    let (journal, mut may_run_ahead) = (agenda.journal(), true);
-    let (mut interrupted, mut occurrence) = (None, None);
-    if !agenda.schedules.is_empty()
+    let journal = scheduler.journal();
+    let mut may_run_ahead = true;
+    let mut interrupted = None;
+    let mut occurrence = None;
+    if !scheduler.schedules.is_empty()
         && let Some((command, key)) = mailbox.job.split_once('/')
     {
-        occurrence = Occurrence::find(agenda, command, key).await?;
+        occurrence = Occurrence::find(scheduler, command, key).await?;
     }
     loop {
-        let (mut machine, caller) = match agenda.handovers.take(&id, journal).await? {
+        let (mut machine, caller) = match scheduler.handovers.take(&id, journal).await? {
             Some(handover) => (handover.machine, Some(handover.answer)),
-            None => (load(agenda, resting, &id, mailbox).await?, None),
+            None => (load(scheduler, resting, &id, mailbox).await?, None),
         };
         if !machine.run.saga.has_ended()
-            && agenda.holds(machine.run.saga.record.incarnation).await?
+            && scheduler.holds(machine.run.saga.record.incarnation).await?
         {
             // Check again after taking the pointers, so that a concurrent resume is not lost.
             let pointers = mailbox.take();
-            if matches!(agenda.holds(machine.run.saga.record.incarnation).await, Ok(true)) {
+            if matches!(scheduler.holds(machine.run.saga.record.incarnation).await, Ok(true)) {
                 return Ok(());
             }
             mailbox.put(pointers);
@@ -78,7 +80,7 @@ pub(crate) async fn run(
         }
         let machine = Mutex::new(machine);
         let mut worker = Worker {
-            agenda,
+            scheduler,
             event_waits,
             mailbox,
             machine,
@@ -96,9 +98,9 @@ pub(crate) async fn run(
                 {
                     Box::pin(occurrence.answered(answer.is_success(), "`sagas show`")).await;
                 } else if let Some(failed) =
-                    unawaited::Failed::of(&machine.run.saga.history, &agenda.catalog)
+                    unawaited::Failed::of(&machine.run.saga.history, &scheduler.catalog)
                 {
-                    Box::pin(unawaited::report(&agenda.node, &id, failed)).await?;
+                    Box::pin(unawaited::report(&scheduler.node, &id, failed)).await?;
                 }
                 if machine.run.saga.history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting()
                 {
@@ -127,12 +129,12 @@ pub(crate) async fn run(
 }
 
 async fn load(
-    agenda: &Arc<Agenda>,
+    scheduler: &Arc<Scheduler>,
     resting: &RestingSagas,
     id: &SagaId,
     mailbox: &Mailbox,
 ) -> Result<Box<Machine>, Fault> {
-    let journal = agenda.journal();
+    let journal = scheduler.journal();
     if let Some(machine) = resting.take(id.job())
         && machine.run.saga.is_current(journal).await?
     {
@@ -141,7 +143,7 @@ async fn load(
     let missing = || unreadable(id.stream(), "it has a pointer and no record");
     // Each child may leave a wake-up for an ended saga. Only a worker that has missed its own end needs the answer.
     let saga = Instance::load_into(journal, id, mailbox.has_failed.load(Ordering::Relaxed), None);
-    Ok(Machine::new(agenda, saga.await?.ok_or_else(missing)?))
+    Ok(Machine::new(scheduler, saga.await?.ok_or_else(missing)?))
 }
 
 /// Why a saga must be loaded again.
@@ -159,7 +161,7 @@ impl From<Fault> for Stop {
 }
 
 struct Worker<'a> {
-    agenda: &'a Agenda,
+    scheduler: &'a Scheduler,
     event_waits: &'a EventWaits,
     mailbox: &'a Mailbox,
     /// Shared by the futures of one task, so the lock is never contended.
@@ -194,7 +196,8 @@ impl Worker<'_> {
 
     /// Runs the function and its steps. Returns true once the saga waits, and false if it ends or the node drains.
     async fn run_steps(&mut self, mut attempt: Attempt) -> Result<bool, Stop> {
-        let (agenda, event_waits) = (self.agenda, self.event_waits);
+        let scheduler = self.scheduler;
+        let event_waits = self.event_waits;
         loop {
             let pointers = self.mailbox.take();
             self.pointers.extend_from_slice(&pointers);
@@ -218,7 +221,8 @@ impl Worker<'_> {
                 self.call_hook(Moment::AfterEffect).await?;
             }
             // Read once: a drain that began between two reads would wait for attempts that were never started.
-            let (is_draining, has_mail) = (agenda.is_draining(), !self.mailbox.is_empty());
+            let is_draining = scheduler.is_draining();
+            let has_mail = !self.mailbox.is_empty();
             let machine = self.machine();
             if machine.run.saga.has_ended() || (is_draining && !machine.is_calling()) {
                 return Ok(false);
@@ -238,15 +242,17 @@ impl Worker<'_> {
     }
 
     async fn call_hook(&self, moment: Moment) -> Result<(), Fault> {
-        let Some(hook) = &self.agenda.hook else { return Ok(()) };
+        let Some(hook) = &self.scheduler.hook else { return Ok(()) };
         self.while_calling(pin!(hook.at(moment))).await
     }
 
     /// Commits the next effect. Faults are retried here, since loading the saga again would repeat its calls.
     async fn commit(&mut self) -> Result<(), Fault> {
-        let (agenda, writes) = (self.agenda, self.machine().run.saga.take_writes());
-        let commit = || agenda.commands.committer.commit_writes(writes.clone(), &self.context);
-        let committed = self.while_calling(pin!(agenda.retrying(&self.mailbox.work, commit))).await;
+        let scheduler = self.scheduler;
+        let writes = self.machine().run.saga.take_writes();
+        let commit = || scheduler.commands.committer.commit_writes(writes.clone(), &self.context);
+        let committed =
+            self.while_calling(pin!(scheduler.retrying(&self.mailbox.work, commit))).await;
         self.committed(committed.flatten().ok_or_else(changed_meanwhile)?);
         Ok(())
     }
@@ -273,17 +279,18 @@ impl Worker<'_> {
         command: &StoredCommand,
         attempt: &mut Attempt,
     ) -> Result<(), Stop> {
-        let agenda = self.agenda;
-        let (runs_ahead, span) =
-            (self.may_run_ahead && self.machine().is_idle(), self.machine().run.span(step));
+        let scheduler = self.scheduler;
+        let runs_ahead = self.may_run_ahead && self.machine().is_idle();
+        let span = self.machine().run.span(step);
         let saga = &self.machine().run.saga;
         let origin = saga.origin(step, saga.history.step(step).identity);
         let cause = saga.cause_of_step(step);
-        let (last, has_event) = (Mutex::new(None), AtomicBool::new(false));
+        let last = Mutex::new(None);
+        let has_event = AtomicBool::new(false);
         let joined = |answer: StepResult| {
             let is_rerun = last.lock().replace(answer.clone()).is_some();
             let mut machine = self.machine.lock();
-            machine.run.now = agenda.now();
+            machine.run.now = scheduler.now();
             if !runs_ahead {
                 let change = machine.run.change_for(step, answer).ok();
                 let event = change.map(|change| SagaEvent {
@@ -300,7 +307,7 @@ impl Worker<'_> {
             machine.advance();
             Ok(machine.run.saga.take_writes())
         };
-        let handler = &agenda.joined_handlers[command.name.as_str()];
+        let handler = &scheduler.joined_handlers[command.name.as_str()];
         let joined = JoinedJob { origin: &origin, cause: Some(&cause), writes: &joined };
         let run = handler.try_joined(&command.payload, &self.context, &joined, None);
         let committed = self.while_calling(pin!(run.instrument(span))).await;
@@ -340,7 +347,7 @@ impl Worker<'_> {
     }
 
     async fn wait_for_attempts(&self, attempt: &mut Attempt) {
-        let commands = &self.agenda.commands;
+        let commands = &self.scheduler.commands;
         let is_harmless = self.machine.lock().only_calls_applications();
         if is_harmless {
             attempt.set_harmless(true);
@@ -368,17 +375,18 @@ impl Worker<'_> {
 
     /// Keeps a waiting saga in memory for a moment, if that saves work. Returns true if it was woken meanwhile.
     async fn linger(&mut self) -> bool {
-        let (agenda, machine) = (self.agenda, self.machine());
+        let scheduler = self.scheduler;
+        let machine = self.machine();
         let time = match machine.is_idle() {
             true if machine.run.saga.history.steps.len() < LONG_REPLAY_STEPS => return false,
             true => LINGER,
             // The function holds running steps that it may await later.
-            false => agenda.node.limits.attempt_timeout,
+            false => scheduler.node.limits.attempt_timeout,
         };
         self.machine.get_mut().watch_attempts(&self.mailbox.work);
         let attempts = poll_fn(|cx| self.machine.lock().poll_attempts(cx));
-        let woken = timeout(&*agenda.node.host, time, unless(attempts, self.mailbox.filled()));
-        unless(agenda.draining(), woken).await.is_some_and(|woken| woken.is_ok())
+        let woken = timeout(&*scheduler.node.host, time, unless(attempts, self.mailbox.filled()));
+        unless(scheduler.draining(), woken).await.is_some_and(|woken| woken.is_ok())
     }
 
     fn machine(&mut self) -> &mut Machine {

@@ -126,7 +126,8 @@ impl LastReading {
         let journal = &*node.journal;
         journal.time_ms()?;
         let found = async {
-            let (had_timers, term) = (has_jobs(journal, &[Clock::Journal]).await?, journal.term());
+            let had_timers = has_jobs(journal, &[Clock::Journal]).await?;
+            let term = journal.term();
             let found = read(journal, &StreamName::from_stored(READING)).await?;
             Ok(found.map(|(offset, reading)| Self { offset, reading, term, had_timers }))
         };

@@ -1,4 +1,4 @@
-//! Stops the agenda without cutting an attempt short.
+//! Stops the scheduler without cutting an attempt short.
 //!
 //! A draining node begins no send and no step. But a running delivery, send or step may call a saga, and would be
 //! repeated without its answer. So sagas go on while such a call waits.
@@ -11,7 +11,7 @@ use catga_host::timeout;
 use catga_journal::Watermark;
 use tokio::sync::Notify;
 
-use super::{Agenda, SIGNALLED};
+use super::{SIGNALLED, Scheduler};
 
 #[derive(Default)]
 pub(super) struct Drain {
@@ -36,10 +36,11 @@ impl Drain {
     }
 }
 
-impl Agenda {
+impl Scheduler {
     /// Stops starting attempts, and waits for `deliveries` and until the results of running attempts are recorded.
     pub(crate) async fn stop(&self, deliveries: impl Future<Output = ()>) {
-        let (drain, node) = (&self.drain, &self.node);
+        let drain = &self.drain;
+        let node = &self.node;
         self.release_callers();
         drain.begun.advance(SIGNALLED);
         let mut ended = pin!(async {

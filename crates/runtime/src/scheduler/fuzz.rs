@@ -20,7 +20,9 @@ fn pointers_round_trip_and_sort_by_time() {
     catga_fuzz::target!(5_000, 256, |input: &[u8]| {
         let mut choices = Choices::new(input);
         let [one, other] = [(); 2].map(|()| {
-            let (ms, job, nonce) = (choices.number(), choices.text(40), choices.number());
+            let ms = choices.number();
+            let job = choices.text(40);
+            let nonce = choices.number();
             let key = JobKind::Saga.pointer(Time::new(Clock::Journal, ms), nonce, &job);
             assert_eq!(nonce_of(key.as_str()), Some(nonce));
             assert_eq!(parse(key.as_str()), Some((ms, job.as_str())));
@@ -39,7 +41,7 @@ fn decoded<T: Message + Default + PartialEq>(bytes: &[u8]) -> Option<T> {
 }
 
 #[test]
-fn records_and_events_of_the_agenda_round_trip_or_are_rejected() {
+fn records_and_events_of_the_scheduler_round_trip_or_are_rejected() {
     catga_fuzz::target!(500, 256, |input: &[u8]| {
         let mut history = RunHistory::default();
         for bytes in input.chunks(2).chain(input.chunks(6)).chain([input]) {
@@ -73,7 +75,8 @@ fn records_and_events_of_the_agenda_round_trip_or_are_rejected() {
 fn what_an_operator_has_seen_round_trips_or_is_rejected() {
     catga_fuzz::target!(2_000, 64, |input: &[u8]| {
         let mut choices = Choices::new(input);
-        let (incarnation, offset) = (choices.number(), Offset(choices.number()));
+        let incarnation = choices.number();
+        let offset = Offset(choices.number());
         let text =
             format!("{}.{}", Position { incarnation, partition: 0, offset }, choices.number());
         assert_eq!(text.parse::<SagasSeen>().map(|seen| seen.to_string()), Ok(text.clone()));

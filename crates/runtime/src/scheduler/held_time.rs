@@ -38,7 +38,8 @@ impl HeldTime {
 
     /// Records the beginning or the end of a hold, if `is_held` is one.
     pub(crate) async fn record(commands: &Commands, is_held: bool) -> Result<(), Fault> {
-        let (journal, key) = (&*commands.node.journal, StreamName::from_stored(KEY));
+        let journal = &*commands.node.journal;
+        let key = StreamName::from_stored(KEY);
         let (offset, time) = read::<Self>(journal, &key).await?.unzip();
         let mut time = time.unwrap_or_default();
         if time.since_ms.is_some() == is_held {

@@ -7,7 +7,7 @@ use catga_core::sorted::VecMap;
 use catga_core::{Fault, Timestamp};
 use catga_journal::failpoints::Failpoint;
 
-use super::Agenda;
+use super::Scheduler;
 use super::held_time::HeldTime;
 use super::listing::{RecordScan, ScannedRecord};
 use super::restore::{HANDED_OVER, RESUMED};
@@ -46,20 +46,20 @@ struct Census {
 }
 
 /// Recounts the jobs after each change, until a read fails.
-pub(crate) async fn run(agenda: &Agenda) -> Result<(), Fault> {
-    let commands = &agenda.commands;
+pub(crate) async fn run(scheduler: &Scheduler) -> Result<(), Fault> {
+    let commands = &scheduler.commands;
     let watched = [sagas::PREFIX, sends::PREFIX, FAILURES_PREFIX, schedules::PREFIX, RESUMED];
     let [sagas, sends, failures, schedules, resumed] =
         watched.map(|key| commands.node.journal.watch_records(key));
     commands.pauses.report_to(&resumed);
     if commands.balancer.owns(Workload::Sagas) && !commands.node.supervisor.is_held() {
-        sagas::retry_blocked_by_code(agenda).await?;
+        sagas::retry_blocked_by_code(scheduler).await?;
     }
     loop {
         let estimate = commands.sends.get();
-        let census = Census::take(agenda).await?;
+        let census = Census::take(scheduler).await?;
         commands.sends.correct(estimate, census.waiting_sends + census.dead_sends);
-        census.publish(agenda);
+        census.publish(scheduler);
         let is_held = commands.node.supervisor.is_held() || census.problems.contains_key(&HELD);
         HeldTime::record(commands, is_held).await?;
         let next = commands.node.host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * census.records);
@@ -71,21 +71,22 @@ pub(crate) async fn run(agenda: &Agenda) -> Result<(), Fault> {
 }
 
 /// Clears the metrics and warnings that this node reported as the leader.
-pub(super) fn clear(agenda: &Agenda) {
-    agenda.metrics.sagas.clear();
-    agenda.metrics.sends.clear();
-    agenda.holds_no_jobs.store(false, Ordering::Release);
-    agenda.node.findings.replace(CHECK, Vec::new());
-    agenda.due_schedules.lock().clear();
-    agenda.node.findings.clear(FindingCode::ScheduleSkipped);
-    agenda.node.supervisor.streaks.clear();
-    agenda.commands.sends.correct(agenda.commands.sends.get(), 0);
+pub(super) fn clear(scheduler: &Scheduler) {
+    scheduler.metrics.sagas.clear();
+    scheduler.metrics.sends.clear();
+    scheduler.holds_no_jobs.store(false, Ordering::Release);
+    scheduler.node.findings.replace(CHECK, Vec::new());
+    scheduler.due_schedules.lock().clear();
+    scheduler.node.findings.clear(FindingCode::ScheduleSkipped);
+    scheduler.node.supervisor.streaks.clear();
+    scheduler.commands.sends.correct(scheduler.commands.sends.get(), 0);
 }
 
 impl Census {
-    async fn take(agenda: &Agenda) -> Result<Self, Fault> {
-        let (journal, mut census) = (agenda.journal(), Self::default());
-        let is_resumed = agenda.is_resumed().await?;
+    async fn take(scheduler: &Scheduler) -> Result<Self, Fault> {
+        let journal = scheduler.journal();
+        let mut census = Self::default();
+        let is_resumed = scheduler.is_resumed().await?;
         let is_held = |it| it == HANDED_OVER || (!is_resumed && it != journal.incarnation());
         let mut scan = RecordScan::new(journal, sagas::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
@@ -97,7 +98,7 @@ impl Census {
             let record = StoredSend::complete(journal, &name, offset, record).await?.record;
             census.add_job(&name, is_held(record.incarnation));
             let is_paused =
-                schedules::Occurrence::paused_since_ms(agenda, &record.command.name, &name)
+                schedules::Occurrence::paused_since_ms(scheduler, &record.command.name, &name)
                     .await?
                     .is_some();
             census.add_send(&name, &record, is_paused);
@@ -105,7 +106,7 @@ impl Census {
         let mut scan = RecordScan::new(journal, schedules::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
             census.add_job(&name, is_held(record.incarnation));
-            if agenda.schedules.iter().any(|schedule| schedule.name == name) {
+            if scheduler.schedules.iter().any(|schedule| schedule.name == name) {
                 census.of_schedules.extend(record.into_findings(&name));
             } else {
                 census.note(FindingCode::SchedulesUnknown, &name, &record.cron);
@@ -165,8 +166,8 @@ impl Census {
         }
     }
 
-    fn publish(&self, agenda: &Agenda) {
-        let metrics = &agenda.metrics;
+    fn publish(&self, scheduler: &Scheduler) {
+        let metrics = &scheduler.metrics;
         metrics.sagas.clear();
         for ((command, state), count) in &self.sagas {
             let labels = [("command", command.clone()), ("state", (*state).to_owned())];
@@ -179,8 +180,8 @@ impl Census {
             code.counted(counted_jobs(*code), count, first).dated(self.since.get(code).copied())
         });
         let findings = warnings.chain(self.of_schedules.iter().cloned()).collect();
-        agenda.node.findings.replace(CHECK, findings);
-        agenda.holds_no_jobs.store(!self.problems.contains_key(&HELD), Ordering::Release);
+        scheduler.node.findings.replace(CHECK, findings);
+        scheduler.holds_no_jobs.store(!self.problems.contains_key(&HELD), Ordering::Release);
     }
 }
 

@@ -52,7 +52,8 @@ impl<'a> RecordScan<'a> {
         &mut self,
     ) -> Result<Option<ScannedRecord<T>>, Fault> {
         let Some((key, head)) = self.next_head().await? else { return Ok(None) };
-        let (name, offset) = (key.as_str()[self.prefix.len()..].to_owned(), head.offset);
+        let name = key.as_str()[self.prefix.len()..].to_owned();
+        let offset = head.offset;
         Ok(Some(ScannedRecord { name, offset, record: decode(&key, &head.value)? }))
     }
 

@@ -7,7 +7,7 @@ use crate::base::metrics::{Family, Metrics};
 
 /// Only the leader reports jobs, so that the values can be summed over the cluster.
 #[derive(Debug)]
-pub(crate) struct AgendaMetrics {
+pub(crate) struct SchedulerMetrics {
     pub(super) sagas: Family<Gauge>,
     pub(crate) sends: Family<Gauge>,
     pub(super) late: Histogram,
@@ -16,7 +16,7 @@ pub(crate) struct AgendaMetrics {
     send_attempts: Family<Counter>,
 }
 
-impl AgendaMetrics {
+impl SchedulerMetrics {
     pub(super) fn register(node: &Metrics) -> Self {
         let metrics = Self {
             sagas: node.add("sagas", "Open sagas, as reported by the leader", None),

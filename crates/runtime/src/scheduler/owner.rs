@@ -1,4 +1,4 @@
-//! The tasks of the agenda, which run while this node owns jobs.
+//! The tasks of the scheduler, which run while this node owns jobs.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::pointer::JobKind;
 use super::scanner::Scanner;
 use super::time::Clock;
 use super::workers::{Mailbox, Workers};
-use super::{Agenda, SIGNALLED, Tasks, job_counts};
+use super::{SIGNALLED, Scheduler, Tasks, job_counts};
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::base::supervisor::WorkKind::Task;
@@ -35,7 +35,7 @@ const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Runs the jobs of this node. It is replaced when their ownership changes.
 pub(crate) struct Owner {
-    pub(crate) agenda: Arc<Agenda>,
+    pub(crate) scheduler: Arc<Scheduler>,
     event_waits: EventWaits,
     resting: RestingSagas,
     pub(crate) limited: LimitedSends,
@@ -45,11 +45,12 @@ pub(crate) struct Owner {
     ended: Watermark,
 }
 
-impl Agenda {
+impl Scheduler {
     /// Runs an `Owner` whenever this node owns jobs, until the node drains or is outdated.
     pub(crate) async fn run(self: Arc<Self>) {
         let _stopped = SignalOnDrop(&self.drain.stopped);
-        let (commands, journal) = (&self.commands, &self.commands.node.journal);
+        let commands = &self.commands;
+        let journal = &self.commands.node.journal;
         let changes = commands.balancer.ownership_changes();
         while journal.time_ms().is_some() && !self.drain.has_begun() && !changes.is_closed() {
             if commands.releases.outdated().is_some() {
@@ -57,7 +58,7 @@ impl Agenda {
             }
             // Read before the role, so that no change in between is missed.
             let mut seen = changes.get();
-            let epoch = commands.balancer.agenda_epoch();
+            let epoch = commands.balancer.scheduler_epoch();
             if epoch.is_none() {
                 unless(self.draining(), changes.reach(seen.next())).await;
                 continue;
@@ -65,7 +66,7 @@ impl Agenda {
             let deposed = async {
                 while changes.reach(seen.next()).await {
                     seen = changes.get();
-                    if commands.balancer.agenda_epoch() != epoch {
+                    if commands.balancer.scheduler_epoch() != epoch {
                         break;
                     }
                 }
@@ -78,10 +79,11 @@ impl Agenda {
 }
 
 impl Owner {
-    fn new(agenda: &Arc<Agenda>) -> Arc<Self> {
-        let (limits, supervisor) = (&agenda.node.limits, &agenda.node.supervisor);
+    fn new(scheduler: &Arc<Scheduler>) -> Arc<Self> {
+        let limits = &scheduler.node.limits;
+        let supervisor = &scheduler.node.supervisor;
         Arc::new(Self {
-            agenda: Arc::clone(agenda),
+            scheduler: Arc::clone(scheduler),
             event_waits: EventWaits::default(),
             resting: RestingSagas::default(),
             limited: LimitedSends::default(),
@@ -94,24 +96,25 @@ impl Owner {
     /// Runs until the node has drained.
     async fn run(self: Arc<Self>) {
         let _ended = SignalOnDrop(&self.ended);
-        let (owner, agenda) = (&self, &*self.agenda);
-        let commands = &agenda.commands;
+        let owner = &self;
+        let scheduler = &*self.scheduler;
+        let commands = &scheduler.commands;
         if !commands.node.runs_here() {
             // Catch up first, so that jobs completed by the former owner do not run again.
-            let catch_up = || async { agenda.node.linearizable_head().await.map(drop) };
-            agenda.supervise((Task, "catching up"), catch_up).await;
+            let catch_up = || async { scheduler.node.linearizable_head().await.map(drop) };
+            scheduler.supervise((Task, "catching up"), catch_up).await;
         }
         // The entries just applied may make this node outdated. It must start no job then.
-        agenda.supervise((Task, "registrations"), || commands.releases.confirm_release()).await;
-        agenda.supervise((Task, "pauses"), || commands.pauses.refresh(&commands.node)).await;
-        let last_reading = agenda.last_reading.lock().take();
+        scheduler.supervise((Task, "registrations"), || commands.releases.confirm_release()).await;
+        scheduler.supervise((Task, "pauses"), || commands.pauses.refresh(&commands.node)).await;
+        let last_reading = scheduler.last_reading.lock().take();
         if let Some(reading) = last_reading {
-            agenda.supervise((Task, "downtime"), || reading.count(commands)).await;
+            scheduler.supervise((Task, "downtime"), || reading.count(commands)).await;
         }
         let runs_jobs = !commands.node.supervisor.is_held();
         let owns_sagas = runs_jobs && commands.balancer.owns(Workload::Sagas);
         let _handovers =
-            owns_sagas.then(|| agenda.handovers.open(commands.node.limits.sagas_running));
+            owns_sagas.then(|| scheduler.handovers.open(commands.node.limits.sagas_running));
         let kinds = [runs_jobs.then_some(JobKind::Send), owns_sagas.then_some(JobKind::Saga)];
         let kinds: Vec<_> = kinds.into_iter().flatten().collect();
         let on_each_clock =
@@ -119,40 +122,40 @@ impl Owner {
         let scanners: Vec<_> = kinds.iter().flat_map(on_each_clock).collect();
         let tasks = FuturesUnordered::new();
         for scanner in &scanners {
-            tasks.push(agenda.supervise((Task, &scanner.name), || scanner.run()));
+            tasks.push(scheduler.supervise((Task, &scanner.name), || scanner.run()));
         }
         tasks.push(Box::pin(owner.limited.run(owner)));
         let run = || owner.scan_cohorts(&kinds);
-        tasks.push(agenda.supervise((Task, "timers after a downtime"), run));
-        for schedule in &agenda.schedules {
+        tasks.push(scheduler.supervise((Task, "timers after a downtime"), run));
+        for schedule in &scheduler.schedules {
             if runs_jobs && commands.balancer.owns(Workload::Schedule(&schedule.name)) {
                 let work = (WorkKind::Schedule, schedule.name.as_str());
-                tasks.push(agenda.supervise(work, || (schedule.run)(schedule, agenda)));
+                tasks.push(scheduler.supervise(work, || (schedule.run)(schedule, scheduler)));
             }
         }
         if owns_sagas {
-            let run = || owner.event_waits.run(agenda);
-            tasks.push(agenda.supervise((Task, "waits for events"), run));
+            let run = || owner.event_waits.run(scheduler);
+            tasks.push(scheduler.supervise((Task, "waits for events"), run));
         }
-        if owns_sagas && agenda.catalog.sagas().next().is_some() {
-            let run = || sagas::wake_stranded(agenda);
-            tasks.push(agenda.supervise((Task, "changed waits"), run));
+        if owns_sagas && scheduler.catalog.sagas().next().is_some() {
+            let run = || sagas::wake_stranded(scheduler);
+            tasks.push(scheduler.supervise((Task, "changed waits"), run));
         }
         if commands.node.runs_here() {
-            tasks.push(agenda.supervise((Task, "count of jobs"), || job_counts::run(agenda)));
+            tasks.push(scheduler.supervise((Task, "count of jobs"), || job_counts::run(scheduler)));
         } else if owns_sagas {
-            let run = || sagas::retry_blocked_by_code(agenda);
-            tasks.push(agenda.supervise((Task, "blocked sagas"), run));
+            let run = || sagas::retry_blocked_by_code(scheduler);
+            tasks.push(scheduler.supervise((Task, "blocked sagas"), run));
         }
         let clock = async {
-            while agenda.node.journal.guarantees().survives != Survives::Nothing {
-                agenda.node.host.sleep(RECORD_TIME_INTERVAL).await;
+            while scheduler.node.journal.guarantees().survives != Survives::Nothing {
+                scheduler.node.host.sleep(RECORD_TIME_INTERVAL).await;
                 self.record_time(&scanners).await;
             }
         };
-        unless(agenda.draining(), join(tasks.count(), clock)).await;
+        unless(scheduler.draining(), join(tasks.count(), clock)).await;
         let idle = async {
-            agenda.drain.delivered.reach(SIGNALLED).await;
+            scheduler.drain.delivered.reach(SIGNALLED).await;
             self.sends.idle().await;
             self.sagas.idle().await;
         };
@@ -165,21 +168,21 @@ impl Owner {
         let scanners = Clock::ALL.map(|clock| Scanner::new(self, JobKind::Saga, clock));
         loop {
             let run = async {
-                if owns_sagas && !self.agenda.is_draining() {
+                if owns_sagas && !self.scheduler.is_draining() {
                     // After a fault, the next owner goes on.
                     let scans = Tasks::new();
                     scanners.iter().for_each(|scanner| scans.push(Box::pin(scanner.run())));
-                    let _ = join(scans.count(), self.event_waits.run(&self.agenda)).await;
+                    let _ = join(scans.count(), self.event_waits.run(&self.scheduler)).await;
                 }
                 pending::<()>().await;
             };
-            unless(self.agenda.drain.calls_changed.notified(), run).await;
+            unless(self.scheduler.drain.calls_changed.notified(), run).await;
         }
     }
 
     /// Dispatches the timers that a downtime has brought forward, until a read fails.
     async fn scan_cohorts(self: &Arc<Self>, kinds: &[JobKind]) -> Result<(), Fault> {
-        let journal = self.agenda.journal();
+        let journal = self.scheduler.journal();
         let watch = journal.watch_records(DOWNTIMES);
         loop {
             // Only a saga that is loaded counts a new downtime.
@@ -202,13 +205,16 @@ impl Owner {
     /// Records the journal time with an effect if a timer may be pending, in the journal or in a running saga.
     /// Streams that are scheduled to be forgotten wait for weeks, so they trigger this only at shutdown.
     async fn record_time(&self, scanners: &[Scanner<'_>]) {
-        let (agenda, mut writes) = (&self.agenda, Writes::default());
+        let scheduler = &self.scheduler;
+        let mut writes = Writes::default();
         if scanners.iter().any(Scanner::has_timers) || !self.sagas.are_idle() {
-            record_clocks(agenda.now(), &mut writes);
-        } else if !(agenda.drain.has_begun() && agenda.waits_to_forget.load(Ordering::Relaxed)) {
+            record_clocks(scheduler.now(), &mut writes);
+        } else if !(scheduler.drain.has_begun()
+            && scheduler.waits_to_forget.load(Ordering::Relaxed))
+        {
             return;
         }
-        if let Err(fault) = agenda.commit(writes).await {
+        if let Err(fault) = scheduler.commit(writes).await {
             tracing::debug!(target: LOG_TARGET, %fault, "cannot record the journal time");
         }
     }
@@ -218,25 +224,25 @@ impl Owner {
         let worker = async move {
             unless(owner.ended.reach(SIGNALLED), owner.work(kind, &mailbox)).await;
         };
-        drop(self.agenda.node.host.spawn(kind.name(), Box::pin(worker)));
+        drop(self.scheduler.node.host.spawn(kind.name(), Box::pin(worker)));
     }
 
     async fn work(&self, kind: JobKind, mailbox: &Mailbox) {
         let run = || -> BoxFuture<'_, _> {
             match kind {
-                JobKind::Send => Box::pin(sends::run(&self.agenda, mailbox)),
+                JobKind::Send => Box::pin(sends::run(&self.scheduler, mailbox)),
                 JobKind::Saga => {
-                    Box::pin(sagas::run(&self.agenda, &self.event_waits, &self.resting, mailbox))
+                    Box::pin(sagas::run(&self.scheduler, &self.event_waits, &self.resting, mailbox))
                 }
             }
         };
         while !self.workers(kind).release(mailbox) {
             let _turns = mailbox.take_turns();
             let is_stopped = match kind {
-                JobKind::Send => self.agenda.drain.has_begun(),
-                JobKind::Saga => self.agenda.is_draining(),
+                JobKind::Send => self.scheduler.drain.has_begun(),
+                JobKind::Saga => self.scheduler.is_draining(),
             };
-            if is_stopped || self.agenda.retrying(&mailbox.work, run).await.is_none() {
+            if is_stopped || self.scheduler.retrying(&mailbox.work, run).await.is_none() {
                 // The pointers stay in the journal, for the next owner.
                 mailbox.take();
             }

@@ -31,7 +31,9 @@ impl JobKind {
 
     /// The key of a pointer. `nonce` keeps pointers of the same job and time apart.
     pub(crate) fn pointer(self, time: Time, nonce: u64, job: &str) -> StreamName {
-        let (kind, clock, ms) = (self.name(), time.clock().name(), time.ms);
+        let kind = self.name();
+        let clock = time.clock().name();
+        let ms = time.ms;
         // Each saga and each send has several pointers, and `format!` is slow.
         let mut key = String::with_capacity(64 + job.len());
         key.extend([PREFIX, kind, "/", clock, "/"]);

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use catga_core::{Fault, StreamName};
 
-use super::Agenda;
+use super::Scheduler;
 use crate::command::commit::Writes;
 pub(crate) use crate::command::lineage::RESUMED;
 use crate::command::lineage::{Lineage, is_resumed};
@@ -23,7 +23,7 @@ pub(crate) enum Move<'a> {
     End(&'a str),
 }
 
-impl Agenda {
+impl Scheduler {
     /// True if a job that was created in `incarnation` must not run.
     pub(crate) async fn holds(&self, incarnation: u64) -> Result<bool, Fault> {
         Ok(incarnation != self.node.journal.incarnation()

@@ -43,7 +43,8 @@ pub(super) struct Scanner<'o> {
 
 impl<'o> Scanner<'o> {
     pub(crate) fn new(owner: &'o Arc<Owner>, kind: JobKind, clock: Clock) -> Self {
-        let (prefix, has_timers) = (kind.prefix(clock), AtomicBool::new(false));
+        let prefix = kind.prefix(clock);
+        let has_timers = AtomicBool::new(false);
         let name = format!("due {}s ({})", kind.name(), clock.name());
         Self { owner, kind, clock, prefix, name, has_timers, cohort: None }
     }
@@ -73,7 +74,7 @@ impl<'o> Scanner<'o> {
     }
 
     async fn scan(&self, backlogs: &Backlogs) -> Result<(), Fault> {
-        let commands = &self.owner.agenda.commands;
+        let commands = &self.owner.scheduler.commands;
         let journal = &commands.node.journal;
         let pointers = match self.cohort {
             // A pointer that is written after a downtime has counted it already.
@@ -124,7 +125,8 @@ impl<'o> Scanner<'o> {
         from: &str,
         backlogs: &Backlogs,
     ) -> Result<Option<String>, Fault> {
-        let (commands, workers) = (&self.owner.agenda.commands, self.owner.workers(self.kind));
+        let commands = &self.owner.scheduler.commands;
+        let workers = self.owner.workers(self.kind);
         let page = commands.node.journal.records(&self.prefix, from, PAGE).await?;
         for (key, head) in page.records {
             let value = PointerValue::read(&head.value);
@@ -161,7 +163,8 @@ impl<'o> Scanner<'o> {
 
     /// Dispatches the backlog of one command, as slots become free.
     async fn drain(&self, backlogs: &Backlogs, command: String) -> Result<(), Fault> {
-        let (commands, workers) = (&self.owner.agenda.commands, self.owner.workers(self.kind));
+        let commands = &self.owner.scheduler.commands;
+        let workers = self.owner.workers(self.kind);
         let slots = workers.slots(&command);
         let _waiting = slots.waiting();
         while let Some((first, last)) = backlogs.take(&command) {
@@ -172,7 +175,8 @@ impl<'o> Scanner<'o> {
                 for (key, head) in page.records {
                     let value = PointerValue::read(&head.value);
                     let Some((time, job)) = self.parse(&key, &value) else { continue };
-                    let (limit, limited) = (value.limit, &self.owner.limited);
+                    let limit = value.limit;
+                    let limited = &self.owner.limited;
                     if key.as_str() > last.as_str() || self.command_of(job, value).await != command
                     {
                         continue;
@@ -200,18 +204,18 @@ impl<'o> Scanner<'o> {
     /// Paused sends wait only in the journal. The scan begins again when they are resumed.
     fn is_paused(&self, command: &str) -> bool {
         self.kind == JobKind::Send
-            && self.owner.agenda.commands.pauses.is_paused(Pausable::Sends, command)
+            && self.owner.scheduler.commands.pauses.is_paused(Pausable::Sends, command)
     }
 
     fn start(&self, job: &str, (pointer, time): (&StreamName, Time), slots: &Slots, slot: Slot) {
-        let agenda = &self.owner.agenda;
+        let scheduler = &self.owner.scheduler;
         if let Some(mailbox) =
             self.owner.workers(self.kind).open(job, pointer, &slots.work, slot, None)
         {
             self.owner.spawn_worker(self.kind, mailbox);
         }
         if self.clock != Clock::Ready {
-            agenda.metrics.late.observe(agenda.now().since(time).as_secs_f64());
+            scheduler.metrics.late.observe(scheduler.now().since(time).as_secs_f64());
         }
     }
 
@@ -228,7 +232,7 @@ impl<'o> Scanner<'o> {
         match self.kind {
             JobKind::Saga => job.split('/').next().unwrap_or_default().to_owned(),
             JobKind::Send if value.command.is_empty() => {
-                let journal = self.owner.agenda.journal();
+                let journal = self.owner.scheduler.journal();
                 let send = read::<SendRecord>(journal, &sends::key(job)).await.ok().flatten();
                 send.map(|(_, send)| send.command.name).unwrap_or_default()
             }

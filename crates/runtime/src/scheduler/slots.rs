@@ -50,7 +50,8 @@ impl Slots {
     pub(crate) async fn take(&self) -> Slot {
         let take = |permits: &Arc<Semaphore>| Arc::clone(permits).acquire_owned();
         let own = take(&self.own).await;
-        let (shared, reserve) = (pin!(take(&self.shared)), pin!(take(&self.reserve)));
+        let shared = pin!(take(&self.shared));
+        let reserve = pin!(take(&self.reserve));
         let (other, _) = select(shared, reserve).await.factor_first();
         [own, other].map(|permit| permit.expect("the semaphores are never closed"))
     }

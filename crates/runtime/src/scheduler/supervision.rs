@@ -1,4 +1,4 @@
-//! Puts the tasks and the commits of the agenda under the supervisor.
+//! Puts the tasks and the commits of the scheduler under the supervisor.
 
 use std::future::pending;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use catga_core::{CatchPanic, Fault};
 use catga_host::BoxFuture;
 
-use super::Agenda;
+use super::Scheduler;
 use crate::base::race::unless;
 use crate::base::supervisor::{BACKOFF, Work, WorkKind};
 
@@ -18,14 +18,15 @@ const RECOVERED: Duration = Duration::from_secs(5);
 
 type Task<'a> = Box<dyn Fn() -> BoxFuture<'a, Result<(), Fault>> + Send + Sync + 'a>;
 
-impl Agenda {
+impl Scheduler {
     /// Repeats `operation` until it succeeds or the node drains. Its faults and panics are an outage of `work`.
     pub(crate) async fn retrying<T, F: Future<Output = Result<T, Fault>>>(
         &self,
         work: &Work,
         mut operation: impl FnMut() -> F,
     ) -> Option<T> {
-        let (host, mut has_failed) = (&self.node.host, false);
+        let host = &self.node.host;
+        let mut has_failed = false;
         loop {
             let error = match CatchPanic::new(operation()).await {
                 Ok(Ok(output)) => {

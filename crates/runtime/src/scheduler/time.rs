@@ -94,7 +94,8 @@ impl Now {
 
     /// The later of this node's reading and the leader's. The journal time of a follower lags without bound.
     pub(crate) async fn at_least_the_leaders(commands: &Commands) -> Result<Self, Fault> {
-        let (node, own) = (&commands.node, Self::of(commands));
+        let node = &commands.node;
+        let own = Self::of(commands);
         let Some(peers) = node.peers.as_deref().filter(|_| !node.leads()) else { return Ok(own) };
         let unknown = || not_reached("the leader");
         let leader = node.journal.leadership().leader.ok_or_else(unknown)?;

@@ -85,7 +85,8 @@ impl Workers {
             mailbox.turns.lock().extend(turn);
             return None;
         }
-        let (pointers, filled) = (Mutex::new(vec![pointer.clone()]), Notify::new());
+        let pointers = Mutex::new(vec![pointer.clone()]);
+        let filled = Notify::new();
         let mailbox = Arc::new(Mailbox {
             job: job.to_owned(),
             work: work.clone(),

@@ -9,7 +9,7 @@ use super::stored::StoredSend;
 use super::{PREFIX, SendRecord};
 use crate::base::error_cause::cause;
 use crate::command::balance::Workload;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::failures::Failures;
@@ -32,7 +32,7 @@ const MARGIN: Duration = Duration::from_secs(1);
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Copy, Debug)]
-pub struct Sends<'n>(pub(crate) &'n Agenda);
+pub struct Sends<'n>(pub(crate) &'n Scheduler);
 
 /// A send that waits or is a dead letter.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -108,7 +108,8 @@ impl<'a> Sends<'a> {
             }
             send => (name, send?),
         };
-        let (payload, due) = (Some(self.0.catalog.json_of(&send.record.command)), send.due());
+        let payload = Some(self.0.catalog.json_of(&send.record.command));
+        let due = send.due();
         let downtimes = Downtimes::read(self.0.journal()).await?;
         let running = self.may_run(&send, self.0.now(), MARGIN).await?;
         let status = self.status(name, (send.offset, send.record), due, &downtimes);
@@ -172,7 +173,8 @@ impl<'a> Sends<'a> {
         change: Change,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            let (mut meant, mut conflicts) = (None, Conflicts::default());
+            let mut meant = None;
+            let mut conflicts = Conflicts::default();
             loop {
                 let send = self.read(name).await?;
                 if let Some(version) = version.filter(|it| *it != send.record.version(send.offset))
@@ -210,7 +212,8 @@ impl<'a> Sends<'a> {
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
         let downtimes = Downtimes::read(self.0.journal()).await?;
-        let (host, due) = (&self.0.node.host, send.due());
+        let host = &self.0.node.host;
+        let due = send.due();
         let is_held =
             self.is_held(name, &send.record.command.name, send.record.incarnation).await?;
         self.discard_stored(name, send).await?;
@@ -233,7 +236,8 @@ impl<'a> Sends<'a> {
 
     /// True if no node attempts the send. Only its owner knows whether the owner holds its jobs.
     async fn is_held(self, id: &str, command: &str, incarnation: u64) -> Result<bool, Fault> {
-        let (commands, limits) = (&self.0.commands, &self.0.node.limits);
+        let commands = &self.0.commands;
+        let limits = &self.0.node.limits;
         // A pause is dated before its commit, and an attempt may begin until its owner has read that.
         let wait = limits.attempt_timeout.saturating_add(limits.deadline.saturating_mul(2));
         let since_ms = Occurrence::paused_since_ms(self.0, command, id).await?;
@@ -283,7 +287,8 @@ impl<'a> Sends<'a> {
             let journal = self.0.node.current_journal().await?;
             let downtimes = &Downtimes::read(journal).await?;
             let item = |name: &str, offset: Offset, record: SendRecord| {
-                let (stored, due) = ((record.is_large(), record.incarnation), record.due);
+                let stored = (record.is_large(), record.incarnation);
+                let due = record.due;
                 wanted(&record)
                     .then(|| (self.status(name, (offset, record), due, downtimes), stored))
             };

@@ -11,14 +11,16 @@ use crate::command::admission::PayloadHashes;
 use crate::command::sends::Cause;
 use crate::command::stored::{StoredCommand, StoredContext};
 use crate::sagas::begin_by_send;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 pub(crate) async fn answer(
-    agenda: &Agenda,
+    scheduler: &Scheduler,
     (name, payload): (&str, Bytes),
     headers: &CallHeaders,
 ) -> Result<CallAnswer, Fault> {
-    let (commands, catalog, node) = (&agenda.commands, &agenda.catalog, &agenda.node);
+    let commands = &scheduler.commands;
+    let catalog = &scheduler.catalog;
+    let node = &scheduler.node;
     let Some(entry) = catalog.get(name).ok().filter(|_| catalog.is_saga(name)) else {
         return Err(Fault::new(FaultCode::UpgradePending, "the command is no saga on its shard"));
     };
@@ -37,7 +39,8 @@ pub(crate) async fn answer(
         Some(_) => Err(Fault::new(FaultCode::WrongShard, "the shard lacks the command's key")),
         None => begin_by_send(commands, &send, &entry.schemas, &send.command.payload).await,
     };
-    let (mut said, mut offset) = (Said::Reply(Bytes::new()), node.journal.applied().get());
+    let mut said = Said::Reply(Bytes::new());
+    let mut offset = node.journal.applied().get();
     match begin {
         Ok(Some(writes)) => {
             // The caller asks again at once, and joins a saga that has begun meanwhile.

@@ -8,16 +8,17 @@ use crate::calls::{JobAnswer, JobCall, RemoteJob};
 use crate::command::catalog::AttemptResult;
 use crate::command::sends::CauseOfJob;
 use crate::command::stored::StoredCommand;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// Binds `send` to the application that has its command, or frees it from a callee that never got it. Returns true if that
 /// has changed it, which must be recorded before an attempt.
-pub(super) async fn rebind(agenda: &Agenda, send: &mut SendRecord) -> Result<bool, Fault> {
+pub(super) async fn rebind(scheduler: &Scheduler, send: &mut SendRecord) -> Result<bool, Fault> {
     if let Some(job) = &send.job {
-        let is_void = Box::pin(job.is_void(agenda)).await?;
+        let is_void = Box::pin(job.is_void(scheduler)).await?;
         return Ok(send.job.take_if(|_| is_void).is_some());
     }
-    let (catalog, command) = (&agenda.catalog, send.command.name.clone());
+    let catalog = &scheduler.catalog;
+    let command = send.command.name.clone();
     // Only a shard takes the key of a saga. And only a release that can decode the command knows its shard.
     if (send.key.is_some() && !catalog.is_saga(&command))
         || (catalog.is_sharded(&command) && catalog.entry_of(&send.command).is_err())
@@ -25,20 +26,22 @@ pub(super) async fn rebind(agenda: &Agenda, send: &mut SendRecord) -> Result<boo
         return Ok(false);
     }
     let Some(application) = catalog.callee_of(&send.command) else { return Ok(false) };
-    let since_ms = agenda.node.host.wall_ms();
+    let since_ms = scheduler.node.host.wall_ms();
     send.job = Some(Box::new(RemoteJob { application, command, since_ms, ..RemoteJob::default() }));
     Ok(true)
 }
 
 /// Makes one attempt. As within one application, a send is done once its saga has begun.
 pub(super) async fn attempt(
-    agenda: &Agenda,
+    scheduler: &Scheduler,
     (send, job): (&SendRecord, &RemoteJob),
     command: StoredCommand,
     context: &Context,
 ) -> AttemptResult {
-    let (origin, context) = (send.id.clone(), context.clone());
-    let (cause, sent_ms) = (send.cause_of_handler(), send.sent_ms.unwrap_or(job.since_ms));
+    let origin = send.id.clone();
+    let context = context.clone();
+    let cause = send.cause_of_handler();
+    let sent_ms = send.sent_ms.unwrap_or(job.since_ms);
     // The later sends of a series begin their rounds when they are due.
     let is_later = send.series.is_some() && send.cause.is_none();
     let call = JobCall {
@@ -57,7 +60,7 @@ pub(super) async fn attempt(
         waits_for_saga: false,
         saga_key: send.key.clone(),
     };
-    let fault = match call.attempt(agenda).await? {
+    let fault = match call.attempt(scheduler).await? {
         JobAnswer::Recorded { result: StepResult::Fault(fault), .. }
             if matches!(
                 fault.code(),

@@ -23,7 +23,7 @@ pub(crate) use self::status::Schedules;
 use crate::command::catalog::Catalog;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::{Finding, FindingCode, StartFault};
 
 pub(crate) const PREFIX: &str = "catga.schedule/";
@@ -36,7 +36,7 @@ const NAME_BYTES_MAX: usize = 128;
 type MakeCommand = Box<dyn Fn(Timestamp) -> Result<EncodedCommand, Fault> + Send + Sync>;
 
 /// Fires a schedule. Only a program with a schedule has such a pointer, and so that code and the time zones.
-type Run = for<'a> fn(&'a CheckedSchedule, &'a Agenda) -> BoxFuture<'a, Result<(), Fault>>;
+type Run = for<'a> fn(&'a CheckedSchedule, &'a Scheduler) -> BoxFuture<'a, Result<(), Fault>>;
 
 /// A command that is sent once at each time of a cron expression, whichever node leads.
 ///

@@ -18,7 +18,7 @@ pub(crate) fn stage(
     sends: &[StagedSend],
     sender: &SendOrigin<'_>,
 ) -> Result<Writes, Fault> {
-    commands.node.check_agenda()?;
+    commands.node.check_jobs()?;
     let new = sends.iter().filter(|send| matches!(send, StagedSend::Send { .. })).count();
     // A job may always add one send. Otherwise a chain of sends could not finish once the limit is reached.
     if !commands
@@ -31,11 +31,13 @@ pub(crate) fn stage(
         );
         return Err(Fault::new(FaultCode::Overloaded, message));
     }
-    let (now, context) = (Now::of(commands), StoredContext::new(sender.context, sender.id));
+    let now = Now::of(commands);
+    let context = StoredContext::new(sender.context, sender.id);
     if sends.len() > 1 {
         check_commands(&commands.node, sends);
     }
-    let (mut writes, series) = (Writes::default(), series_of(sends));
+    let mut writes = Writes::default();
+    let series = series_of(sends);
     for (index, send) in sends.iter().enumerate() {
         match send {
             StagedSend::Send { command, due, name, key, concurrency } => {
@@ -76,8 +78,9 @@ pub(crate) fn to_stored(
 
 /// Rejects a command that would be too large to run.
 pub(crate) fn check_size(commands: &Commands, command: &EncodedCommand) -> Result<(), String> {
-    let (name, bytes, limit) =
-        (&command.name, command.payload.len(), commands.node.limits.command_bytes);
+    let name = &command.name;
+    let bytes = command.payload.len();
+    let limit = commands.node.limits.command_bytes;
     if bytes <= limit {
         return Ok(());
     }
@@ -89,7 +92,8 @@ pub(crate) fn check_size(commands: &Commands, command: &EncodedCommand) -> Resul
 /// The commands that are sent for several times. Their later sends begin a round, or the sagas of all rounds would get
 /// the same first event.
 fn series_of(sends: &[StagedSend]) -> VecSet<&str> {
-    let (mut first_dues, mut series) = (VecMap::new(), VecSet::new());
+    let mut first_dues = VecMap::new();
+    let mut series = VecSet::new();
     for send in sends {
         if let StagedSend::Send { command, due, .. } = send
             && *first_dues.entry(&*command.name).or_insert(*due) != *due

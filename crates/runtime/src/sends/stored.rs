@@ -65,7 +65,8 @@ impl StoredSend {
         offset: Offset,
         mut record: SendRecord,
     ) -> Result<Self, Fault> {
-        let (mut failures_at, mut retry) = (None, None);
+        let mut failures_at = None;
+        let mut retry = None;
         if record.is_large()
             && let Some((at, separate)) = read::<SendFailures>(journal, &failures_key(name)).await?
         {
@@ -132,7 +133,8 @@ impl StoredSend {
         if !self.record.is_large() || Failpoint::PayloadWithEachFailure.is_active() {
             return self.rewrite(commands, Some(due));
         }
-        let (mut writes, failures_key) = (Writes::default(), failures_key(&self.name));
+        let mut writes = Writes::default();
+        let failures_key = failures_key(&self.name);
         writes.require(key(&self.name), Some(self.offset));
         writes.require(failures_key.clone(), self.failures_at);
         self.retry_pointer().into_iter().for_each(|former| writes.delete(former));
@@ -169,7 +171,8 @@ mod tests {
     #[tokio::test]
     async fn the_first_pointer_starts_a_large_send_that_has_lost_the_pointer_of_its_retry() {
         let node = Builder::default().start().await.expect("it starts");
-        let (commands, journal) = (&*node.0.commands, &*node.0.context.journal);
+        let commands = &*node.0.commands;
+        let journal = &*node.0.context.journal;
         let commit = async |writes| {
             commands
                 .committer
@@ -179,8 +182,8 @@ mod tests {
                 .expect("no conflict")
         };
         let stored = async || StoredSend::read(journal, "big").await.expect("read").expect("sent");
-        let (mut record, later) =
-            (SendRecord::default(), Now::of(commands).after(Duration::from_hours(1)));
+        let mut record = SendRecord::default();
+        let later = Now::of(commands).after(Duration::from_hours(1));
         record.command.payload = vec![0; REWRITTEN_BYTES_MAX + 1].into();
         record.failures.next_attempt = later;
         let mut writes = Writes::default();

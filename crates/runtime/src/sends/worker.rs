@@ -21,7 +21,7 @@ use crate::command::stored::{StoredCommand, StoredContext, derived_key};
 use crate::sagas;
 use crate::scheduler::time::Now;
 use crate::scheduler::workers::Mailbox;
-use crate::scheduler::{Agenda, NO_TIME_LIMIT};
+use crate::scheduler::{NO_TIME_LIMIT, Scheduler};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
 
@@ -32,35 +32,48 @@ const NO_SAGA: &str = "it has a key, and its command is no saga of this applicat
                        without the key, or discard it";
 
 /// Runs the send of `mailbox` if the mailbox has its due pointer, and removes stale pointers.
-pub(crate) async fn run(agenda: &Agenda, mailbox: &Mailbox) -> Result<(), Fault> {
+pub(crate) async fn run(scheduler: &Scheduler, mailbox: &Mailbox) -> Result<(), Fault> {
     let pointers = mailbox.take();
-    handle(agenda, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
+    handle(scheduler, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
 }
 
-async fn handle(agenda: &Agenda, mailbox: &Mailbox, pointers: &[StreamName]) -> Result<(), Fault> {
-    let (commands, name) = (&agenda.commands, mailbox.job.as_str());
+async fn handle(
+    scheduler: &Scheduler,
+    mailbox: &Mailbox,
+    pointers: &[StreamName],
+) -> Result<(), Fault> {
+    let commands = &scheduler.commands;
+    let name = mailbox.job.as_str();
     if let Some(mut send) = StoredSend::read(&*commands.node.journal, name).await?
         && send.is_due(&*commands.node.journal, pointers).await?
     {
         // The send's owner receives the same pointers.
         if !commands.balancer.owns(Workload::Sends(&send.record.command.name))
-            || agenda.holds(send.record.incarnation).await?
-            || Occurrence::paused_since_ms(agenda, &send.record.command.name, name).await?.is_some()
+            || scheduler.holds(send.record.incarnation).await?
+            || Occurrence::paused_since_ms(scheduler, &send.record.command.name, name)
+                .await?
+                .is_some()
         {
             return Ok(());
         }
         let span = tracing::debug_span!(target: LOG_TARGET, "send", name, command = send.record.command.name);
-        let (removal, context) = (send.removal(), send.record.context.to_context());
+        let removal = send.removal();
+        let context = send.record.context.to_context();
         let work = &mailbox.work;
-        DueSend { agenda, work, name, send, context, removal }.run().instrument(span).await?;
+        DueSend { scheduler, work, name, send, context, removal }.run().instrument(span).await?;
         work.advanced();
     }
-    remove_stale(agenda, name, pointers).await
+    remove_stale(scheduler, name, pointers).await
 }
 
 /// Removes the pointers and the failures of a send that was replaced or removed.
-async fn remove_stale(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> Result<(), Fault> {
-    let (journal, mut stale) = (agenda.journal(), Writes::default());
+async fn remove_stale(
+    scheduler: &Scheduler,
+    name: &str,
+    pointers: &[StreamName],
+) -> Result<(), Fault> {
+    let journal = scheduler.journal();
+    let mut stale = Writes::default();
     for pointer in pointers {
         if journal.record(pointer).await?.is_some() {
             stale.delete(pointer.clone());
@@ -79,7 +92,7 @@ async fn remove_stale(agenda: &Agenda, name: &str, pointers: &[StreamName]) -> R
         stale.delete(failures_key(name));
     }
     if !stale.records.is_empty() {
-        agenda.commit(stale).await?.ok_or_else(changed_meanwhile)?;
+        scheduler.commit(stale).await?.ok_or_else(changed_meanwhile)?;
     }
     Ok(())
 }
@@ -90,7 +103,11 @@ fn subjects<'a>(command: &'a str, name: Option<&'a str>) -> impl Iterator<Item =
     std::iter::once(all).chain(name.is_some().then_some(Subject { send: name, ..all }))
 }
 
-fn is_resumed_lately(Agenda { commands, node, .. }: &Agenda, kind: Pausable, name: &str) -> bool {
+fn is_resumed_lately(
+    Scheduler { commands, node, .. }: &Scheduler,
+    kind: Pausable,
+    name: &str,
+) -> bool {
     commands.pauses.unpaused_for(kind, name, node.host.wall_ms()) < node.limits.retry_period
 }
 
@@ -102,7 +119,7 @@ fn error_of_begin(fault: Fault) -> AttemptError {
 }
 
 struct DueSend<'a> {
-    agenda: &'a Agenda,
+    scheduler: &'a Scheduler,
     work: &'a Work,
     name: &'a str,
     send: StoredSend,
@@ -120,15 +137,15 @@ struct Handled {
 impl DueSend<'_> {
     /// Makes one attempt, and records its success or its failure.
     async fn run(mut self) -> Result<(), Fault> {
-        let may_be_remote = self.send.record.job.is_some() || !self.agenda.links.0.is_empty();
-        if may_be_remote && remote::rebind(self.agenda, &mut self.send.record).await? {
-            let commands = &self.agenda.commands;
+        let may_be_remote = self.send.record.job.is_some() || !self.scheduler.links.0.is_empty();
+        if may_be_remote && remote::rebind(self.scheduler, &mut self.send.record).await? {
+            let commands = &self.scheduler.commands;
             let writes = self.send.rewrite(commands, Some(Now::of(commands).ready()));
             return commands.committer.commit_writes(writes, &self.context).await.map(drop);
         }
         let occurrence =
-            Occurrence::find(self.agenda, &self.send.record.command.name, self.name).await?;
-        let texts = &self.agenda.node.error_texts;
+            Occurrence::find(self.scheduler, &self.send.record.command.name, self.name).await?;
+        let texts = &self.scheduler.node.error_texts;
         let watch = texts.watch();
         let given_name = (self.name != self.send.record.id).then_some(self.name);
         let mut is_by_crash = false;
@@ -147,9 +164,11 @@ impl DueSend<'_> {
             (record.id, record.job) = (derived_key(&format!("{}/{offset}", record.id)), None);
         }
         self.send.record.failures.is_by_crash = is_by_crash;
-        let (agenda, send, command) =
-            (self.agenda, self.name, self.send.record.command.name.clone());
-        let (commands, failures) = (&agenda.commands, &mut self.send.record.failures);
+        let scheduler = self.scheduler;
+        let send = self.name;
+        let command = self.send.record.command.name.clone();
+        let commands = &scheduler.commands;
+        let failures = &mut self.send.record.failures;
         let extend_streak = |setback: Setback<'_>| {
             for subject in subjects(&command, given_name) {
                 commands.node.supervisor.streaks.extend(subject, setback, commands.node.host.now());
@@ -158,10 +177,10 @@ impl DueSend<'_> {
         let error = match attempted {
             Ok(rejection) => {
                 commands.sends.add(-1);
-                agenda.metrics.count_send(if rejection.is_some() { "rejected" } else { "done" });
+                scheduler.metrics.count_send(if rejection.is_some() { "rejected" } else { "done" });
                 // A saga has only begun.
                 if let Some(occurrence) = occurrence
-                    && !agenda.catalog.is_saga(&command)
+                    && !scheduler.catalog.is_saga(&command)
                 {
                     Box::pin(occurrence.answered(rejection.is_none(), "the log")).await;
                 }
@@ -180,18 +199,20 @@ impl DueSend<'_> {
             Err(error @ JobError { kind: JobErrorKind::Postponed(wait), .. }) => {
                 failures.postpone(&error, wait, commands);
                 extend_streak(failures.setback(wait, true));
-                agenda.metrics.count_send("postponed");
+                scheduler.metrics.count_send("postponed");
                 let writes = self.send.retry_later(commands);
                 return commands.committer.commit_writes(writes, &self.context).await.map(drop);
             }
             Err(error) => error,
         };
         let is_in_time = failures.add(&error, commands)
-            || is_resumed_lately(agenda, Pausable::Sends, &command)
+            || is_resumed_lately(scheduler, Pausable::Sends, &command)
             || occurrence
-                .is_some_and(|it| is_resumed_lately(agenda, Pausable::Schedule, it.schedule()));
+                .is_some_and(|it| is_resumed_lately(scheduler, Pausable::Schedule, it.schedule()));
         let is_retried = is_in_time && error.kind == JobErrorKind::Transient;
-        let (attempts, failures, error) = (failures.attempts, failures.clone(), error.to_string());
+        let attempts = failures.attempts;
+        let failures = failures.clone();
+        let error = error.to_string();
         let writes = match is_retried {
             true => self.send.retry_later(commands),
             false => self.send.rewrite(commands, None),
@@ -202,7 +223,7 @@ impl DueSend<'_> {
         setback.is_reported |= is_recorded && !is_retried;
         extend_streak(setback);
         if is_recorded {
-            agenda.metrics.count_send("failed");
+            scheduler.metrics.count_send("failed");
             let correlation_id = self.context.correlation.as_deref();
             if is_retried {
                 tracing::warn!(target: LOG_TARGET,
@@ -229,9 +250,12 @@ impl DueSend<'_> {
 
     /// Runs the command and removes the send. Returns the rejection, if there is one.
     async fn attempt(&self, is_by_crash: &mut bool) -> Result<Option<String>, AttemptError> {
-        let (agenda, record) = (self.agenda, &self.send.record);
-        let time_limit = match agenda.catalog.handler(&record.command.name) {
-            Some(Handler::Plain(_)) if record.job.is_none() => agenda.node.limits.attempt_timeout,
+        let scheduler = self.scheduler;
+        let record = &self.send.record;
+        let time_limit = match scheduler.catalog.handler(&record.command.name) {
+            Some(Handler::Plain(_)) if record.job.is_none() => {
+                scheduler.node.limits.attempt_timeout
+            }
             // `limits.deadline` bounds a handler with a `Tx`.
             _ => NO_TIME_LIMIT,
         };
@@ -253,12 +277,12 @@ impl DueSend<'_> {
             })??;
         // Before the commit, which fails if the send was replaced meanwhile.
         for subject in subjects(&record.command.name, Some(self.name)) {
-            agenda.node.supervisor.streaks.end(subject);
+            scheduler.node.supervisor.streaks.end(subject);
         }
         if let Some(writes) = uncommitted {
             // Only the commit is retried, so that a full disk does not rerun the handler.
             let commit = || Box::pin(self.commit_success(writes.clone()));
-            let committed = agenda.retrying(self.work, commit).await.flatten();
+            let committed = scheduler.retrying(self.work, commit).await.flatten();
             committed.ok_or_else(|| AttemptError::Transient(changed_meanwhile().to_string()))?;
         }
         Ok(rejection)
@@ -267,7 +291,8 @@ impl DueSend<'_> {
     /// Commits the `writes` that end the send; none after a conflict. An operator's retry may have rewritten the record
     /// as the attempt began. A handler without a `Tx` has had its effect, so that record is removed too.
     async fn commit_success(&self, writes: Writes) -> Result<Option<()>, Fault> {
-        let (commands, own) = (&self.agenda.commands, &self.send.record);
+        let commands = &self.scheduler.commands;
+        let own = &self.send.record;
         if commands.committer.commit_writes(writes, &self.context).await?.is_some() {
             return Ok(Some(()));
         }
@@ -278,7 +303,7 @@ impl DueSend<'_> {
         {
             return Ok(commands.committer.commit_writes(writes, &self.context).await?.map(drop));
         }
-        let is_plain = self.agenda.catalog.is_plain(&own.command.name);
+        let is_plain = self.scheduler.catalog.is_plain(&own.command.name);
         let now = Box::pin(StoredSend::read(&*commands.node.journal, self.name)).await?;
         let Some(mut now) = now.filter(|it| {
             let SendRecord { id, sent_at, job, .. } = &it.record;
@@ -292,7 +317,7 @@ impl DueSend<'_> {
     /// Reports that the send begins nothing, since its key has a saga. That is meant for a repeated request, but after
     /// a sequence has gone back it is the only trace of a new order that never runs.
     fn report_joined(&self) {
-        self.agenda.metrics.joined_sagas.inc();
+        self.scheduler.metrics.joined_sagas.inc();
         let record = &self.send.record;
         tracing::info!(target: LOG_TARGET,
             command = record.command.name.as_str(),
@@ -303,11 +328,14 @@ impl DueSend<'_> {
     }
 
     async fn call_handler(&self) -> Result<Handled, AttemptError> {
-        let (Self { agenda, context, removal, .. }, record) = (self, &self.send.record);
-        let (commands, command) = (&agenda.commands, &record.command);
+        let Self { scheduler, context, removal, .. } = self;
+        let record = &self.send.record;
+        let commands = &scheduler.commands;
+        let command = &record.command;
         // Another release may decode the command.
-        let (entry, payload) = agenda.catalog.entry_of(command).map_err(AttemptError::Transient)?;
-        agenda.catalog.check_fields(&commands.node, command);
+        let (entry, payload) =
+            scheduler.catalog.entry_of(command).map_err(AttemptError::Transient)?;
+        scheduler.catalog.check_fields(&commands.node, command);
         if record.key.is_some() && !matches!(entry.handler, Handler::Saga(_)) {
             return Err(AttemptError::Permanent(NO_SAGA.to_owned()));
         }
@@ -316,7 +344,7 @@ impl DueSend<'_> {
                 let command =
                     StoredCommand { schema: entry.schemas.version, payload, ..command.clone() };
                 let answer =
-                    Box::pin(remote::attempt(agenda, (record, job), command, context)).await;
+                    Box::pin(remote::attempt(scheduler, (record, job), command, context)).await;
                 (answer, Some(removal.clone()))
             }
             (None, Handler::Imported(_)) => unreachable!("the send has recorded its job"),
@@ -328,7 +356,7 @@ impl DueSend<'_> {
                 };
                 let cause = record.cause_of_handler();
                 let joined = JoinedJob { origin: &record.id, cause: Some(&cause), writes: &joined };
-                let handler = &agenda.joined_handlers[command.name.as_str()];
+                let handler = &scheduler.joined_handlers[command.name.as_str()];
                 match handler.try_joined(&payload, context, &joined, None).await {
                     Ok(_) => (Ok(last.lock().clone()), None),
                     Err(Failure::Fault(fault)) if fault.is_permanent() => {
@@ -361,7 +389,7 @@ impl DueSend<'_> {
             Ok(StepResult::Fault(fault)) => return Err(AttemptError::Permanent(fault.to_string())),
             Ok(StepResult::Rejection(error)) => {
                 if (entry.is_forbidden)(&error) {
-                    report_forbidden(&agenda.node, &command.name);
+                    report_forbidden(&scheduler.node, &command.name);
                 }
                 Some((entry.rejection)(&error))
             }

@@ -62,12 +62,14 @@ impl ViewCopies {
         mut head: Offset,
     ) -> BoxFuture<'static, Result<Backup, BackupError>> {
         Box::pin(async move {
-            let (_turn, mut lacking) = (self.turns.clone().read_owned().await, Vec::new());
+            let _turn = self.turns.clone().read_owned().await;
+            let mut lacking = Vec::new();
             for source in &self.sources {
                 if !source.is_irreplaceable().await {
                     continue;
                 }
-                let (provenance, names) = (source.view.provenance(), source.file_names());
+                let provenance = source.view.provenance();
+                let names = source.file_names();
                 let mut is_complete = !names.is_empty() && provenance.lacks.get().is_none();
                 if !names.is_empty() {
                     match source.copy_for_backup().await {

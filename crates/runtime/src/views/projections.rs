@@ -110,7 +110,8 @@ impl Projector {
         journal: Arc<dyn Journal>,
         build: Option<u64>,
     ) -> Result<(), Fault> {
-        let (cell, provenance) = (Arc::clone(&self.cell), Arc::clone(&self.provenance));
+        let cell = Arc::clone(&self.cell);
+        let provenance = Arc::clone(&self.provenance);
         let opened = Arc::new(Checkpointer::open(cell, store, provenance, journal, build).await?);
         let checkpointer = self.checkpointer.get_or_init(|| opened);
         if let Some(offset) = checkpointer.checkpointed() {
@@ -141,12 +142,14 @@ impl Projector {
 
     /// Folds all events until the projection is quarantined or the journal closes.
     async fn run(self, commands: Arc<Commands>) {
-        let (NodeContext { host, journal, .. }, releases) = (&*commands.node, &commands.releases);
+        let NodeContext { host, journal, .. } = &*commands.node;
+        let releases = &commands.releases;
         let work = commands.node.supervisor.work(WorkKind::Projection, self.name());
         let filter = self.provenance.filter();
         let wants = |event: &RecordedEvent| filter.wants(&event.name);
         let mut check = commands.node.misses.check_of("projection", self.name());
-        let (mut has_failed, at_start) = (false, journal.applied().get());
+        let mut has_failed = false;
+        let at_start = journal.applied().get();
         loop {
             let folded = self.folded.get();
             if !self.wait_for(folded.next(), host, journal).await {
@@ -155,7 +158,7 @@ impl Projector {
             let read = async {
                 let page = releases.page(&**journal, folded, &filter, PAGE).await?;
                 self.provenance.check_page(&**journal, (folded, page.upto), &wants).await?;
-                self.provenance.check_names(releases.namesakes.get(), &page.events);
+                self.provenance.check_names(releases.name_collisions.get(), &page.events);
                 Ok::<_, Fault>(page)
             };
             match read.await {
@@ -279,10 +282,14 @@ pub(crate) async fn resume(
     store: &ViewStore,
     journal: &Arc<dyn Journal>,
 ) -> Result<(), Fault> {
-    let (mut tasks, failure) = (Vec::new(), Arc::new(OnceLock::new()));
+    let mut tasks = Vec::new();
+    let failure = Arc::new(OnceLock::new());
     for projector in projectors {
-        let (projector, store, journal) = (projector.clone(), store.clone(), journal.clone());
-        let (machine, failure) = (host.clone(), failure.clone());
+        let projector = projector.clone();
+        let store = store.clone();
+        let journal = journal.clone();
+        let machine = host.clone();
+        let failure = failure.clone();
         let task = async move {
             if let Err(fault) = projector.resume(store, journal, machine.executable_hash()).await {
                 failure.get_or_init(|| fault);

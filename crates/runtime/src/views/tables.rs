@@ -247,7 +247,8 @@ impl Tables {
         for table in &self.0 {
             let catch_up = || table.demand.catch_up(&table.folded, offset);
             while timeout(&**host, PROGRESS_INTERVAL, catch_up()).await.is_err() {
-                let (name, folded) = (table.definition.name, table.folded.get());
+                let name = table.definition.name;
+                let folded = table.folded.get();
                 tracing::info!(target: LOG_TARGET, table = name, %folded, of = %offset, "filling a table before the node is ready");
             }
         }
@@ -268,7 +269,8 @@ impl Tables {
 
     /// The status of each table, in the form of a projection's status.
     pub(crate) fn status(&self, journal: &dyn Journal) -> impl Iterator<Item = ProjectionStatus> {
-        let (applied, incarnation) = (journal.applied().get(), journal.incarnation());
+        let applied = journal.applied().get();
+        let incarnation = journal.incarnation();
         self.0.iter().map(move |table| {
             let offset = table.folded.get();
             ProjectionStatus {

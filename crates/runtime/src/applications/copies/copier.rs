@@ -19,7 +19,7 @@ use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::calls::{ImportRecord, Link};
 use crate::command::commit::{InternalEffect, Writes};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// What an import copies.
 pub(crate) struct Copy {
@@ -51,20 +51,21 @@ impl Copy {
     }
 
     /// Runs until the node drains.
-    pub(crate) async fn run(self: Arc<Self>, agenda: Arc<Agenda>) {
-        let node = &agenda.node;
+    pub(crate) async fn run(self: Arc<Self>, scheduler: Arc<Scheduler>) {
+        let node = &scheduler.node;
         let work =
             node.supervisor.work(WorkKind::Task, &format!("copy of {}", self.link.application));
         let mut ahead = None;
         let rounds = async {
             loop {
                 let changes = node.journal.leadership_changes().get();
-                let (began, copies) = (node.host.now(), node.runs_here());
+                let began = node.host.now();
+                let copies = node.runs_here();
                 let round = match copies {
-                    true => self.copy_page(&agenda, &mut ahead).await,
+                    true => self.copy_page(&scheduler, &mut ahead).await,
                     false => {
                         self.lag_ms.store(0, Ordering::Relaxed);
-                        let check = self.check_leader(&agenda);
+                        let check = self.check_leader(&scheduler);
                         unless(leadership_changed(&*node.journal, changes), check)
                             .await
                             .unwrap_or(Ok(()))
@@ -83,13 +84,13 @@ impl Copy {
                 }
             }
         };
-        unless(agenda.draining(), rounds).await;
+        unless(scheduler.draining(), rounds).await;
     }
 
     /// Fails if the leader has not begun to copy the events of this release after a while.
-    async fn check_leader(&self, agenda: &Agenda) -> Result<(), Fault> {
-        agenda.node.host.sleep(RECORD_INTERVAL).await;
-        let (_, record) = ImportRecord::of(&self.link, &agenda.commands).await?;
+    async fn check_leader(&self, scheduler: &Scheduler) -> Result<(), Fault> {
+        scheduler.node.host.sleep(RECORD_INTERVAL).await;
+        let (_, record) = ImportRecord::of(&self.link, &scheduler.commands).await?;
         let is_missing = record.incarnation.is_some() && self.extended(&record) != record;
         match is_missing {
             true => Err(Fault::internal(
@@ -110,8 +111,9 @@ impl Copy {
     }
 
     /// Reports it if the copy has passed events of the types that this release adds to `record`.
-    async fn report_gap(&self, agenda: &Agenda, record: &ImportRecord) -> Result<(), Fault> {
-        let (node, application) = (&agenda.node, &self.link.application);
+    async fn report_gap(&self, scheduler: &Scheduler, record: &ImportRecord) -> Result<(), Fault> {
+        let node = &scheduler.node;
+        let application = &self.link.application;
         let is_new = |it: &&EventType| record.events.iter().all(|names| !it.has_one_of(names));
         let events: Vec<_> =
             self.events.0.iter().filter(is_new).map(|it| it.joined_names()).collect();
@@ -120,11 +122,11 @@ impl Copy {
         let Some(passed) = passed.filter(|_| wants_all && !events.is_empty()) else {
             return Ok(());
         };
-        let (after, names) =
-            (Some(Place::new(record.begins_after, MessageId::default())), events.join("`, `"));
+        let after = Some(Place::new(record.begins_after, MessageId::default()));
+        let names = events.join("`, `");
         let read =
             Read { events, after, stored: passed.offset, has_erasures: false, ..self.read(record) };
-        let has_gap = match read_page(&self.link, agenda, read).await {
+        let has_gap = match read_page(&self.link, scheduler, read).await {
             Ok(page) => match page.effects.first() {
                 Some(first) => first.place.offset <= passed.offset,
                 None => page.upto.offset < passed.offset,
@@ -163,12 +165,17 @@ impl Copy {
         }
     }
 
-    async fn copy_page(&self, agenda: &Agenda, ahead: &mut Option<Ahead>) -> Result<(), Fault> {
-        let (commands, node) = (&*agenda.commands, &agenda.node);
-        let (recorded_at, record) = ImportRecord::bound(&self.link, agenda).await?;
+    async fn copy_page(
+        &self,
+        scheduler: &Scheduler,
+        ahead: &mut Option<Ahead>,
+    ) -> Result<(), Fault> {
+        let commands = &*scheduler.commands;
+        let node = &scheduler.node;
+        let (recorded_at, record) = ImportRecord::bound(&self.link, scheduler).await?;
         if self.extended(&record) != record {
             *ahead = None;
-            self.report_gap(agenda, &record).await?;
+            self.report_gap(scheduler, &record).await?;
             return self.extended(&record).replace(&self.link, Some(recorded_at), commands).await;
         }
         let cursor = Cursor::read(&*node.journal, &self.cursor).await?;
@@ -181,8 +188,9 @@ impl Copy {
         let after = former.map(|it| it.place).or(cursor.place).or(first);
         let read =
             Read { after, stored: cursor.place.unwrap_or_default().offset, ..self.read(&record) };
-        let page = read_page(&self.link, agenda, read).await?;
-        let (place, now) = (page.upto, node.host.now());
+        let page = read_page(&self.link, scheduler, read).await?;
+        let place = page.upto;
+        let now = node.host.now();
         let last = page.effects.last().filter(|it| !it.is_imported());
         let age = last.map(|last| node.host.wall_ms().saturating_sub(last.at_ms));
         self.lag_ms.store(age.unwrap_or(0), Ordering::Relaxed);
@@ -195,24 +203,22 @@ impl Copy {
                 return Ok(());
             }
             let events = vec![Moved { to: place, is_copy: false }.to_event(&self.cursor)];
-            let (at, writes) = (
-                Timestamp::from_millis(node.host.wall_ms()),
-                Writes { events, ..Writes::default() },
-            );
+            let at = Timestamp::from_millis(node.host.wall_ms());
+            let writes = Writes { events, ..Writes::default() };
             effects.push(LocalEffect { at, context: Context::default(), writes, cause: None });
         }
-        self.commit(agenda, (recorded_at, cursor), effects).await.and(rest)
+        self.commit(scheduler, (recorded_at, cursor), effects).await.and(rest)
     }
 
     /// Commits `effects`, unless the import's record or its cursor has changed. The next page begins at the cursor.
     async fn commit(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         (recorded_at, cursor): (Offset, Cursor),
         mut effects: Vec<LocalEffect>,
     ) -> Result<(), Fault> {
         let Some(first) = effects.first_mut() else { return Ok(()) };
-        agenda.commands.admission.throttle.wait_in_background(&agenda.commands.node).await;
+        scheduler.commands.admission.throttle.wait_in_background(&scheduler.commands.node).await;
         first.writes.require(ImportRecord::key(&self.link.application), Some(recorded_at));
         first.writes.conditions.push(cursor.unmoved(&self.cursor));
         let effects = effects.iter_mut().map(|LocalEffect { at, context, writes, cause }| {
@@ -227,6 +233,6 @@ impl Copy {
                 cause: cause.take(),
             }
         });
-        agenda.commands.committer.commit_chain(effects.collect()).await.map(drop)
+        scheduler.commands.committer.commit_chain(effects.collect()).await.map(drop)
     }
 }

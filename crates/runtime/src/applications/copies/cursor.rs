@@ -48,7 +48,8 @@ impl Moved {
     }
 
     pub(super) fn to_event(self, stream: &StreamName) -> NewEvent {
-        let (stream, name) = (stream.clone(), "catga.import.moved".into());
+        let stream = stream.clone();
+        let name = "catga.import.moved".into();
         NewEvent { stream, name, schema: 1, tags: Vec::new(), payload: encode(&self) }
     }
 }

@@ -112,7 +112,8 @@ impl Translation<'_> {
         if let Some(own) = asked_as.and_then(|index| self.copy.events.0.get(index as usize)) {
             let meta =
                 EventMeta::new(Position::default(), event.stream.clone(), 1, Timestamp::default());
-            let (name, payload) = (event.name.as_ref().into(), event.payload.clone());
+            let name = event.name.as_ref().into();
+            let payload = event.payload.clone();
             let checked =
                 own.check(&RecordedEvent { name, schema, payload, tags: [].into(), meta });
             checked.map_err(|why| format!("`{}` in version {schema}: {why}", event.name))?;

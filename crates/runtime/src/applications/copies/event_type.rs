@@ -5,7 +5,7 @@ use catga_core::{
 };
 
 use crate::base::message_type::MessageType;
-use crate::command::releases::{EventSchemas, Namesakes};
+use crate::command::releases::{EventSchemas, NameCollisions};
 
 /// A type of events that an application exports or imports.
 #[derive(Clone, Copy)]
@@ -17,7 +17,7 @@ pub(crate) struct EventType {
     pub(crate) category: &'static str,
     pub(crate) is: fn(&RecordedEvent) -> bool,
     decode: fn(&RecordedEvent) -> Result<(), String>,
-    pub(crate) declare: fn(&mut EventSchemas, &mut Namesakes),
+    pub(crate) declare: fn(&mut EventSchemas, &mut NameCollisions),
 }
 
 /// Collects event types.
@@ -33,9 +33,9 @@ impl EventVisitor for EventTypes {
             category: E::Stream::CATEGORY,
             is: RecordedEvent::is::<E>,
             decode: |event| event.decode::<E>().map(drop).map_err(|error| error.to_string()),
-            declare: |schemas, namesakes| {
+            declare: |schemas, name_collisions| {
                 schemas.add::<E>();
-                namesakes.add_with_stream::<E>();
+                name_collisions.add_with_stream::<E>();
             },
         });
     }

@@ -15,7 +15,8 @@ fn a_page_arrives_whole_in_its_parts_or_not_at_all() {
         };
         let effects = vec![CopiedEffect { events: vec![event], ..Default::default() }];
         let upto = Place::new(choices.number(), MessageId::default());
-        let (page, is_changed) = (Page { effects, upto, has_passed_events: false }, choices.flip());
+        let page = Page { effects, upto, has_passed_events: false };
+        let is_changed = choices.flip();
         let mut got = Vec::new();
         let read = loop {
             let mut part = page.part(got.len() as u64).to_vec();

@@ -48,7 +48,8 @@ pub(super) async fn start_of(
     copy: u64,
     head: Offset,
 ) -> Result<Offset, Fault> {
-    let (key, mut writes) = (start_key(importer), Writes::default());
+    let key = start_key(importer);
+    let mut writes = Writes::default();
     let known = read::<Start>(&*commands.node.journal, &key).await?;
     if let Some((_, start)) = known.as_ref().filter(|(_, it)| it.copy == copy && copy != 0) {
         return Ok(Offset(start.offset));
@@ -66,8 +67,8 @@ impl Importers {
         importer: &str,
         stored: u64,
     ) -> Result<(), Fault> {
-        let (now, known) =
-            (commands.node.host.now(), read(&*commands.node.journal, &key(importer)).await?);
+        let now = commands.node.host.now();
+        let known = read(&*commands.node.journal, &key(importer)).await?;
         let is_recent = self.0.lock().get(importer).is_some_and(|at| now < *at + RECORD_INTERVAL);
         if known.is_some_and(|(_, it): (_, u64)| it == stored || (it < stored && is_recent)) {
             return Ok(());
@@ -82,7 +83,8 @@ impl Importers {
 
 /// The name and the recorded cursor of each importer.
 pub(crate) async fn all(journal: &dyn Journal) -> Result<Vec<(String, Offset)>, Fault> {
-    let (mut scan, mut all) = (RecordScan::new(journal, PREFIX, ""), Vec::new());
+    let mut scan = RecordScan::new(journal, PREFIX, "");
+    let mut all = Vec::new();
     while let Some(ScannedRecord { name, record, .. }) = scan.next::<u64>().await? {
         all.push((name, Offset(record)));
     }

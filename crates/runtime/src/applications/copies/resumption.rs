@@ -6,7 +6,7 @@ use super::copier::Copy;
 use super::cursor::Moved;
 use super::page::{Place, Read};
 use super::reader::read_page;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 const PAGE: usize = 1000;
 
@@ -23,12 +23,14 @@ impl Resumption {
     /// copy after the offset `common`.
     pub(crate) async fn find(
         copy: &Copy,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         incarnation: u64,
         (common, begins_after): (u64, u64),
     ) -> Result<Self, Fault> {
-        let journal = agenda.journal();
-        let (mut before, mut lost, mut has_moved) = (Offset(u64::MAX), 0, false);
+        let journal = scheduler.journal();
+        let mut before = Offset(u64::MAX);
+        let mut lost = 0;
+        let mut has_moved = false;
         // A cursor that an earlier resumption has moved back hides those above it.
         let mut below = u64::MAX;
         let to = |to: Place| Moved { to, is_copy: false }.to_event(&copy.cursor);
@@ -39,7 +41,7 @@ impl Resumption {
                 if place.offset > below {
                     continue;
                 }
-                if place.offset <= common && has_place(copy, agenda, incarnation, place).await? {
+                if place.offset <= common && has_place(copy, scheduler, incarnation, place).await? {
                     return Ok(Self { lost, event: has_moved.then(|| to(place)) });
                 }
                 (lost, has_moved, below) = (lost + u64::from(is_copy), true, place.offset);
@@ -58,12 +60,12 @@ impl Resumption {
 
 async fn has_place(
     copy: &Copy,
-    agenda: &Agenda,
+    scheduler: &Scheduler,
     incarnation: u64,
     place: Place,
 ) -> Result<bool, Fault> {
     let read = Read { incarnation, after: Some(place), is_probe: true, ..Read::default() };
-    match read_page(&copy.link, agenda, read).await {
+    match read_page(&copy.link, scheduler, read).await {
         Err(fault) if fault.code() == FaultCode::PositionUnknown => Ok(false),
         probed => probed.map(|_| true),
     }

@@ -16,7 +16,7 @@ use crate::base::race::unless;
 use crate::command::people::keys::person_of;
 use crate::command::sends::PassedCause;
 use crate::command::stored::StoredContext;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::views::provenance::ForgottenEvents;
 
 /// The most events of a page.
@@ -57,13 +57,14 @@ impl Source {
     /// The reply to the encoded `read` of `importer`.
     pub(crate) async fn answer(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         importer: &str,
         read: Bytes,
     ) -> Result<Bytes, Fault> {
         let read = Read::decode(read)
             .map_err(|error| Fault::invalid(format!("malformed read: {error}")))?;
-        let (commands, wanted) = (&*agenda.commands, self.wanted(&read)?);
+        let commands = &*scheduler.commands;
+        let wanted = self.wanted(&read)?;
         if read.incarnation != commands.node.journal.incarnation() {
             return Err(lacks("it was restored, or has a new journal"));
         }
@@ -71,14 +72,14 @@ impl Source {
             let head = commands.node.confirmed_head(POLL_TIME).await?.offset;
             let start = importers::start_of(commands, importer, read.copy, head).await?;
             self.importers.note(commands, importer, start.0).await?;
-            return Ok(Page { upto: place_at(agenda, start).await?, ..Page::default() }.part(0));
+            return Ok(Page { upto: place_at(scheduler, start).await?, ..Page::default() }.part(0));
         };
-        check_place(agenda, after).await?;
+        check_place(scheduler, after).await?;
         if read.is_probe {
             return Ok(Page { upto: after, ..Page::default() }.part(0));
         }
         self.importers.note(commands, importer, read.stored).await?;
-        let page = wanted.page(agenda, after).await?;
+        let page = wanted.page(scheduler, after).await?;
         let range = (Offset(after.offset.max(read.missed_upto)), Offset(page.upto.offset));
         let wants = |event: &RecordedEvent| wanted.index_of(event).is_some();
         if range.0 < range.1
@@ -119,10 +120,13 @@ impl Source {
 
 impl Wanted<'_> {
     /// Reads until it has an effect, has passed a full page, or has waited for [`POLL_TIME`].
-    async fn page(&self, agenda: &Agenda, after: Place) -> Result<Page, Fault> {
-        let (node, releases) = (&agenda.node, &agenda.commands.releases);
-        let (mut page, mut bytes) = (Page::default(), 0);
-        let (mut upto, until) = (Offset(after.offset), node.host.now() + POLL_TIME);
+    async fn page(&self, scheduler: &Scheduler, after: Place) -> Result<Page, Fault> {
+        let node = &scheduler.node;
+        let releases = &scheduler.commands.releases;
+        let mut page = Page::default();
+        let mut bytes = 0;
+        let mut upto = Offset(after.offset);
+        let until = node.host.now() + POLL_TIME;
         loop {
             let read = releases.page(&*node.journal, upto, &Filter::All, PAGE_EVENTS).await?;
             for events in read.events.chunk_by(|one, next| one.meta.position == next.meta.position)
@@ -145,7 +149,7 @@ impl Wanted<'_> {
                 }
             }
             upto = read.upto;
-            let more = unless(agenda.draining(), node.journal.applied().reach(upto.next()));
+            let more = unless(scheduler.draining(), node.journal.applied().reach(upto.next()));
             if !page.effects.is_empty()
                 || node.host.now() >= until
                 || node.deadlines.by(until, more).await != Ok(Some(true))
@@ -153,7 +157,7 @@ impl Wanted<'_> {
                 if page.effects.is_empty() {
                     check_connected(node)?;
                 }
-                return Ok(Page { upto: place_at(agenda, upto).await?, ..page });
+                return Ok(Page { upto: place_at(scheduler, upto).await?, ..page });
             }
         }
     }
@@ -216,23 +220,24 @@ fn check_connected(node: &NodeContext) -> Result<(), Fault> {
     Err(Fault::new(FaultCode::LogUnavailable, format!("this node of the source may lag: {why}")))
 }
 
-async fn place_at(agenda: &Agenda, offset: Offset) -> Result<Place, Fault> {
+async fn place_at(scheduler: &Scheduler, offset: Offset) -> Result<Place, Fault> {
     match offset {
         Offset::ZERO => Ok(Place::default()),
-        _ => Ok(Place::new(offset.0, agenda.node.journal.message_id(offset).await?)),
+        _ => Ok(Place::new(offset.0, scheduler.node.journal.message_id(offset).await?)),
     }
 }
 
 /// Fails unless the history has the effect that the importer has read last.
-async fn check_place(agenda: &Agenda, place: Place) -> Result<(), Fault> {
-    let (node, offset) = (&agenda.node, Offset(place.offset));
+async fn check_place(scheduler: &Scheduler, place: Place) -> Result<(), Fault> {
+    let node = &scheduler.node;
+    let offset = Offset(place.offset);
     if node.journal.applied().get() < offset
         && node.confirmed_head(POLL_TIME).await?.offset < offset
     {
         return Err(lacks("its history ends before the cursor"));
     }
     if place != Place::new(offset.0, MessageId::default())
-        && place != place_at(agenda, offset).await?
+        && place != place_at(scheduler, offset).await?
     {
         return Err(lacks("it has another effect at the cursor"));
     }

@@ -29,7 +29,7 @@ use crate::command::lineage::Lineage;
 use crate::command::people::person;
 use crate::command::sends::GotEvents;
 use crate::node::NodeInner;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 const LOG_TARGET: &str = "catga_runtime::node::applications::audience";
 
@@ -62,10 +62,11 @@ impl Audience {
     }
 
     /// False if no answer depends on the journal, as for the replicas of a service without state.
-    pub(super) fn needs_one_journal(&self, agenda: &Agenda) -> bool {
-        let is_plain =
-            |name| agenda.catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
-        agenda.commands.node.journal.guarantees().survives > Survives::Nothing
+    pub(super) fn needs_one_journal(&self, scheduler: &Scheduler) -> bool {
+        let is_plain = |name| {
+            scheduler.catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Plain(_)))
+        };
+        scheduler.commands.node.journal.guarantees().survives > Survives::Nothing
             || !self.source.events.0.is_empty()
             || self.messages.values().any(|it| it.is_command && !is_plain(it.message.name))
     }
@@ -80,12 +81,12 @@ impl Audience {
         self.shard.iter().try_for_each(|own| own.check_query(&name, &headers))?;
         let mut headers = self.read_headers(caller, &headers)?;
         node.context.lifecycle.check()?;
-        check_resumed(&node.agenda).await?;
+        check_resumed(&node.scheduler).await?;
         let Some(message) = self.messages.get(&*name) else {
             // A long poll must not keep the node running.
-            let agenda = node.agenda.clone();
+            let scheduler = node.scheduler.clone();
             drop(node);
-            let reply = self.own_query(&agenda, caller, &name, body).await?;
+            let reply = self.own_query(&scheduler, caller, &name, body).await?;
             return Ok(CallAnswer::unrecorded(Said::Reply(reply))
                 .into_response(name == description::NAME, None));
         };
@@ -105,7 +106,8 @@ impl Audience {
         if let Some(counts) = self.counts.get(caller) {
             counts.count(answer.as_ref().ok().map(|answer| &answer.said));
         }
-        let (mut answer, mut rejected) = (answer?, None);
+        let mut answer = answer?;
+        let mut rejected = None;
         let is_stored = headers.is_background();
         match &mut answer.said {
             Said::Fault(fault) if is_stored && node.context.error_texts.are_encrypted() => {
@@ -130,8 +132,8 @@ impl Audience {
         caller: &str,
         sent: &catga_calls::Headers,
     ) -> Result<CallHeaders, Fault> {
-        let (mut headers, own) =
-            (CallHeaders::read(sent)?, Arc::from([APPLICATION_PREFIX, caller].concat()));
+        let mut headers = CallHeaders::read(sent)?;
+        let own = Arc::from([APPLICATION_PREFIX, caller].concat());
         headers.saga_key.take_if(|_| !self.is_shard(caller));
         let context = &mut headers.context;
         context.key_owner = Some(Arc::clone(&own));
@@ -151,25 +153,28 @@ impl Audience {
 
     async fn own_query(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         caller: &str,
         name: &str,
         body: Bytes,
     ) -> Result<Bytes, Fault> {
         match name {
             description::NAME => {
-                let description = serde_json::to_vec(&self.describe(agenda, caller).await?);
+                let description = serde_json::to_vec(&self.describe(scheduler, caller).await?);
                 Ok(description.expect("a description can be written as JSON").into())
             }
-            saga_search::NAME if self.is_shard(caller) => saga_search::answer(agenda, body).await,
-            page::NAME => self.source.answer(agenda, caller, body).await,
-            event_use::NAME => self.events.answer(agenda, &body).await,
-            people::NAME if self.is_shard(caller) => people::answer(agenda, body).await,
+            saga_search::NAME if self.is_shard(caller) => {
+                saga_search::answer(scheduler, body).await
+            }
+            page::NAME => self.source.answer(scheduler, caller, body).await,
+            event_use::NAME => self.events.answer(scheduler, &body).await,
+            people::NAME if self.is_shard(caller) => people::answer(scheduler, body).await,
             decryption::NAME if self.source.has_people => {
                 let (id, encrypted) = decryption::decode_request(body)?;
                 // An erasure counts from its acknowledgement.
-                agenda.commands.node.current_journal().await?;
-                let person = person(&agenda.commands, &id, &encrypted).await.map_err(for_caller)?;
+                scheduler.commands.node.current_journal().await?;
+                let person =
+                    person(&scheduler.commands, &id, &encrypted).await.map_err(for_caller)?;
                 let text = person.map(|it| it.decrypt_bytes(&encrypted)).transpose();
                 Ok(decryption::encode_reply(text.map_err(for_caller)?))
             }
@@ -185,8 +190,9 @@ impl Audience {
         }
     }
 
-    async fn describe(&self, agenda: &Agenda, caller: &str) -> Result<Description, Fault> {
-        let (node, journal) = (&agenda.commands.node, &*agenda.commands.node.journal);
+    async fn describe(&self, scheduler: &Scheduler, caller: &str) -> Result<Description, Fault> {
+        let node = &scheduler.commands.node;
+        let journal = &*scheduler.commands.node.journal;
         let events = self.source.events.0.iter().map(|it| EventDescription {
             names: it.names.iter().map(|name| (*name).to_owned()).collect(),
             version: it.version,
@@ -202,7 +208,7 @@ impl Audience {
             forgotten_upto: journal.forgotten_upto().0,
             handed_over: Some(origin::handed_over(journal).await?),
             taken_back: origin::taken_back(journal).await?,
-            parted_from: origin::parted_from(agenda, caller).await?,
+            parted_from: origin::parted_from(scheduler, caller).await?,
             shard: self.shard.as_ref().map(|it| it.identity()),
             journal_of_caller: match self.is_shard(caller) {
                 true => ImportRecord::read(journal, caller)
@@ -224,20 +230,20 @@ async fn direct_call(
     if let Some(known) = headers.incarnation {
         origin::check_descends(&*node.context.journal, known).await?;
     }
-    let entry = node.agenda.catalog.get(message.message.name);
+    let entry = node.scheduler.catalog.get(message.message.name);
     let is_external = entry.is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
     if headers.is_repeated && is_external {
         return Ok(CallAnswer::unrecorded(Said::NotRepeated));
     }
-    let (payload, mut context) =
-        (message.payload(&node.context, headers, body)?, headers.context.clone());
+    let payload = message.payload(&node.context, headers, body)?;
+    let mut context = headers.context.clone();
     context.after.take_if(|seen| check_incarnation(&*node.context.journal, *seen).is_err());
     let journal = &*node.context.journal;
     let job = message.job_of(node, headers);
     job.iter().for_each(|job| context.job = job.handle());
     let is_brief = headers.is_brief
         && context.key.is_some()
-        && node.agenda.catalog.is_saga(message.message.name);
+        && node.scheduler.catalog.is_saga(message.message.name);
     let (answer, effects) = match is_brief {
         true => {
             SideEffects::of(Box::pin(message.run_briefly(node, &payload, context, headers))).await

@@ -78,7 +78,8 @@ impl<'a> CalleeJob<'a> {
         body: Bytes,
     ) -> Result<CallAnswer, Fault> {
         self.check_incarnation()?;
-        let (node, name) = (&*self.node.context, self.message.message.name);
+        let node = &*self.node.context;
+        let name = self.message.message.name;
         let mut turns = JobTurns::new(self.node, name, self.key());
         if let Some(answer) = self.recorded_answer().await? {
             return Ok(answer);
@@ -86,9 +87,9 @@ impl<'a> CalleeJob<'a> {
         if !self.is_external && self.is_old()? {
             return self.answer_old().await;
         }
-        let handler = self.node.agenda.catalog.get(name).ok().map(|it| &it.handler);
-        let (is_plain, is_durable) =
-            (matches!(handler, Some(Handler::Plain(_))), matches!(handler, Some(Handler::Durable)));
+        let handler = self.node.scheduler.catalog.get(name).ok().map(|it| &it.handler);
+        let is_plain = matches!(handler, Some(Handler::Plain(_)));
+        let is_durable = matches!(handler, Some(Handler::Durable));
         let key = self.headers.context.key.as_deref().unwrap_or_default();
         let mut entered = is_plain.then(|| running.enter(key)).flatten();
         let turn = match is_plain && entered.is_none() {
@@ -108,7 +109,7 @@ impl<'a> CalleeJob<'a> {
         }
         let payload = self.message.payload(&self.node.context, self.headers, body)?;
         if self.headers.saga_key.is_some() {
-            let answer = of_shard::answer(&self.node.agenda, (name, payload), self.headers);
+            let answer = of_shard::answer(&self.node.scheduler, (name, payload), self.headers);
             return Box::pin(answer).await;
         }
         if (is_plain || is_durable) && node.supervisor.is_held() {
@@ -145,7 +146,8 @@ impl<'a> CalleeJob<'a> {
         (is_plain, is_durable): (bool, bool),
     ) -> (Result<CallAnswer, Fault>, bool) {
         let key = self.headers.context.key.as_deref().unwrap_or_default();
-        let (node, name) = (&*self.node.context, self.message.message.name);
+        let node = &*self.node.context;
+        let name = self.message.message.name;
         let answer = {
             let run = pin!(self.run(payload, (is_plain, is_durable)));
             match is_plain || is_durable {
@@ -200,8 +202,8 @@ impl<'a> CalleeJob<'a> {
 
     /// True if the key of the job may be forgotten.
     fn is_old(&self) -> Result<bool, Fault> {
-        let (since, now) =
-            (self.headers.job_since.unwrap_or_default(), self.node.context.host.wall_ms());
+        let since = self.headers.job_since.unwrap_or_default();
+        let now = self.node.context.host.wall_ms();
         if Duration::from_millis(since.saturating_sub(now)) > AHEAD_MAX {
             let message = "the time of the job is more than an hour ahead; check the clocks of both applications";
             return Err(Fault::internal(message));
@@ -223,7 +225,8 @@ impl<'a> CalleeJob<'a> {
     }
 
     async fn run(&self, payload: &[u8], (is_plain, is_durable): (bool, bool)) -> CallAnswer {
-        let (node, mut context) = (self.node, self.context.clone());
+        let node = self.node;
+        let mut context = self.context.clone();
         // A handler has the time that this node allows, and a later request gets its answer.
         context.deadline = (!is_plain && !is_durable).then(|| self.time_left());
         let run = pin!(self.message.run(node, payload, context, self.headers));
@@ -317,7 +320,8 @@ impl<'a> CalleeJob<'a> {
     }
 
     async fn recorded(&self) -> Result<Option<Recorded>, Fault> {
-        let (node, key) = (&self.node.context, job_key(self.message.message.name, self.key()));
+        let node = &self.node.context;
+        let key = job_key(self.message.message.name, self.key());
         let Some((offset, _)) = node.journal.recorded(MessageId::default(), Some(&key)).await?
         else {
             return Ok(None);
@@ -352,7 +356,8 @@ impl<'a> CalleeJob<'a> {
     /// Waits for the end of the job's saga, which a withdrawal cancels; none if there is no such saga.
     async fn join_saga(&self) -> Result<Option<CallAnswer>, Fault> {
         let is_withdrawal = self.headers.is_withdrawal;
-        let (saga, schemas) = (self.saga(), &self.message.schemas);
+        let saga = self.saga();
+        let schemas = &self.message.schemas;
         let until = if self.waits_for_saga() { self.until } else { Duration::ZERO };
         let Some((result, offset, got)) = saga.join(schemas, is_withdrawal, until).await? else {
             return Ok(None);
@@ -392,7 +397,7 @@ impl<'a> CalleeJob<'a> {
     }
 
     fn saga(&self) -> SagaOfJob<'a> {
-        SagaOfJob::new(&self.node.agenda, self.message.message.name, self.key())
+        SagaOfJob::new(&self.node.scheduler, self.message.message.name, self.key())
     }
 
     fn key(&self) -> &str {
@@ -411,7 +416,8 @@ pub(super) async fn claim(
     mark: JobMark,
     answer: (RecordedAnswer, Option<&str>),
 ) -> Result<(), Fault> {
-    let (commands, mut context) = (&node.commands, NO_CONTEXT.clone());
+    let commands = &node.commands;
+    let mut context = NO_CONTEXT.clone();
     context.key = Some(key.into());
     (context.key_owner, context.key_retention) = (Some(OWNER.into()), Some(KEY_RETENTION));
     let mut call = commands.admission.admit(command, &[], mark.hashes(), &context).await?;

@@ -56,7 +56,8 @@ pub(crate) struct ExportedMessage {
 impl ExportedMessage {
     /// Passes the cause in `headers` on to the sagas that this message begins.
     pub(super) fn job_of(&self, node: &NodeInner, headers: &CallHeaders) -> Option<CurrentJob> {
-        let (cause, entry) = (headers.cause.clone()?, node.agenda.catalog.get(self.message.name));
+        let cause = headers.cause.clone()?;
+        let entry = node.scheduler.catalog.get(self.message.name);
         let cause = match entry.is_ok_and(|it| matches!(it.handler, Handler::Saga(_))) {
             true => cause,
             false => {
@@ -80,7 +81,8 @@ impl ExportedMessage {
             rejected: |encoded, is_json| {
                 let error = encoded.decode::<M::Format, M::Error>().ok()?;
                 let value = is_json.then(|| serde_json::to_value(&error).ok()).flatten();
-                let (code, status) = (error.code(), error.kind().status());
+                let code = error.code();
+                let status = error.kind().status();
                 Some(Rejected {
                     code,
                     text: error.to_string(),
@@ -122,7 +124,8 @@ impl ExportedMessage {
     ) -> Result<Bytes, Fault> {
         self.check_version(headers.version)?;
         if body.len() > node.limits.command_bytes {
-            let (name, most) = (self.message.name, node.limits.command_bytes);
+            let name = self.message.name;
+            let most = node.limits.command_bytes;
             let message =
                 format!("`{name}` has {} bytes, and the limit of the callee is {most}", body.len());
             return Err(Fault::new(FaultCode::CommandTooLarge, message));
@@ -170,7 +173,7 @@ impl ExportedMessage {
         headers: &CallHeaders,
     ) -> CallAnswer {
         // As within one application, a guard leaves the retries to background work, and may postpone it.
-        let handler = || node.agenda.catalog.get(self.message.name).ok().map(|it| &it.handler);
+        let handler = || node.scheduler.catalog.get(self.message.name).ok().map(|it| &it.handler);
         let is_attempt = headers.is_background()
             && !matches!(handler(), Some(Handler::Durable | Handler::Saga(_)));
         let site = if is_attempt { CallSite::Attempt } else { CallSite::Other };

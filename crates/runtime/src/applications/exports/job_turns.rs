@@ -43,7 +43,9 @@ impl<'a> JobTurns<'a> {
 
     /// Reads the last note that this node has applied. It searches in growing steps, since a job may fail for days.
     pub(super) async fn read(&mut self) -> Result<Turn, Fault> {
-        let (node, mut step, mut last) = (&self.node.context, 1, None);
+        let node = &self.node.context;
+        let mut step = 1;
+        let mut last = None;
         self.count = 0;
         while step > 0 {
             match self.find(self.count + step - 1).await? {
@@ -81,7 +83,8 @@ impl<'a> JobTurns<'a> {
     }
 
     async fn write(&mut self, note: String) -> Result<bool, Fault> {
-        let (node, number) = (&self.node.context, self.count);
+        let node = &self.node.context;
+        let number = self.count;
         if number > 0 && node.peers.is_none() {
             return Ok(true);
         }

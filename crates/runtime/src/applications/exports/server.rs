@@ -26,7 +26,7 @@ use crate::calls::answer::CallAnswer;
 use crate::calls::{CallCounts, check_resumed};
 use crate::command::catalog::Handler;
 use crate::node::NodeInner;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 const LOG_TARGET: &str = "catga_runtime::node::applications::server";
 
@@ -107,29 +107,32 @@ impl ExportServer {
 
     /// Starts the task that serves all transports, and waits for one attempt at each.
     pub(crate) async fn serve(self: &Arc<Self>, node: &Arc<NodeInner>) -> Task {
-        let (host, mut served, mut tried) = (&node.context.host, Vec::new(), Vec::new());
+        let host = &node.context.host;
+        let mut served = Vec::new();
+        let mut tried = Vec::new();
         for transport in &self.transports {
             let (has_tried, is_tried) = oneshot::channel();
             let name = Some(transport.identity());
             let mut own = self.audiences.iter().filter(|it| it.medium == name);
-            let needs_claim = own.any(|it| it.needs_one_journal(&node.agenda));
+            let needs_claim = own.any(|it| it.needs_one_journal(&node.scheduler));
             let claim = needs_claim.then(|| NameClaim::new(&*node.context.journal));
             let medium = Arc::new(Medium { node: Arc::downgrade(node), name, claim });
             served.push(
-                keep_serving(transport.clone(), medium, node.agenda.clone(), has_tried).boxed(),
+                keep_serving(transport.clone(), medium, node.scheduler.clone(), has_tried).boxed(),
             );
             tried.push(is_tried.map(drop).boxed());
         }
-        let (stop, agenda) = (Stop(self.clone()), node.agenda.clone());
+        let stop = Stop(self.clone());
+        let scheduler = node.scheduler.clone();
         let task = async move {
             // A restored copy must not take requests from the nodes that are in use.
-            let resumed = report_until_resumed(&agenda).then(|()| join_all(served));
+            let resumed = report_until_resumed(&scheduler).then(|()| join_all(served));
             unless(stop.0.draining.reach(Offset(1)), resumed).await;
             pending::<()>().await;
             drop(stop);
         };
         let task = host.spawn("exports", Box::pin(task));
-        if check_resumed(&node.agenda).await.is_ok() {
+        if check_resumed(&node.scheduler).await.is_ok() {
             let _ = timeout(&**host, START_WAIT, join_all(tried)).await;
         }
         task
@@ -139,10 +142,11 @@ impl ExportServer {
 async fn keep_serving(
     transport: Arc<dyn CallTransport>,
     medium: Arc<Medium>,
-    agenda: Arc<Agenda>,
+    scheduler: Arc<Scheduler>,
     has_tried: oneshot::Sender<()>,
 ) {
-    let (node, mut has_tried) = (&agenda.commands.node, Some(has_tried));
+    let node = &scheduler.commands.node;
+    let mut has_tried = Some(has_tried);
     let work = node.supervisor.work(WorkKind::Task, &format!("export on {transport}"));
     loop {
         let served = async {
@@ -187,16 +191,16 @@ async fn watch(
     }
 }
 
-async fn report_until_resumed(agenda: &Agenda) {
-    let node = &agenda.commands.node;
+async fn report_until_resumed(scheduler: &Scheduler) {
+    let node = &scheduler.commands.node;
     let work = node.supervisor.work(WorkKind::Task, "exports");
-    while let Err(fault) = check_resumed(agenda).await {
+    while let Err(fault) = check_resumed(scheduler).await {
         // The reason is reported once for each pause, and any effect may be that of `resume`.
         let until = node.host.now() + work.failed(&fault);
         let next = || node.journal.applied().reach(node.journal.applied().get().next());
-        while node.deadlines.by(until, next()).await.is_ok() && check_resumed(agenda).await.is_err()
-        {
-        }
+        while node.deadlines.by(until, next()).await.is_ok()
+            && check_resumed(scheduler).await.is_err()
+        {}
     }
     work.recovered();
 }
@@ -242,7 +246,7 @@ impl Medium {
         })?;
         // Neither a long poll nor the caller of a saga, which the next node can serve.
         let is_saga = node
-            .agenda
+            .scheduler
             .catalog
             .get(&request.name)
             .is_ok_and(|it| matches!(it.handler, Handler::Saga(_)));
@@ -258,8 +262,9 @@ impl Medium {
         if is_saga && server.in_flight.available_permits() < IN_FLIGHT_MAX / 2 && asks_again() {
             request.headers.set(header::BRIEF, true);
         }
-        let ((sender, receiver), host, caller) =
-            (oneshot::channel(), node.context.host.clone(), caller.to_owned());
+        let (sender, receiver) = oneshot::channel();
+        let host = node.context.host.clone();
+        let caller = caller.to_owned();
         let task = async move {
             let respond = CatchPanic::new(server.audiences[audience].respond(
                 (node, &server.running),

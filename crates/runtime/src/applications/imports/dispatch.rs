@@ -23,7 +23,7 @@ use crate::command::admission::key_retention_ms;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload};
 use crate::command::sends::{CauseOfJob, CurrentJob, RemoteCause};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// How long a delivery, a send or a step waits after it has found the callee down.
 const POSTPONEMENT: Duration = Duration::from_secs(5);
@@ -37,7 +37,7 @@ pub(crate) struct ImportDispatch<E> {
 
 /// The part of the dispatch that knows no types.
 pub(crate) struct Callee {
-    pub(crate) agenda: Arc<Agenda>,
+    pub(crate) scheduler: Arc<Scheduler>,
     pub(crate) link: Arc<Link>,
 }
 
@@ -61,7 +61,7 @@ impl<M: Request, E: Layer> Dispatch<M> for ImportDispatch<E> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let node = &*self.callee.agenda.commands.node;
+            let node = &*self.callee.scheduler.commands.node;
             let observed =
                 self.metrics.as_ref().map(|it| (it, ObservedCall::begin(it, node, &mut envelope)));
             let (context, level) = envelope
@@ -130,7 +130,8 @@ impl Callee {
     ) -> BoxFuture<'a, StepResult> {
         // Boxed, so that it is compiled once in this crate and not in each program.
         Box::pin(async move {
-            let (Self { agenda, link }, node) = (self, &self.agenda.commands.node);
+            let Self { scheduler, link } = self;
+            let node = &self.scheduler.commands.node;
             if report.is_some() && CallSite::current() == CallSite::Transaction {
                 return StepResult::Fault(in_transaction(message.0, &link.application));
             }
@@ -140,13 +141,14 @@ impl Callee {
             }
             let repeat = match report {
                 Some(report) => {
-                    let id = context.message_id.unwrap_or_else(|| agenda.commands.ids.unrecorded());
+                    let id =
+                        context.message_id.unwrap_or_else(|| scheduler.commands.ids.unrecorded());
                     // With it, a later query on any node of this application sees the command.
                     let report = report.insert(Report::new(id));
                     (report.position, report.visible) =
                         (Some(node.position(node.journal.applied().get())), true);
                     let recorded =
-                        agenda.commands.admission.answer_before_move(message, hashes, context);
+                        scheduler.commands.admission.answer_before_move(message, hashes, context);
                     if let Some(result) =
                         recorded.await.unwrap_or_else(|fault| Some(StepResult::Fault(fault)))
                     {
@@ -227,7 +229,8 @@ impl Callee {
         mut request: CallRequest,
         within: Duration,
     ) -> Result<CallAnswer, Fault> {
-        let (commands, node) = (&self.agenda.commands, &self.agenda.commands.node);
+        let commands = &self.scheduler.commands;
+        let node = &self.scheduler.commands.node;
         let mut cause = job.cause(&*node.journal, &request.name, commands.ids.unrecorded()).await?;
         if !cause.add(&request.name) {
             cause.begin_again(None);
@@ -245,18 +248,19 @@ impl Callee {
 
     /// Sends a command only to the journal that this one knows, or to a restored one.
     async fn send(&self, mut request: CallRequest, repeat: Repeat, within: Duration) -> CallAnswer {
-        let (Self { agenda, link }, host) = (self, &self.agenda.commands.node.host);
+        let Self { scheduler, link } = self;
+        let host = &self.scheduler.commands.node.host;
         let began = host.now();
         if repeat == Repeat::Command {
-            match ImportRecord::known_incarnation(link, agenda, within).await {
+            match ImportRecord::known_incarnation(link, scheduler, within).await {
                 Ok(Some(it)) => request.headers.set(header::INCARNATION, format_args!("{it:x}")),
                 Ok(None) => {}
                 Err(fault) => return fault.into(),
             }
             let left = within.saturating_sub(host.now() - began);
-            return saga_polls::call((agenda, link), request, left).await;
+            return saga_polls::call((scheduler, link), request, left).await;
         }
-        link.call(agenda, request, repeat, within).await
+        link.call(scheduler, request, repeat, within).await
     }
 }
 

@@ -15,7 +15,7 @@ use crate::calls::{ImportRecord, Repeat, decryption, origin, request};
 use crate::command::commit::Writes;
 use crate::node::NodeInner;
 use crate::sagas::{LostStep, lost_steps};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::conflicts::Conflicts;
 use crate::{BackupError, Backups, FindingCode, HandedOver, Node};
 
@@ -51,19 +51,21 @@ impl ImportHandle {
         &self,
         data: &Personal<T, F>,
     ) -> Result<Option<T>, Fault> {
-        let (node, mut source) = (self.node.get()?, self.clone());
+        let node = self.node.get()?;
+        let mut source = self.clone();
         if node.applications.shard.as_ref().is_some_and(|it| it.shards.name() == self.application) {
             return Node(node).people().decrypt(data).await;
         }
         if let Some(shards) = node.inventory.shards.get(&self.application) {
             source.application.clone_from(shard_of(data.encrypted(), shards)?);
         }
-        let (import, agenda) = source.find()?;
-        check_erasable(&import, &agenda.commands.node);
+        let (import, scheduler) = source.find()?;
+        check_erasable(&import, &scheduler.commands.node);
         let body = decryption::encode_request(data.stored_person(), data.encrypted());
         let request = request::new((decryption::NAME, 1), body, &NO_CONTEXT);
-        let (link, within) = (&import.link, agenda.commands.node.limits.deadline);
-        let reply = link.reply(&agenda, request, Repeat::Query, within).await?;
+        let link = &import.link;
+        let within = scheduler.commands.node.limits.deadline;
+        let reply = link.reply(&scheduler, request, Repeat::Query, within).await?;
         let text = decryption::decode_reply(reply).map_err(|why| link.unreadable(&why))?;
         // The error of the decoder may quote the text.
         let decode = |text: bytes::Bytes| {
@@ -77,8 +79,8 @@ impl ImportHandle {
     /// # Errors
     /// When the application does not answer.
     pub async fn lost(&self) -> Result<Lost, Fault> {
-        let (import, agenda) = self.find()?;
-        Ok(Comparison::of(&import, &agenda).await?.lost)
+        let (import, scheduler) = self.find()?;
+        Ok(Comparison::of(&import, &scheduler).await?.lost)
     }
 
     /// Lets sends, steps and the copy go on with the journal that the application has now. It repairs nothing, and
@@ -89,9 +91,9 @@ impl ImportHandle {
     /// # Errors
     /// When the application does not answer.
     pub async fn resume(&self) -> Result<Lost, Fault> {
-        let (import, agenda) = self.find()?;
-        origin::abandon_handled(&agenda, &import.link).await?;
-        let lost = resume(&import, &agenda).await?;
+        let (import, scheduler) = self.find()?;
+        origin::abandon_handled(&scheduler, &import.link).await?;
+        let lost = resume(&import, &scheduler).await?;
         import.link.changed.notify_one();
         Ok(lost)
     }
@@ -110,11 +112,12 @@ impl ImportHandle {
         into: impl Into<Backups>,
         send_prefixes: &[&str],
     ) -> Result<HandedOver, BackupError> {
-        let ((import, agenda), node) = (self.find()?, self.node.get()?);
+        let (import, scheduler) = self.find()?;
+        let node = self.node.get()?;
         if node.data_dir.get().is_none() {
             return Err(BackupError::NoDisk);
         }
-        Box::pin(hand_over((&agenda, &import.link), (&node.backups, into.into()), send_prefixes))
+        Box::pin(hand_over((&scheduler, &import.link), (&node.backups, into.into()), send_prefixes))
             .await
     }
 
@@ -126,12 +129,12 @@ impl ImportHandle {
         prefixes: &'a [&'a str],
     ) -> BoxFuture<'a, Result<(), BackupError>> {
         Box::pin(async move {
-            let (import, agenda) = self.find()?;
-            check_named_sends(&agenda, &import.link, prefixes).await
+            let (import, scheduler) = self.find()?;
+            check_named_sends(&scheduler, &import.link, prefixes).await
         })
     }
 
-    fn find(&self) -> Result<(Arc<CheckedImport>, Arc<Agenda>), Fault> {
+    fn find(&self) -> Result<(Arc<CheckedImport>, Arc<Scheduler>), Fault> {
         let node = self.node.get()?;
         let imports = &node.applications.imports;
         let Some(import) = imports.iter().find(|it| it.link.application == self.application) else {
@@ -142,7 +145,7 @@ impl ImportHandle {
             );
             return Err(Fault::new(FaultCode::NotFound, message).of_call());
         };
-        Ok((import.clone(), node.agenda.clone()))
+        Ok((import.clone(), node.scheduler.clone()))
     }
 }
 
@@ -174,15 +177,19 @@ struct Comparison {
 }
 
 impl Comparison {
-    fn of<'a>(import: &'a CheckedImport, agenda: &'a Agenda) -> BoxFuture<'a, Result<Self, Fault>> {
+    fn of<'a>(
+        import: &'a CheckedImport,
+        scheduler: &'a Scheduler,
+    ) -> BoxFuture<'a, Result<Self, Fault>> {
         Box::pin(async move {
-            let (link, journal) = (&import.link, agenda.commands.node.current_journal().await?);
-            let (offset, mut record) = ImportRecord::bound(link, agenda).await?;
-            let description = link.describe(agenda).await?;
+            let link = &import.link;
+            let journal = scheduler.commands.node.current_journal().await?;
+            let (offset, mut record) = ImportRecord::bound(link, scheduler).await?;
+            let description = link.describe(scheduler).await?;
             let incarnation = description.position.incarnation;
             let former = record.incarnation.replace(incarnation).filter(|it| *it != incarnation);
-            let (mut lost, common) =
-                (Lost::default(), former.map(|it| description.common_offset(it)));
+            let mut lost = Lost::default();
+            let common = former.map(|it| description.common_offset(it));
             if let Some(common) = common {
                 lost.steps = lost_steps(journal, &link.application, (incarnation, common)).await?;
             }
@@ -191,7 +198,7 @@ impl Comparison {
             if let Some(copy) = &import.copy {
                 let resumption = Resumption::find(
                     copy,
-                    agenda,
+                    scheduler,
                     incarnation,
                     (common.unwrap_or(u64::MAX), record.begins_after),
                 )
@@ -204,15 +211,16 @@ impl Comparison {
     }
 }
 
-pub(super) async fn resume(import: &CheckedImport, agenda: &Agenda) -> Result<Lost, Fault> {
+pub(super) async fn resume(import: &CheckedImport, scheduler: &Scheduler) -> Result<Lost, Fault> {
     let mut conflicts = Conflicts::default();
     let lost = loop {
-        let Comparison { lost, writes } = Comparison::of(import, agenda).await?;
-        if !conflicts.must_repeat(agenda.commands.request_writes(writes).await)? {
+        let Comparison { lost, writes } = Comparison::of(import, scheduler).await?;
+        if !conflicts.must_repeat(scheduler.commands.request_writes(writes).await)? {
             break lost;
         }
     };
-    let (application, steps) = (&import.link.application, lost.steps.len());
+    let application = &import.link.application;
+    let steps = lost.steps.len();
     tracing::info!(target: LOG_TARGET, application, steps, lost.copied_effects, "resumed an import");
     Ok(lost)
 }

@@ -15,7 +15,7 @@ use crate::applications::shards::identity::check_not_lost;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::calls::ImportRecord;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::{Finding, FindingCode};
 
 /// The longest time between two comparisons, and the same while they have findings.
@@ -26,15 +26,16 @@ const INTERVAL_WITH_FINDINGS: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Runs until the node drains.
-pub(crate) async fn run(import: Arc<CheckedImport>, agenda: Arc<Agenda>) {
-    let (node, link) = (&agenda.commands.node, &import.link);
+pub(crate) async fn run(import: Arc<CheckedImport>, scheduler: Arc<Scheduler>) {
+    let node = &scheduler.commands.node;
+    let link = &import.link;
     let name = format!("import of {}", link.application);
     let work = node.supervisor.work(WorkKind::Task, &name);
     let events = EventWatch::default();
     let rounds = async {
         let mut awaits_first_answer = false;
         loop {
-            let wait = match compare(&import, &events, &agenda, &mut awaits_first_answer).await {
+            let wait = match compare(&import, &events, &scheduler, &mut awaits_first_answer).await {
                 Ok(findings) => {
                     work.advanced();
                     let wait = if findings.is_empty() { INTERVAL } else { INTERVAL_WITH_FINDINGS };
@@ -47,28 +48,29 @@ pub(crate) async fn run(import: Arc<CheckedImport>, agenda: Arc<Agenda>) {
             let _ = timeout(&*node.host, wait, link.changed.notified()).await;
         }
     };
-    unless(agenda.draining(), rounds).await;
+    unless(scheduler.draining(), rounds).await;
 }
 
 async fn compare(
     import: &CheckedImport,
     events: &EventWatch,
-    agenda: &Agenda,
+    scheduler: &Scheduler,
     awaits_first_answer: &mut bool,
 ) -> Result<Vec<Finding>, Fault> {
-    let (node, link) = (&agenda.commands.node, &import.link);
+    let node = &scheduler.commands.node;
+    let link = &import.link;
     let application = &link.application;
     let finding =
         |code: FindingCode, message: String| code.finding(message).with("application", application);
     *awaits_first_answer |= ImportRecord::has_never_answered(&*node.journal, application).await?;
-    let (_, record) = ImportRecord::bound(link, agenda).await?;
+    let (_, record) = ImportRecord::bound(link, scheduler).await?;
     if *awaits_first_answer && record.hand_over.as_ref().is_some_and(|it| it.backup == Some(0)) {
-        Box::pin(finish_answered(agenda, link)).await?;
+        Box::pin(finish_answered(scheduler, link)).await?;
     }
     *awaits_first_answer = false;
-    let description = link.describe(agenda).await?;
+    let description = link.describe(scheduler).await?;
     if let Some(shard) = &link.shard {
-        let checked = check_not_lost(agenda, &description).await;
+        let checked = check_not_lost(scheduler, &description).await;
         shard.objects.store(checked.is_err(), Ordering::Relaxed);
         checked?;
     }
@@ -86,7 +88,7 @@ async fn compare(
     );
     if record.incarnation == Some(description.position.incarnation) {
         if let Some(hand_over) = &record.hand_over {
-            findings.extend(events.compare(agenda, link, hand_over).await?);
+            findings.extend(events.compare(scheduler, link, hand_over).await?);
         }
         return Ok(findings);
     }
@@ -97,7 +99,7 @@ async fn compare(
         );
         findings.push(finding(FindingCode::ImportRestored, message));
     } else {
-        resume(import, agenda).await?;
+        resume(import, scheduler).await?;
         let message = format!(
             "`{application}` has its journal in memory and has started again, so it has lost what it had answered"
         );

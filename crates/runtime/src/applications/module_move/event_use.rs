@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use crate::base::race::yield_now;
 use crate::calls::{HandOverRecord, Link, Repeat, request};
 use crate::command::lineage::Lineage;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::{Finding, FindingCode};
 
 /// The name of the query whose reply is an [`EventUse`].
@@ -39,31 +39,32 @@ pub(crate) struct EventWatch {
 
 impl EventWatch {
     /// The reply of the new application. The `body` is the incarnation of the journal that it has left.
-    pub(crate) async fn answer(&self, agenda: &Agenda, body: &[u8]) -> Result<Bytes, Fault> {
-        let restores = Lineage::read(agenda.journal()).await?.restores();
+    pub(crate) async fn answer(&self, scheduler: &Scheduler, body: &[u8]) -> Result<Bytes, Fault> {
+        let restores = Lineage::read(scheduler.journal()).await?.restores();
         let backup = restores.iter().find(|it| body == it.incarnation.to_be_bytes());
         let backup = backup.ok_or_else(|| Fault::invalid("no backup of that journal is here"))?;
-        let own = self.look(agenda, backup.offset).await?;
+        let own = self.look(scheduler, backup.offset).await?;
         Ok(serde_json::to_vec(&own).expect("names can be written as JSON").into())
     }
 
     /// The findings of the former monolith about both sides.
     pub(crate) async fn compare(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         link: &Link,
         hand_over: &HandOverRecord,
     ) -> Result<Vec<Finding>, Fault> {
         let body = Bytes::copy_from_slice(&hand_over.incarnation.to_be_bytes());
-        let (request, within) =
-            (request::new((NAME, 1), body, &NO_CONTEXT), agenda.node.limits.deadline);
-        let other: EventUse = match link.reply(agenda, request, Repeat::Query, within).await {
+        let request = request::new((NAME, 1), body, &NO_CONTEXT);
+        let within = scheduler.node.limits.deadline;
+        let other: EventUse = match link.reply(scheduler, request, Repeat::Query, within).await {
             // It runs an earlier build.
             Err(fault) if fault.code() == FaultCode::NoHandler => return Ok(Vec::new()),
             reply => serde_json::from_slice(&reply?).map_err(|error| link.unreadable(&error))?,
         };
-        let own = self.look(agenda, Offset(hand_over.marked_at)).await?;
-        let (this, that) = ("this application", &*format!("`{}`", link.application));
+        let own = self.look(scheduler, Offset(hand_over.marked_at)).await?;
+        let this = "this application";
+        let that = &*format!("`{}`", link.application);
         let missed = (own.missed(&other).map(|event| (event, this, that)))
             .chain(other.missed(&own).map(|event| (event, that, this)));
         let finding = |(event, reader, writer)| {
@@ -77,8 +78,8 @@ impl EventWatch {
         Ok(missed.map(finding).collect())
     }
 
-    async fn look(&self, agenda: &Agenda, moved_at: Offset) -> Result<EventUse, Fault> {
-        let journal = agenda.journal();
+    async fn look(&self, scheduler: &Scheduler, moved_at: Offset) -> Result<EventUse, Fault> {
+        let journal = scheduler.journal();
         let (upto, recorded) = &mut *self.recorded.lock().await;
         let end = journal.applied().get();
         *upto = moved_at.max(*upto).max(Offset(end.0.saturating_sub(WINDOW)));
@@ -92,7 +93,7 @@ impl EventWatch {
             *upto = page.upto;
             yield_now().await;
         }
-        let read = agenda.links.uncopied_events(&agenda.commands);
+        let read = scheduler.links.uncopied_events(&scheduler.commands);
         let read: VecSet<_> = read.into_iter().map(str::to_owned).collect();
         Ok(EventUse { read: read.to_vec(), recorded: recorded.to_vec() })
     }

@@ -9,7 +9,7 @@ use crate::sagas::SagaRecord;
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::scheduler::restore::{HANDED_OVER, Move};
-use crate::scheduler::{Agenda, Tasks};
+use crate::scheduler::{Scheduler, Tasks};
 use crate::sends;
 use crate::sends::SendRecord;
 
@@ -36,11 +36,11 @@ impl Job {
     }
 
     /// True if this program can neither run it nor call another application for it.
-    pub(super) fn is_foreign(&self, agenda: &Agenda) -> bool {
+    pub(super) fn is_foreign(&self, scheduler: &Scheduler) -> bool {
         if self.is_saga {
-            !agenda.catalog.is_saga(&self.command)
+            !scheduler.catalog.is_saga(&self.command)
         } else {
-            agenda.catalog.get(&self.command).is_err()
+            scheduler.catalog.get(&self.command).is_err()
         }
     }
 
@@ -50,17 +50,19 @@ impl Job {
 }
 
 impl Jobs {
-    pub(super) async fn read(agenda: &Agenda) -> Result<Self, Fault> {
-        let (journal, mut jobs) = (agenda.node.current_journal().await?, Vec::new());
+    pub(super) async fn read(scheduler: &Scheduler) -> Result<Self, Fault> {
+        let journal = scheduler.node.current_journal().await?;
+        let mut jobs = Vec::new();
         let mut scan = RecordScan::new(journal, sagas::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
-            let (command, incarnation) =
-                (sagas::module_move::command_of(&name), record.incarnation);
+            let command = sagas::module_move::command_of(&name);
+            let incarnation = record.incarnation;
             jobs.push(Job { name, command, is_saga: true, is_named: false, incarnation });
         }
         let mut scan = RecordScan::new(journal, sends::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SendRecord>().await? {
-            let (is_named, incarnation) = (name != record.id, record.incarnation);
+            let is_named = name != record.id;
+            let incarnation = record.incarnation;
             let command = record.command.name;
             jobs.push(Job { name, command, is_saga: false, is_named, incarnation });
         }
@@ -68,11 +70,12 @@ impl Jobs {
     }
 
     /// Fails if a saga and its child would end up in two journals.
-    pub(super) async fn check_children(&self, agenda: &Agenda) -> Result<(), Fault> {
+    pub(super) async fn check_children(&self, scheduler: &Scheduler) -> Result<(), Fault> {
         for job in self.0.iter().filter(|job| job.is_saga) {
-            if let Some(parent) = sagas::module_move::parent_of(&agenda.commands, &job.name).await?
-                && agenda.catalog.is_saga(&sagas::module_move::command_of(&parent))
-                    == job.is_foreign(agenda)
+            if let Some(parent) =
+                sagas::module_move::parent_of(&scheduler.commands, &job.name).await?
+                && scheduler.catalog.is_saga(&sagas::module_move::command_of(&parent))
+                    == job.is_foreign(scheduler)
             {
                 let message = format!(
                     "cannot hand over: saga {parent} waits for its child {}, which would be in the other journal; run \
@@ -89,9 +92,9 @@ impl Jobs {
         self.0.iter().any(|job| job.has_name_in(&[prefix]))
     }
 
-    pub(super) fn named_sends_to(&self, agenda: &Agenda, application: &str) -> Vec<String> {
+    pub(super) fn named_sends_to(&self, scheduler: &Scheduler, application: &str) -> Vec<String> {
         let is_called = |job: &Job| {
-            agenda.catalog.imported(&job.command).is_some_and(|it| it.application == application)
+            scheduler.catalog.imported(&job.command).is_some_and(|it| it.application == application)
         };
         let left =
             self.0.iter().filter(|job| job.is_named && !job.is_handed_over() && is_called(job));
@@ -101,7 +104,7 @@ impl Jobs {
     /// Changes the chosen jobs, and returns the numbers of their sagas and sends.
     pub(super) async fn change(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         is_chosen: &(dyn Fn(&Job) -> bool + Sync),
         change: Move<'_>,
     ) -> Result<(usize, usize), Fault> {
@@ -110,7 +113,7 @@ impl Jobs {
             let mut changes = Tasks::new();
             batch
                 .iter()
-                .for_each(|job| changes.push(Box::pin(apply(&agenda.commands, job, change))));
+                .for_each(|job| changes.push(Box::pin(apply(&scheduler.commands, job, change))));
             while changes.next().await.transpose()?.is_some() {}
         }
         let sagas = jobs.iter().filter(|job| job.is_saga).count();

@@ -30,7 +30,8 @@ impl ImportHandle {
         query: M,
         within: Duration,
     ) -> Result<ShardAnswers<M::Reply, M::Error>, Fault> {
-        let (node, name) = (self.node.get()?, &self.application);
+        let node = self.node.get()?;
+        let name = &self.application;
         let has_query = |_: &_| node.applications.sharded.contains(&(M::NAME, name.clone()));
         let Some(applications) = node.inventory.shards.get(name).filter(has_query) else {
             let message = format!("this node does not import `{}` from shards `{name}`", M::NAME);

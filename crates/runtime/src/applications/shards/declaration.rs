@@ -125,8 +125,8 @@ impl Shards {
 
     /// Says what is wrong with the declaration by itself.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let (all, least) =
-            (self.applications(), 1 + usize::from(self.placement.function.is_some()));
+        let all = self.applications();
+        let least = 1 + usize::from(self.placement.function.is_some());
         catga_calls::check_application(self.name())?;
         if !(least..=SHARDS_MAX).contains(&all.len()) {
             return Err(format!("there must be {least} to {SHARDS_MAX} shards"));

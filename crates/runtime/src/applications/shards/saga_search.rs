@@ -8,15 +8,18 @@ use prost::Message;
 
 use super::OwnShard;
 use crate::calls::{Repeat, request};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::{Node, RecordedCall, Sagas};
 
 /// The query, which only shards may ask.
 pub(crate) const NAME: &str = "catga.saga";
 
 /// [`search`]. Only a shard has such a pointer, and so that code.
-pub(crate) type Search =
-    for<'a> fn(&'a OwnShard, &'a Agenda, WantedSaga) -> BoxFuture<'a, Result<RecordedCall, Fault>>;
+pub(crate) type Search = for<'a> fn(
+    &'a OwnShard,
+    &'a Scheduler,
+    WantedSaga,
+) -> BoxFuture<'a, Result<RecordedCall, Fault>>;
 
 /// It is a format: shards of different releases exchange it.
 #[derive(Clone, PartialEq, Message)]
@@ -46,12 +49,12 @@ impl Node {
     ) -> Result<RecordedCall, Fault> {
         let wanted =
             WantedSaga { command: command.into(), key: key.into(), owner: owner.map(Into::into) };
-        let agenda = &self.0.agenda;
-        match (find_here(agenda, &wanted).await, &self.0.applications.shard) {
+        let scheduler = &self.0.scheduler;
+        match (find_here(scheduler, &wanted).await, &self.0.applications.shard) {
             (Err(fault), Some(shard))
-                if fault.code() == FaultCode::NotFound && agenda.catalog.is_sharded(command) =>
+                if fault.code() == FaultCode::NotFound && scheduler.catalog.is_sharded(command) =>
             {
-                (shard.search)(shard, agenda, wanted).await
+                (shard.search)(shard, scheduler, wanted).await
             }
             (found, _) => found,
         }
@@ -60,14 +63,15 @@ impl Node {
 
 pub(crate) fn search<'a>(
     shard: &'a OwnShard,
-    agenda: &'a Agenda,
+    scheduler: &'a Scheduler,
     wanted: WantedSaga,
 ) -> BoxFuture<'a, Result<RecordedCall, Fault>> {
     let ask = |application: &'a String| {
         let request = request::new((NAME, 1), wanted.encode_to_vec().into(), &NO_CONTEXT);
         Box::pin(async move {
-            let link = agenda.links.get(application).map_err(Fault::internal)?;
-            let reply = link.reply(agenda, request, Repeat::Query, agenda.node.limits.deadline);
+            let link = scheduler.links.get(application).map_err(Fault::internal)?;
+            let reply =
+                link.reply(scheduler, request, Repeat::Query, scheduler.node.limits.deadline);
             RecordedCall::decode(reply.await?).map_err(|why| link.unreadable(&why))
         })
     };
@@ -88,16 +92,16 @@ pub(crate) fn search<'a>(
     })
 }
 
-pub(crate) async fn answer(agenda: &Agenda, body: Bytes) -> Result<Bytes, Fault> {
+pub(crate) async fn answer(scheduler: &Scheduler, body: Bytes) -> Result<Bytes, Fault> {
     let wanted = WantedSaga::decode(body).map_err(|why| Fault::invalid(why.to_string()))?;
-    Ok(find_here(agenda, &wanted).await?.encode_to_vec().into())
+    Ok(find_here(scheduler, &wanted).await?.encode_to_vec().into())
 }
 
-async fn find_here(agenda: &Agenda, wanted: &WantedSaga) -> Result<RecordedCall, Fault> {
-    let saga = Sagas(agenda).get(&wanted.command, &wanted.key, wanted.owner.as_deref());
+async fn find_here(scheduler: &Scheduler, wanted: &WantedSaga) -> Result<RecordedCall, Fault> {
+    let saga = Sagas(scheduler).get(&wanted.command, &wanted.key, wanted.owner.as_deref());
     let call = saga.status().await?.call;
     // The route sends the input again, which would begin a second saga there.
-    if call.input.as_ref().is_some_and(|input| agenda.catalog.callee_of(input).is_some()) {
+    if call.input.as_ref().is_some_and(|input| scheduler.catalog.callee_of(input).is_some()) {
         let why = "the input of this saga is unreadable, or has the key of another shard";
         return Err(Fault::new(FaultCode::WrongShard, why));
     }

@@ -8,8 +8,8 @@ use catga_engine::{Effect, FORGETS_EVENTS};
 use super::NodeContext;
 use crate::FindingCode;
 
-/// The first engine version that guarantees support for the agenda.
-const HAS_AGENDA: u32 = 4;
+/// The first engine version that guarantees support for the scheduler.
+const HAS_JOBS: u32 = 4;
 
 /// The first engine version whose histories keep the caller, the tenant and the cause of a command.
 const KEEPS_METADATA: u32 = 4;
@@ -22,7 +22,7 @@ const ACTIVATION_WAIT: Duration = Duration::from_secs(6);
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Feature {
     /// Every member runs sends, schedules and sagas when it leads.
-    Agenda,
+    Jobs,
     /// No member appends to ended streams or reads forgotten events.
     Forgetting,
 }
@@ -30,7 +30,7 @@ pub(crate) enum Feature {
 impl NodeContext {
     pub(crate) fn has(&self, feature: Feature) -> bool {
         match feature {
-            Feature::Agenda => self.peers.is_none() || self.journal.engine().active >= HAS_AGENDA,
+            Feature::Jobs => self.peers.is_none() || self.journal.engine().active >= HAS_JOBS,
             Feature::Forgetting => self.journal.engine().active >= FORGETS_EVENTS,
         }
     }
@@ -72,18 +72,18 @@ impl NodeContext {
         self.findings.warn(FindingCode::MetadataDropped.finding(message));
     }
 
-    /// Fails if the journal or any member does not support the agenda.
-    pub(crate) fn check_agenda(&self) -> Result<(), Fault> {
+    /// Fails if the journal or any member does not support the scheduler.
+    pub(crate) fn check_jobs(&self) -> Result<(), Fault> {
         if self.journal.time_ms().is_none() {
             return Err(Fault::internal(
                 "the journal of this backend supports no sends, schedules and sagas",
             ));
         }
-        if self.has(Feature::Agenda) {
+        if self.has(Feature::Jobs) {
             return Ok(());
         }
         let message = format!(
-            "sends, schedules and sagas need engine version {HAS_AGENDA}, and the cluster has {}; upgrade all \
+            "sends, schedules and sagas need engine version {HAS_JOBS}, and the cluster has {}; upgrade all \
              members and unset ENGINE_VERSION_MAX",
             self.journal.engine().active
         );

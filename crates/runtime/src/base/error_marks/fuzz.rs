@@ -12,7 +12,8 @@ fn no_wording_changes_the_marks_of_an_error() {
         assert!(Marks::of(&words).wait <= WAIT_MAX);
         assert!(split_message_name(&words).is_none_or(|(name, _)| words.starts_with(name)));
         assert!(split_name(&words).is_none_or(|(parts, _)| parts.join("`") == words));
-        let (code, wait) = (FaultCode::Internal, Duration::from_millis(5));
+        let code = FaultCode::Internal;
+        let wait = Duration::from_millis(5);
         let text = Fault::new(code, words.as_str()).with_retry_after(wait).to_string();
         for text in [keeping_code_and_wait(&text, |_| String::new()), text] {
             assert_eq!(Marks::of(&text), Marks { code: Some(code), wait, reason: None });

@@ -5,7 +5,8 @@ use crate::base::supervisor::Interrupted;
 
 #[test]
 fn a_fault_writes_its_code_and_its_wait() {
-    let (code, wait) = (FaultCode::NotLeader, Duration::from_secs(2));
+    let code = FaultCode::NotLeader;
+    let wait = Duration::from_secs(2);
     let text = Fault::new(code, "any: words").with_retry_after(wait).to_string();
     assert_eq!(text, "not-leader: any: words (retry after 2000 ms)");
     assert_eq!(Marks::of(&text), Marks { code: Some(code), wait, reason: None });

@@ -74,7 +74,8 @@ impl FindingCode {
     #[inline(never)]
     pub fn finding(self, message: impl Into<String>) -> Finding {
         let Declaration { code, class, .. } = DECLARATIONS[self as usize];
-        let (parameters, since) = (BTreeMap::new(), Timestamp::from_millis(0));
+        let parameters = BTreeMap::new();
+        let since = Timestamp::from_millis(0);
         let is_blocking = class == FindingClass::NotReady;
         Finding { code, class, parameters, message: message.into(), since, is_blocking }
     }

@@ -6,7 +6,8 @@ use catga_fuzz::{Choices, allocated, write_checksums};
 
 /// Damages `good`. Returns true with the result if its checksums were written again.
 pub(crate) fn damage(choices: &mut Choices<'_>, good: &[u8]) -> (Vec<u8>, bool) {
-    let (has_checksums, mut bytes) = (choices.flip(), good.to_vec());
+    let has_checksums = choices.flip();
+    let mut bytes = good.to_vec();
     choices.change(&mut bytes);
     if has_checksums {
         write_checksums(&mut bytes);

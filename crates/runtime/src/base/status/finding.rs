@@ -47,7 +47,8 @@ impl FindingClass {
 impl Finding {
     /// A finding of the program, which needs an operator and leaves the node ready. The node sets its start time.
     pub fn new(code: &'static str, message: impl Into<String>) -> Self {
-        let (parameters, since) = (BTreeMap::new(), Timestamp::from_millis(0));
+        let parameters = BTreeMap::new();
+        let since = Timestamp::from_millis(0);
         let class = FindingClass::NeedsOperator;
         Self { code, class, parameters, message: message.into(), since, is_blocking: false }
     }

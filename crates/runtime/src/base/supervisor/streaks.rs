@@ -115,7 +115,8 @@ impl Streaks {
         let mut streaks = Vec::from_iter(all.iter());
         // The sends of a command have one finding, about all of them if possible.
         sort_by_key(&mut streaks, |&it| &it.send);
-        let (mut shown, mut found) = (VecSet::new(), Vec::new());
+        let mut shown = VecSet::new();
+        let mut found = Vec::new();
         for it in &streaks {
             found.extend(it.finding(now).filter(|_| shown.insert((&it.command, &it.step))));
         }
@@ -144,7 +145,8 @@ impl Streak {
         let is_shown =
             self.attempts >= ATTEMPTS_MIN && self.length >= LENGTH_MIN && self.is_recent(now);
         let error = self.error.as_ref().filter(|_| is_shown)?;
-        let (subject, seconds) = (self.subject(), self.length.as_secs());
+        let subject = self.subject();
+        let seconds = self.length.as_secs();
         let message =
             format!("{subject} has not succeeded in any attempt for {seconds} s: {error}");
         let kind = if self.step.is_some() { WorkKind::Saga } else { WorkKind::Send };

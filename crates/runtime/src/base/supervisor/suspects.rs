@@ -94,7 +94,8 @@ impl Suspects {
 
     /// None if the attempt at `item` need not be written down.
     pub(super) fn suspicion(&self, probation: &AtomicU32, item: u64) -> Option<Suspicion> {
-        let (notes, relaxed) = (self.notes.as_ref()?, Ordering::Relaxed);
+        let notes = self.notes.as_ref()?;
+        let relaxed = Ordering::Relaxed;
         let crashes = notes.lock().inherited.get(&item).map_or(0, |(_, crashes)| *crashes);
         let is_early = probation.fetch_update(relaxed, relaxed, |it| it.checked_sub(1)).is_ok();
         (is_early || crashes > 0).then_some(Suspicion { item, crashes })

@@ -109,7 +109,8 @@ impl Progress {
 
 impl WorkState {
     pub(super) fn new(supervisor: &Arc<Supervisor>, kind: WorkKind, name: &str) -> Arc<Self> {
-        let (supervisor, name) = (Arc::clone(supervisor), name.to_owned());
+        let supervisor = Arc::clone(supervisor);
+        let name = name.to_owned();
         let probation = AtomicU32::new(PROBATION_ATTEMPTS);
         Arc::new(Self { supervisor, kind, name, probation, progress: Mutex::default() })
     }
@@ -233,7 +234,8 @@ impl Work {
     /// Watches a part of an attempt until the result is dropped. It stalls after `limits.stall_wait`, or after
     /// `patience` if that is longer. All parts of a work that have a patience have the same.
     pub(crate) fn watch(&self, patience: Option<Duration>) -> Attempt {
-        let (is_long, mut group) = (patience.is_some(), None);
+        let is_long = patience.is_some();
+        let mut group = None;
         self.change(|progress| {
             progress.attempts_running += 1;
             progress.set_ageing(is_long, &mut group, true);

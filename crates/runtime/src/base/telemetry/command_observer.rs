@@ -95,7 +95,8 @@ impl CommandObserver {
         stages: &Stages,
     ) -> Vec<Span> {
         let Some(open) = self.tracer.open_child(Some(parent.trace())) else { return Vec::new() };
-        let (own, forward) = (command.stages.0, Stage::Forward as usize);
+        let own = command.stages.0;
+        let forward = Stage::Forward as usize;
         let before = Duration::from_micros(own[..forward].iter().sum());
         let elsewhere = Duration::from_micros(own[forward]).saturating_sub(stages.total());
         let start = command.started + before + elsewhere / 2;

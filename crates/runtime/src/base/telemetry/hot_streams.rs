@@ -111,9 +111,11 @@ impl HotStreams {
     /// The sum of all streams in the last minute, and the `most` hottest.
     pub(crate) fn read(node: &NodeContext, most: usize) -> (Contention, Vec<HotStream>) {
         let mut minute = node.recorder.hot_streams.0.lock();
-        let (number, texts) = (node.host.now().as_secs() / PART_SECONDS, &node.error_texts);
+        let number = node.host.now().as_secs() / PART_SECONDS;
+        let texts = &node.error_texts;
         minute.retain(|part| part.number + PARTS > number && !texts.has_erasure_after(part.since));
-        let (mut total, mut streams) = (Contention::default(), VecMap::<_, Contention>::new());
+        let mut total = Contention::default();
+        let mut streams = VecMap::<_, Contention>::new();
         for part in minute.iter() {
             total.add(&part.total);
             for (stream, contention) in &part.streams {

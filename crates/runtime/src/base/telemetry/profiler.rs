@@ -94,7 +94,8 @@ impl Profiler {
         if let Some(running) = last.as_ref().filter(|it| began < it.until) {
             return running.id == id;
         }
-        let (host, until) = (Arc::clone(host), began + length);
+        let host = Arc::clone(host);
+        let until = began + length;
         *last = Some(Recording { id, host, began, until, frames: VecMap::new() });
         self.is_on.store(true, Ordering::Relaxed);
         true
@@ -107,7 +108,8 @@ impl Profiler {
         for (kind, frames) in frames {
             frames.iter().for_each(|(name, it)| all.push((*kind, name.clone(), *it.times.lock())));
         }
-        let (age, length) = (host.now().saturating_sub(*began), until.saturating_sub(*began));
+        let age = host.now().saturating_sub(*began);
+        let length = until.saturating_sub(*began);
         Some(NodeProfile { id: *id, age, length, frames: all })
     }
 

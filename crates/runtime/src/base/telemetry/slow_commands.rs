@@ -88,7 +88,8 @@ impl SlowCommands {
         if !node.recorder.is_on() {
             return;
         }
-        let (this, now) = (&node.recorder.slow_commands, node.host.now());
+        let this = &node.recorder.slow_commands;
+        let now = node.host.now();
         let has_failed = matches!(command.result, CommandResult::Failed(_));
         let mut noted = None;
         for (list, belongs) in [(&this.slow, command.is_slow), (&this.failed, has_failed)] {
@@ -140,7 +141,8 @@ impl NotedCommand {
     fn of(node: &NodeContext, command: &AnsweredCommand<'_>) -> Self {
         let &AnsweredCommand { message, result, took, id, position, context, .. } = command;
         let (stages, forwarded_to) = command.stopwatch.map(Stopwatch::so_far).unwrap_or_default();
-        let (mut rejection, mut fault) = (None, None);
+        let mut rejection = None;
+        let mut fault = None;
         match result {
             CommandResult::Rejected(code) => rejection = code.map(ToOwned::to_owned),
             CommandResult::Failed(failed) => {
@@ -149,7 +151,8 @@ impl NotedCommand {
             }
             CommandResult::Done | CommandResult::Dropped => {}
         }
-        let (trace, at_ms) = (context.trace.map(|trace| trace.trace_id), node.host.wall_ms());
+        let trace = context.trace.map(|trace| trace.trace_id);
+        let at_ms = node.host.wall_ms();
         Self { message, id, position, trace, at_ms, took, rejection, fault, stages, forwarded_to }
     }
 }

@@ -39,7 +39,8 @@ impl Stopwatch {
         origin: CommandOrigin,
         context: impl FnOnce() -> &'c mut Context,
     ) -> Box<Self> {
-        let (tracer, mut span) = (&observer.tracer, None);
+        let tracer = &observer.tracer;
+        let mut span = None;
         let started = tracer.host().now();
         if tracer.is_exporting() {
             let context = context();
@@ -134,7 +135,9 @@ impl Stopwatch {
             return None;
         }
         state.clock.enter(Stage::Show, self.observer.tracer.host().now());
-        let (stages, peer, is_saga) = (state.clock.stages, state.peer.take(), state.is_saga);
+        let stages = state.clock.stages;
+        let peer = state.peer.take();
+        let is_saga = state.is_saga;
         drop(state);
         let &Self { origin, span, started, .. } = self;
         let finished = FinishedCommand { origin, id, result, span, started, stages, peer, is_saga };

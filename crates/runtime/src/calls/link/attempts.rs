@@ -53,9 +53,11 @@ impl Attempts {
         mut request: CallRequest,
         (kind, repeat, within): (CallKind, Repeat, Duration),
     ) -> Option<CallAnswer> {
-        let (host, mut running) = (&node.host, FuturesUnordered::new());
+        let host = &node.host;
+        let mut running = FuturesUnordered::new();
         let mut pace = Pace::new(link, (kind, repeat), host.now());
-        let (until, is_command) = (host.now().saturating_add(within), repeat == Repeat::Command);
+        let until = host.now().saturating_add(within);
+        let is_command = repeat == Repeat::Command;
         let mut probing = None;
         let answer = loop {
             let seems_down = || self.failures > NODES_TRIED || link.is_down();

@@ -66,7 +66,8 @@ impl InFlightCommands {
             Entry::Vacant(vacant) => {
                 let finished = Arc::<Watermark>::default();
                 vacant.insert(InFlight { payload_digest, finished: finished.clone() });
-                let (commands, identity) = (self.clone(), identity.clone());
+                let commands = self.clone();
+                let identity = identity.clone();
                 Registration::Registered(InFlightGuard { commands, identity, finished })
             }
         }

@@ -50,7 +50,8 @@ impl Admission {
                     if self.saga_keys.may_have(key) {
                         Box::pin(self.saga_keys.admit_tx(&*self.node.journal, key)).await?;
                     }
-                    let (keys, most) = (self.node.journal.keys(), self.node.limits.keys);
+                    let keys = self.node.journal.keys();
+                    let most = self.node.limits.keys;
                     if !keys.have_room(most) {
                         return Err(keys_exhausted(most, Duration::from_millis(keys.next_over_ms)));
                     }

@@ -15,8 +15,9 @@ impl Admission {
         hashes: PayloadHashes,
         context: &Context,
     ) -> Result<Option<StepResult>, Fault> {
-        let (journal, key, id) =
-            (&*self.node.journal, idempotency_key(name, context), context.message_id);
+        let journal = &*self.node.journal;
+        let key = idempotency_key(name, context);
+        let id = context.message_id;
         if key.is_none() && id.is_none() {
             return Ok(None);
         }

@@ -59,7 +59,8 @@ impl Admission {
 
     fn reject_for_table(&self, name: &str, gate: &TableGate) -> Fault {
         gate.count(self.node.host.now());
-        let (node, table) = (&self.node.name, gate.table);
+        let node = &self.node.name;
+        let table = gate.table;
         if self.backlog.is_warning_due(self.node.host.now()) {
             tracing::warn!(target: LOG_TARGET,
                 %node,
@@ -99,7 +100,8 @@ impl Admission {
     /// True if an earlier attempt waits, runs or is recorded. A retry adds no work. Peers resend each slow command to
     /// get its answer, and a rejection would leave its outcome unknown.
     fn is_retry(&self, name: &str, hashes: PayloadHashes, context: &Context) -> bool {
-        let (key, id) = (idempotency_key(name, context), context.message_id);
+        let key = idempotency_key(name, context);
+        let id = context.message_id;
         let Some(identity) = identity(key.as_ref(), id) else { return false };
         // Checked in the order in which a command passes through these states, so that none is missed.
         self.backlog.contains(&identity)

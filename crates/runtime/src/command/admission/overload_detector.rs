@@ -64,7 +64,8 @@ mod tests {
 
     /// The state after phases of seconds, each with its finished, late and rejected commands in a second.
     fn is_overloaded(is_saturated: bool, phases: &[(u64, [u64; 3])]) -> bool {
-        let (mut detector, mut counts) = (OverloadDetector::default(), CommandCounts::default());
+        let mut detector = OverloadDetector::default();
+        let mut counts = CommandCounts::default();
         let mut now = Duration::ZERO;
         for &(seconds, [finished, late, rejected]) in phases {
             for _ in 0..seconds {

@@ -76,7 +76,8 @@ mod tests {
 
     /// The best pace after phases of tenths of a second, each with its pace and its `saturated_in`.
     fn best(phases: &[(u32, u64, Option<u64>)]) -> Option<u64> {
-        let (mut meter, mut sample) = (ThroughputMeter::default(), Sample::default());
+        let mut meter = ThroughputMeter::default();
+        let mut sample = Sample::default();
         for &(tenths, pace, saturated_in) in phases {
             for _ in 0..tenths {
                 let at = sample.at + Duration::from_millis(100);

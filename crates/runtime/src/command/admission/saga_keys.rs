@@ -73,7 +73,8 @@ pub(crate) async fn admit_saga(
     key: &IdempotencyKey,
 ) -> Result<Writes, Fault> {
     check_no_tx(journal, key)?;
-    let (record, mut writes) = (record_of(owner_and_command(key).1), Writes::default());
+    let record = record_of(owner_and_command(key).1);
+    let mut writes = Writes::default();
     if journal.record(&record).await?.is_none() {
         writes.put(record, Bytes::new());
         writes.put(handled::key(owner_and_command(key).1), Bytes::new());
@@ -117,7 +118,8 @@ fn record_of(command: &str) -> StreamName {
 
 /// The streams of the sagas with `key`. Only sagas tell the empty principal from none.
 fn sagas_of(key: &IdempotencyKey) -> impl Iterator<Item = StreamName> {
-    let ((owner, command), key) = (owner_and_command(key), key.key.as_str());
+    let (owner, command) = owner_and_command(key);
+    let key = key.key.as_str();
     let of_empty = owner.is_empty().then(|| StreamName::new(CATEGORY, &(command, key, "")));
     of_empty.into_iter().chain([saga_stream(command, key, Some(owner))])
 }

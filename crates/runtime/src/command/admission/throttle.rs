@@ -63,7 +63,8 @@ impl Throttle {
     /// `deadline`.
     #[cold]
     pub(super) async fn wait(&self, node: &NodeContext, deadline: Duration) {
-        let (now, applied) = (node.host.now(), node.journal.applied().get());
+        let now = node.host.now();
+        let applied = node.journal.applied().get();
         let latest = now + node.limits.queue_wait.min(deadline.saturating_sub(now) / 2);
         for gate in self.gates() {
             let holds = || gate.closed_until(node).filter(|_| gate.allowed() < applied);

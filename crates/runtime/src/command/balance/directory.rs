@@ -35,8 +35,10 @@ struct State {
 
 impl Directory {
     pub(super) fn new(own: Announcement) -> Self {
-        let (peers, ownership) = (VecMap::new(), Ownership::default());
-        let (is_announced, has_journal) = (false, true);
+        let peers = VecMap::new();
+        let ownership = Ownership::default();
+        let is_announced = false;
+        let has_journal = true;
         let state = Mutex::new(State { own, is_announced, has_journal, peers, ownership, turn: 0 });
         Self { state, ownership_changes: Watermark::default(), losses: Watermark::default() }
     }

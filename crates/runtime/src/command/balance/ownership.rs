@@ -122,7 +122,7 @@ impl Balancer {
     }
 
     /// Identifies the period in which this node owns the same sends, schedules and sagas; none if it owns none.
-    pub(crate) fn agenda_epoch(&self) -> Option<u64> {
+    pub(crate) fn scheduler_epoch(&self) -> Option<u64> {
         match &self.balance {
             Some(balance) => {
                 let changes = balance.directory.ownership_changes.get();
@@ -139,7 +139,9 @@ mod tests {
 
     fn with(name: &str) -> Announcement {
         let names = || vec![name.to_owned()];
-        let (durable, schedules, subscribers) = (names(), names(), names());
+        let durable = names();
+        let schedules = names();
+        let subscribers = names();
         Announcement { durable, schedules, subscribers, ..Announcement::default() }
     }
 

@@ -13,7 +13,8 @@ impl Committer {
         call: &mut AdmittedCommand<'_>,
         effect: Effect,
     ) -> Result<Offset, Fault> {
-        let (id, key) = (effect.id, effect.key.clone());
+        let id = effect.id;
+        let key = effect.key.clone();
         let pending = self.propose(call, effect)?;
         match self.wait_for_verdict(call, pending).await?.verdict {
             Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(offset),

@@ -13,7 +13,8 @@ impl Committer {
         effects: Vec<InternalEffect<'_>>,
     ) -> Result<bool, Fault> {
         self.ids.check_session()?;
-        let (mut previous, mut proposed) = (None, Vec::new());
+        let mut previous = None;
+        let mut proposed = Vec::new();
         for internal in effects {
             let guard = self.ids.take(None);
             let mut effect = self.internal_effect(internal, &guard);

@@ -1,4 +1,4 @@
-//! Effects of the agenda: alone, or joined to the effect of a command.
+//! Effects of the scheduler: alone, or joined to the effect of a command.
 
 use bytes::Bytes;
 use catga_core::saga::StepResult;

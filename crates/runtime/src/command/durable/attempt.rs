@@ -104,7 +104,8 @@ impl<'r, 'a> Attempt<'r, 'a> {
     }
 
     fn transaction(&self) -> Tx {
-        let (call, context) = (&self.run.call, self.run.context.clone());
+        let call = &self.run.call;
+        let context = self.run.context.clone();
         let source: Arc<dyn Source> = self.reader.clone();
         let incarnation = self.run.path.commands.node.journal.incarnation();
         Tx::new(call.id, incarnation, call.at, self.guard.offset, context, source)
@@ -113,8 +114,11 @@ impl<'r, 'a> Attempt<'r, 'a> {
 
     /// Runs the handler inside its layers, and drops it at the deadline.
     async fn handle(&mut self, tx: &mut Tx) -> Result<Handled, Fault> {
-        let (path, context, until) = (self.run.path, self.run.context, self.run.call.until);
-        let (mut unstarted, scope) = (Some((&mut *self.run.typed, tx)), &mut self.scope);
+        let path = self.run.path;
+        let context = self.run.context;
+        let until = self.run.call.until;
+        let mut unstarted = Some((&mut *self.run.typed, tx));
+        let scope = &mut self.scope;
         let mut slot = pin!(Slot::new());
         let handled = poll_fn(move |cx| {
             scope.poll(path.name, || match unstarted.take() {
@@ -129,7 +133,8 @@ impl<'r, 'a> Attempt<'r, 'a> {
 
     /// Checks that this node may record what the handler has staged.
     async fn admit(&self, tx: &Tx, is_reply: bool) -> Result<(), Fault> {
-        let (commands, call) = (&*self.run.path.commands, &self.run.call);
+        let commands = &*self.run.path.commands;
+        let call = &self.run.call;
         if let continued @ [_, ..] = &tx.take_continued_streams()[..]
             && is_reply
         {

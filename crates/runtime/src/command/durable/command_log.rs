@@ -68,7 +68,8 @@ impl ObservedCall {
         envelope: Option<&Envelope>,
     ) {
         let took = node.host.now().saturating_sub(self.started);
-        let (result, is_slow) = (ended.result, took >= metrics.slow_threshold);
+        let result = ended.result;
+        let is_slow = took >= metrics.slow_threshold;
         metrics.record(result, took);
         if is_slow || matches!(result, CommandResult::Failed(_)) {
             let command = AnsweredCommand {
@@ -119,7 +120,8 @@ fn log(
 ) {
     let correlation_id = envelope.and_then(|envelope| envelope.context.correlation.as_deref());
     let id = report.map(|report| tracing::field::display(report.message_id));
-    let (command, duration_ms) = (ended.command, took.as_secs_f64() * 1e3);
+    let command = ended.command;
+    let duration_ms = took.as_secs_f64() * 1e3;
     match (ended.result, ended.fault) {
         (CommandResult::Rejected(code), _) => {
             tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, code, "rejected");

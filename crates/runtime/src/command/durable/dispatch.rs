@@ -44,8 +44,8 @@ where
             let observed = ObservedCall::begin(&path.metrics, &path.commands.node, &mut envelope);
             let mut report = None;
             let answered = {
-                let (context, stopwatch) =
-                    (context_of(envelope.as_deref()), observed.stopwatch.as_deref());
+                let context = context_of(envelope.as_deref());
+                let stopwatch = observed.stopwatch.as_deref();
                 let mut current = current_call(stopwatch, context);
                 let call =
                     EdgeCall { path, typed: &mut typed, context, report: &mut report, stopwatch };

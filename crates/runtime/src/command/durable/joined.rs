@@ -23,7 +23,8 @@ impl JoinedHandler for UntypedDispatch {
         key: Option<(IdempotencyKey, PayloadHashes)>,
     ) -> BoxFuture<'a, Result<Offset, JoinedError>> {
         Box::pin(async move {
-            let (path, commands) = (&*self.path, &*self.path.commands);
+            let path = &*self.path;
+            let commands = &*self.path.commands;
             let mut traced = None;
             let stopwatch = path.metrics.stopwatch(CommandOrigin::Local, || {
                 &mut **traced.insert(Box::new(context.clone()))
@@ -32,13 +33,15 @@ impl JoinedHandler for UntypedDispatch {
             let started = commands.node.host.now();
             let admitted =
                 commands.admission.admit(path.name, payload, PayloadHashes::default(), context);
-            let (call, mut typed) = (admitted.await?, (self.new_call)());
+            let call = admitted.await?;
+            let mut typed = (self.new_call)();
             let mut run = Run { path, typed: &mut *typed, payload, context, call };
             if let Some((key, hashes)) = key {
                 (run.call.key, run.call.hashes) = (Some(key), hashes);
             }
             (run.call.joined, run.call.stopwatch) = (Some(joined), stopwatch.as_deref());
-            let (id, watch) = (run.call.id, commands.node.error_texts.watch());
+            let id = run.call.id;
+            let watch = commands.node.error_texts.watch();
             let mut current = CurrentCall::of(context);
             let executed = {
                 let mut running = pin!(run.locally(false));

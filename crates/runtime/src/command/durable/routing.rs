@@ -90,7 +90,8 @@ impl<'r, 'a> Router<'r, 'a> {
 
     /// The node to which the command is sent, if it does not run here.
     fn receiver(&mut self, leader: &NodeName) -> Option<(NodeName, Placement)> {
-        let (commands, pass_to) = (&*self.run.path.commands, self.pass_to.take());
+        let commands = &*self.run.path.commands;
+        let pass_to = self.pass_to.take();
         let is_current = commands.releases.outdated().is_none();
         let Some(balance) = commands.balancer.balance.as_ref().filter(|_| is_current) else {
             return Some((leader.clone(), Placement::Leader));
@@ -111,7 +112,8 @@ impl<'r, 'a> Router<'r, 'a> {
         placement: Placement,
         leader: &NodeName,
     ) -> Result<Option<Routed>, Resolution> {
-        let (forwarder, call) = (&self.run.path.commands.forwarder, &mut self.run.call);
+        let forwarder = &self.run.path.commands.forwarder;
+        let call = &mut self.run.call;
         match forwarder.forward(&mut self.leader_call, call, self.command, &to, placement).await? {
             Some(answer) => return Ok(Some(Routed::Elsewhere(answer))),
             None if to == *leader || self.leader_call.is_running() => {
@@ -144,8 +146,10 @@ impl<'r, 'a> Router<'r, 'a> {
 
     /// Decides where the command is tried after it has ended in `fault` on this node.
     async fn failed_here(&mut self, fault: Fault) -> Result<(), Resolution> {
-        let (name, commands) = (self.run.path.name, &*self.run.path.commands);
-        let (call, leader_call) = (&mut self.run.call, &mut self.leader_call);
+        let name = self.run.path.name;
+        let commands = &*self.run.path.commands;
+        let call = &mut self.run.call;
+        let leader_call = &mut self.leader_call;
         self.route.may_be_retry = true;
         match call.orderer.take() {
             None if is_retried_at_leader(&fault) => leader_call.failed_locally(&fault),

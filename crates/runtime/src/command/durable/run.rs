@@ -75,7 +75,8 @@ impl Run<'_> {
 
     /// Runs the handler, again after each conflict.
     async fn attempt_until_answered(&mut self) -> Result<Execution, Fault> {
-        let (path, commands) = (self.path, &*self.path.commands);
+        let path = self.path;
+        let commands = &*self.path.commands;
         let mut last_conflict: Option<Box<Conflict>> = None;
         let mut is_current = commands.node.peers.is_none();
         let mut conflicts = 0;
@@ -135,7 +136,8 @@ impl Run<'_> {
     /// arrived, the position that its caller has seen, and the last conflict. A lagging view could reject a command
     /// that depends on an acknowledged one. After a conflict on a tag, it waits for all views that the condition covers.
     async fn catch_up(&self, conflict: Option<&Conflict>) -> Result<(), Fault> {
-        let (commands, views) = (&*self.path.commands, &self.path.views);
+        let commands = &*self.path.commands;
+        let views = &self.path.views;
         let mut wanted = commands.node.journal.applied().get();
         if let Some(seen) = self.context.after {
             wanted = wanted.max(seen.offset);

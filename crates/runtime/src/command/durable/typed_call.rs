@@ -111,7 +111,9 @@ impl<M: Request, S, H> CallOf<M, S, H> {
                 Ok(())
             }
             Err(Failure::Domain(error)) => {
-                let (code, kind, is_transient) = (error.code(), error.kind(), error.is_transient());
+                let code = error.code();
+                let kind = error.kind();
+                let is_transient = error.is_transient();
                 self.answer = Some(Err(error));
                 Err(Failure::Domain(Rejected { code, kind, is_transient }))
             }
@@ -166,7 +168,8 @@ where
         cx: &mut task::Context<'_>,
     ) -> Poll<Handled> {
         slot.start(cx, move || async move {
-            let (service, layers) = (&*self.service.service, &*self.service.layers);
+            let service = &*self.service.service;
+            let layers = &*self.service.layers;
             let call = HandlerCall { service, message: &mut self.message, context, tx };
             let answer = layers.around(call).await;
             self.keep(answer)

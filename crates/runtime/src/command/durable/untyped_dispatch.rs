@@ -132,7 +132,8 @@ fn response(run: &mut Run<'_>, routed: Result<Routed, Fault>, is_routed: bool) -
         Ok(Routed::Here(Execution::Completed(answer, offset))) => encoded(run, answer, offset)
             .map_or_else(ForwardResponse::failed, ForwardResponse::Completed),
         Ok(Routed::Here(Execution::Recorded(offset, outcome))) => {
-            let (outcome, offset) = (*outcome, Some(offset));
+            let outcome = *outcome;
+            let offset = Some(offset);
             ForwardResponse::Completed(EncodedAnswer { outcome, offset, stages: None, build: 0 })
         }
         // Another node with the handler may not lag, or may reach the log.
@@ -168,7 +169,8 @@ fn encoded(
         }
         (_, Ok(())) => return Err(Fault::internal("a reply was not recorded")),
     };
-    let (message_id, version) = (run.call.id, versions.of_answer(&run.call));
+    let message_id = run.call.id;
+    let version = versions.of_answer(&run.call);
     let outcome = RecordedOutcome { message_id, refused, payload, code, version, tenant: None };
     Ok(EncodedAnswer { outcome, offset, stages: None, build: versions.build(&commands.node) })
 }

@@ -220,7 +220,8 @@ impl CommandVersions {
     }
 
     fn current_reply(&self, outcome: &RecordedOutcome) -> Result<Bytes, String> {
-        let (schemas, reply) = (self.schemas.reply, &outcome.payload);
+        let schemas = self.schemas.reply;
+        let reply = &outcome.payload;
         let Some(AnswerVersion { handler, reply_since, .. }) = outcome.version else {
             let mut past = self.past().replies.clone();
             past.retain(|version| !(self.has_added_field)(schemas, *version, reply));
@@ -248,7 +249,8 @@ impl CommandVersions {
         if !self.has_past() {
             return true;
         }
-        let (schemas, past) = (self.schemas.command, self.past());
+        let schemas = self.schemas.command;
+        let past = self.past();
         past.commands.iter().chain(&past.replies).all(|&version| {
             (schemas.has_past)(version)
                 && (!schemas.decodes(version, command)

@@ -107,7 +107,8 @@ impl Forwarder {
         };
         // A command in doubt must not be rejected early, since its outcome would stay unknown.
         let handling = (placement, call.is_rejectable && !leader_call.is_in_doubt());
-        let (name, acks) = ((name, version), call.acks());
+        let name = (name, version);
+        let acks = call.acks();
         let request = command_request(name, payload, command, acks, context, handling, remaining);
         // Set before the await, since this future may be dropped during it.
         call.set_in_doubt(true);
@@ -134,9 +135,11 @@ impl Forwarder {
     ) -> Result<EncodedAnswer, Fault> {
         let balance =
             self.balancer.balance.as_ref().expect("only a balanced node has remote commands");
-        let (name, directory) = (command.0, &balance.directory);
+        let name = command.0;
+        let directory = &balance.directory;
         let mut leader_call = self.leader_call(call);
-        let (mut next, mut refused_by) = (None, Vec::new());
+        let mut next = None;
+        let mut refused_by = Vec::new();
         let resolution = loop {
             let target = match leader_call.next_target().await {
                 Ok(target) => target,

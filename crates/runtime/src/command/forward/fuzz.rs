@@ -63,7 +63,8 @@ fn context(choices: &mut Choices<'_>, id: MessageId, remaining: Duration) -> Con
 }
 
 fn command(choices: &mut Choices<'_>) -> PeerRequest {
-    let (id, remaining) = (id(choices), Duration::from_micros(choices.number()));
+    let id = id(choices);
+    let remaining = Duration::from_micros(choices.number());
     let command = ForwardedCommand {
         cause: None,
         name: choices.text(30),
@@ -104,7 +105,9 @@ fn effect(choices: &mut Choices<'_>) -> PeerRequest {
 
 fn announcement(choices: &mut Choices<'_>) -> Option<Box<Announcement>> {
     let mut names = || (0..choices.below(3)).map(|_| choices.text(9)).collect();
-    let (durable, sagas, subscribers) = (names(), names(), names());
+    let durable = names();
+    let sagas = names();
+    let subscribers = names();
     let announcement = Announcement { durable, sagas, subscribers, ..Announcement::default() };
     choices.flip().then(|| Box::new(announcement))
 }
@@ -118,7 +121,8 @@ fn balanced(choices: &mut Choices<'_>) -> PeerRequest {
             let message = id(choices);
             let effect = Effect::new(message, AttemptId { message, term: 1, sequence: 2 });
             let all = [OnConflict::Stay, OnConflict::ToLeader, OnConflict::ToPeer];
-            let (term, on_conflict) = (choices.number(), *choices.one_of(&all));
+            let term = choices.number();
+            let on_conflict = *choices.one_of(&all);
             RequestBody::Order(Box::new(Order { effect, term, on_conflict }))
         }
     };
@@ -248,7 +252,8 @@ fn requests_round_trip_or_are_rejected() {
 fn questions_and_their_answers_round_trip_or_are_rejected() {
     catga_fuzz::target!(ITERATIONS, BYTES, |input: &[u8]| {
         let mut choices = Choices::new(input);
-        let (body, bytes_max) = (Bytes::copy_from_slice(choices.bytes(90)), choices.below(120));
+        let body = Bytes::copy_from_slice(choices.bytes(90));
+        let bytes_max = choices.below(120);
         let wait = Duration::from_micros(choices.number());
         let question =
             IncomingQuestion { name: choices.text(9), body: body.clone(), bytes_max, wait };
@@ -299,7 +304,8 @@ fn answer(choices: &mut Choices<'_>) -> ForwardResponse {
             head: choices.flip().then(|| head(choices)),
         },
         7 => {
-            let (offset, condition) = (Offset(choices.number()), choices.number() as u32);
+            let offset = Offset(choices.number());
+            let condition = choices.number() as u32;
             let verdict = *choices.one_of(&[
                 Verdict::Counted { offset },
                 Verdict::Duplicate { of: offset },

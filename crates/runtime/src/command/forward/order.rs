@@ -53,12 +53,14 @@ impl wire::Ordered {
             }
             Verdict::Invalid(InvalidEffect::EngineVersion) => (VerdictKind::EngineVersion, 0, 0),
         };
-        let (applied, queue_at) = (committed.applied.0, queue_at.map(ToString::to_string));
+        let applied = committed.applied.0;
+        let queue_at = queue_at.map(ToString::to_string);
         Self { kind: kind.into(), offset, condition, applied, queue_at }
     }
 
     pub(super) fn read(self) -> Result<(Committed, Option<NodeName>), String> {
-        let (offset, condition) = (Offset(self.offset), self.condition);
+        let offset = Offset(self.offset);
+        let condition = self.condition;
         let verdict = match self.kind() {
             VerdictKind::Unknown => return Err("its verdict is unknown to this node".to_owned()),
             VerdictKind::Counted => Verdict::Counted { offset },

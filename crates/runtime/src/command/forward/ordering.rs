@@ -52,8 +52,9 @@ impl Forwarder {
         call: &mut AdmittedCommand<'_>,
         effect: Effect,
     ) -> Result<Committed, Fault> {
-        let (leader_call, until, is_job) =
-            (self.leader_call(call), call.until, call.joined.is_some());
+        let leader_call = self.leader_call(call);
+        let until = call.until;
+        let is_job = call.joined.is_some();
         let orderer = call.orderer.as_mut().expect("only a call with an orderer proposes remotely");
         let order = Order { effect, term: orderer.head.term, on_conflict: orderer.on_conflict };
         let (committed, queue_at) = self.order(leader_call, &orderer.leader, order).await?;
@@ -69,7 +70,7 @@ impl Forwarder {
         Ok(committed)
     }
 
-    /// Sends an effect of a subscriber or of the agenda to the leader, once.
+    /// Sends an effect of a subscriber or of the scheduler to the leader, once.
     pub(crate) async fn order_internal(
         &self,
         effect: Effect,

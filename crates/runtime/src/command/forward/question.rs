@@ -60,7 +60,8 @@ impl IncomingQuestion {
         peers: &dyn PeerCalls,
         member: &NodeName,
     ) -> Result<Bytes, Unanswered> {
-        let (bytes_max, wait) = (self.bytes_max, self.wait);
+        let bytes_max = self.bytes_max;
+        let wait = self.wait;
         let response = peers.call(member, self.encode(), wait).await;
         read_answer(response.map_err(|_| Unanswered::Silent)?, bytes_max)
     }

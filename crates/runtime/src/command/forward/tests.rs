@@ -115,7 +115,8 @@ fn only_an_ambiguous_command_needs_a_peer_that_checks_versions() {
         let name = ("n", SentVersion { version: 2, build: 0, is_ambiguous });
         let payload = &Bytes::new();
         let call = SentCall { id: ID, ..SentCall::default() };
-        let (acks, handling) = (SessionAcks::default(), (Placement::Leader, false));
+        let acks = SessionAcks::default();
+        let handling = (Placement::Leader, false);
         let bytes =
             command_request(name, payload, call, acks, (&context(), None), handling, REMAINING);
         // Field 1 is the version of the protocol.

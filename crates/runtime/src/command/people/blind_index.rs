@@ -90,7 +90,8 @@ impl BlindIndex {
         people: &People,
         value: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<Option<String>, Fault> {
-        let (running, id) = (people.0.get()?, blind_index_id(self.name));
+        let running = people.0.get()?;
+        let id = blind_index_id(self.name);
         running.commands().indexes.admit(IndexName::from(self).for_value(value)).await?;
         let keys = &running.commands().people;
         let cipher = Arc::clone(keys.person_cipher()?);

@@ -4,14 +4,14 @@
 
 use catga_core::{EventMeta, EventShape, NewEvent, Offset, RecordedEvent, Tag, Timestamp};
 
-use super::Namesakes;
+use super::NameCollisions;
 use super::event_sample::place_of;
 use super::moved_events::name_of;
 use crate::base::context::NodeContext;
 use crate::base::guarded_tags;
 
 /// Completes the tags of `events` before they are proposed.
-pub(super) fn add_missing(node: &NodeContext, types: &Namesakes, events: &mut [NewEvent]) {
+pub(super) fn add_missing(node: &NodeContext, types: &NameCollisions, events: &mut [NewEvent]) {
     for event in events {
         for shape in types.tagged.get(&*event.name).into_iter().flatten() {
             if has_all(shape, &event.tags) {
@@ -31,7 +31,7 @@ pub(super) fn add_missing(node: &NodeContext, types: &Namesakes, events: &mut [N
 }
 
 /// Notes the `events` that were recorded without a tag since the node started.
-pub(super) fn note_missing(node: &NodeContext, types: &Namesakes, events: &[RecordedEvent]) {
+pub(super) fn note_missing(node: &NodeContext, types: &NameCollisions, events: &[RecordedEvent]) {
     for event in events.iter().filter(|it| it.meta.position.offset > types.renamed_fields.started) {
         let shapes = types.tagged.get(&*event.name).into_iter().flatten();
         for shape in shapes.filter(|it| !has_all(it, &event.tags)) {

@@ -108,7 +108,8 @@ impl Stretch {
 
 impl EventSample {
     pub(super) fn new(shapes: Vec<EventShape>) -> Self {
-        let (mut first, mut changes) = (Stretch::default(), Changes::default());
+        let mut first = Stretch::default();
+        let mut changes = Changes::default();
         if let [shape] = &shapes[..] {
             first.scan.filter = Filter::Names(shape.names);
         }
@@ -208,7 +209,8 @@ impl EventSample {
             for event in events {
                 let Some((stream, tags)) = place_of(shape, event) else { continue };
                 let mut changes = self.changes.lock();
-                let (changes, recorded) = (Arc::make_mut(&mut changes), &event.meta.stream);
+                let changes = Arc::make_mut(&mut changes);
+                let recorded = &event.meta.stream;
                 if recorded.category() != stream.category() {
                     changes.categories.insert(recorded.category().to_owned());
                 }

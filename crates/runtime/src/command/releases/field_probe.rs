@@ -42,7 +42,8 @@ pub(super) fn ignored_and_missing(
         // The digest ignores the order of maps and sets.
         let differs = |it: &Reread| it.bytes != payload && digest(&it.bytes) != digest(payload);
         let Reread { bytes, omitted } = reader(payload).ok().filter(differs)?;
-        let ((stored, is_json), (read, _)) = (parse(payload)?, parse(&bytes)?);
+        let (stored, is_json) = parse(payload)?;
+        let (read, _) = parse(&bytes)?;
         let mut first_ignored = None;
         match search(reader, (&stored, is_json), &read, &omitted, &mut first_ignored) {
             Some((ignored, missing)) => Some((ignored, Some(missing))),
@@ -55,7 +56,8 @@ pub(super) fn ignored_and_missing(
 /// Also returns the stored name.
 fn problem_of(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
     let Reread { bytes, omitted } = reader(payload).ok().filter(|it| it.bytes != payload)?;
-    let ((stored, is_json), (read, _)) = (parse(payload)?, parse(&bytes)?);
+    let (stored, is_json) = parse(payload)?;
+    let (read, _) = parse(&bytes)?;
     if let Some((name, missing)) = search(reader, (&stored, is_json), &read, &omitted, &mut None) {
         let problem =
             format!("has the field `{name}`, which this release ignores, and lacks `{missing}`");
@@ -74,7 +76,8 @@ fn search(
     first_ignored: &mut Option<String>,
 ) -> Option<(String, String)> {
     let read = structs(read);
-    let (mut probes, mut places) = (0..PROBES_MAX, VecMap::new());
+    let mut probes = 0..PROBES_MAX;
+    let mut places = VecMap::new();
     // The outer none ends the search.
     let mut error_with = |place: &[usize], added: &[&str]| {
         probes.next()?;
@@ -172,7 +175,8 @@ fn structs(root: &Value) -> Vec<((Path<'_>, Fields<'_>), Place)> {
 
 /// The values of one kind in `root`, from the last to the first.
 pub(super) fn parts(root: &Value, is_wanted: fn(&Value) -> bool) -> Vec<(&Value, Path<'_>, Place)> {
-    let (mut found, mut open) = (Vec::new(), vec![(root, vec![], vec![])]);
+    let mut found = Vec::new();
+    let mut open = vec![(root, vec![], vec![])];
     while let Some((value, path, place)) = open.pop() {
         let entries = value.as_map().into_iter().flatten().map(|(name, it)| (name.as_str(), it));
         let items = value.as_array().into_iter().flatten().map(|it| (None, it));

@@ -80,9 +80,9 @@ impl ReleaseGate {
                 tx.filter_map_events(|event| self.node.copied.check_own(&event.stream).err());
             copies.into_iter().next().map_or(Ok(()), Err)?;
         }
-        if !self.node.has(Feature::Agenda) && tx.has_sends() {
+        if !self.node.has(Feature::Jobs) && tx.has_sends() {
             call.enter(Stage::Queue);
-            Box::pin(self.node.wait_for(Feature::Agenda, call.until)).await;
+            Box::pin(self.node.wait_for(Feature::Jobs, call.until)).await;
         }
         if is_reply && tx.has_boundaries() && !self.node.has(Feature::Forgetting) {
             call.enter(Stage::Queue);
@@ -151,7 +151,8 @@ impl ReleaseGate {
     ) -> Result<(), Fault> {
         let releases = &self.releases;
         let leadership_changes = self.node.journal.leadership_changes();
-        let (term, leadership) = (self.node.journal.term(), leadership_changes.get());
+        let term = self.node.journal.term();
+        let leadership = leadership_changes.get();
         let since = self.node.host.now();
         loop {
             let seen = releases.changes.get();

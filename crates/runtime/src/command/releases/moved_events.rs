@@ -9,7 +9,7 @@ use catga_core::{EventShape, Fault, Offset, RecordedEvent, StreamName, Tag};
 use catga_journal::Filter;
 use parking_lot::Mutex;
 
-use super::Namesakes;
+use super::NameCollisions;
 use super::event_sample::{Changes, EventSample, PAGE, place_of};
 use crate::base::context::NodeContext;
 use crate::command::streams::boundaries::ended_key;
@@ -25,11 +25,11 @@ pub(super) struct MovedEvents {
 
 /// The check of a reader of one stream.
 pub(crate) struct MoveCheck<'a> {
-    types: &'a Namesakes,
+    types: &'a NameCollisions,
     sample: Arc<EventSample>,
 }
 
-impl Namesakes {
+impl NameCollisions {
     /// None if the events of the aggregate or the event `id` are known to be in their streams.
     pub(crate) fn move_check(
         &self,
@@ -150,7 +150,8 @@ impl MoveCheck<'_> {
         stream: &StreamName,
         after: Offset,
     ) -> Result<Vec<RecordedEvent>, Fault> {
-        let (key, mut missed) = (stream.as_str().split_once('/').unwrap_or_default().1, Vec::new());
+        let key = stream.as_str().split_once('/').unwrap_or_default().1;
+        let mut missed = Vec::new();
         for category in &changes.categories {
             let former = StreamName::from_stored(format!("{category}/{key}"));
             let page = node.journal.stream_page(&former, after, PAGE).await?;
@@ -178,7 +179,8 @@ pub(super) fn name_of(tag: &Tag) -> &str {
 }
 
 fn moved(reader: &str, event: &RecordedEvent, advice: &str) -> Finding {
-    let (name, category) = (&event.name, event.meta.stream.category());
+    let name = &event.name;
+    let category = event.meta.stream.category();
     let message = format!(
         "{reader} misses `{name}` at {} in the streams `{category}`, since this release gives that event another \
          stream; {advice}; if it is another event, declare its aggregate with `.aggregate::<A>()`",

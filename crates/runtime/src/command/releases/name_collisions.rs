@@ -25,7 +25,7 @@ type MayFold = fn(&str) -> bool;
 
 /// The event types of a node, and their aggregates.
 #[derive(Debug, Default)]
-pub(crate) struct Namesakes {
+pub(crate) struct NameCollisions {
     /// By each current and former name.
     events: VecMap<&'static str, Vec<EventType>>,
     /// Those of them that declare tags.
@@ -58,10 +58,13 @@ struct EventType {
     is: fn(&RecordedEvent) -> bool,
 }
 
-impl Namesakes {
+impl NameCollisions {
     pub(crate) fn add<E: Event>(&mut self) {
-        let (id, rust_name, categories) = (TypeId::of::<E>(), type_name::<E>(), E::CATEGORIES);
-        let (has_name, is) = (RecordedEvent::has_name_of::<E>, RecordedEvent::is::<E>);
+        let id = TypeId::of::<E>();
+        let rust_name = type_name::<E>();
+        let categories = E::CATEGORIES;
+        let has_name = RecordedEvent::has_name_of::<E>;
+        let is = RecordedEvent::is::<E>;
         let event = EventType { id, rust_name, categories, has_name, is };
         self.add_type(event, EventShape::of::<E>(), E::EPHEMERAL);
     }
@@ -181,7 +184,8 @@ impl Namesakes {
 
     #[cold]
     fn doubt(&self, name: &'static str, event: &RecordedEvent, reason: impl FnOnce() -> String) {
-        let (version, category) = (event.schema, event.meta.stream.category());
+        let version = event.schema;
+        let category = event.meta.stream.category();
         let (key, mut doubts) = ((name, version, category.to_owned()), self.doubts.lock());
         if doubts.len() == DOUBTS_MAX || doubts.contains_key(&key) {
             return;
@@ -217,7 +221,9 @@ impl Namesakes {
 
 impl EventType {
     fn doubt(&self, event: &RecordedEvent) -> String {
-        let (name, version, category) = (&event.name, event.schema, event.meta.stream.category());
+        let name = &event.name;
+        let version = event.schema;
+        let category = event.meta.stream.category();
         let if_same = match (self.has_name)(event) {
             true => format!("`past_stream = \"{category}\"`"),
             false => "a past schema of this version".to_owned(),
@@ -234,7 +240,7 @@ impl EventType {
     }
 }
 
-impl EventVisitor for Namesakes {
+impl EventVisitor for NameCollisions {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
         self.add_with_stream::<E>();
     }

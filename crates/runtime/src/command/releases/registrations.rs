@@ -75,7 +75,8 @@ impl Releases {
     }
 
     pub(super) async fn read_all_registrations(&self, journal: &dyn Journal) -> Result<(), Fault> {
-        let (mut registered, mut next) = (Vec::new(), Some(PREFIX.to_owned()));
+        let mut registered = Vec::new();
+        let mut next = Some(PREFIX.to_owned());
         while let Some(from) = next {
             let page = journal.records(PREFIX, &from, PAGE).await?;
             for (key, record) in page.records {
@@ -83,7 +84,8 @@ impl Releases {
                     Fault::internal(format!("cannot decode the record {key}: {error}"))
                 })?;
                 if let Some(own) = self.own.misses(&schema).filter(|_| self.outdated().is_none()) {
-                    let (incarnation, offset) = (journal.incarnation(), record.offset);
+                    let incarnation = journal.incarnation();
+                    let offset = record.offset;
                     let at = Position { incarnation, partition: 0, offset };
                     let _ = self.outdated.set(outdated(own, &schema, at));
                 }

@@ -90,7 +90,8 @@ impl ReleaseGate {
 impl Survey<'_> {
     /// Returns the time until the next round; none to wait for a new registration or a new leader.
     async fn round(&mut self) -> Option<Duration> {
-        let (releases, journal) = (&self.gate.releases, &self.gate.node.journal);
+        let releases = &self.gate.releases;
+        let journal = &self.gate.node.journal;
         if let Err(fault) = releases.read_registrations(&**journal).await {
             tracing::debug!(target: LOG_TARGET, %fault, "cannot read the registrations of schemas; trying again");
             return Some(INTERVAL);
@@ -125,13 +126,15 @@ impl Survey<'_> {
 
     /// None if the answer of a silent member may change the assessment, or if a member is too old to answer.
     async fn ask(&mut self, leader: &NodeName) -> Option<Assessment> {
-        let (releases, NodeContext { host, name: node, .. }) =
-            (&self.gate.releases, &*self.gate.node);
-        let (asked_at, mut members) = (host.now(), self.peers.members());
+        let releases = &self.gate.releases;
+        let NodeContext { host, name: node, .. } = &*self.gate.node;
+        let asked_at = host.now();
+        let mut members = self.peers.members();
         members.retain(|member| member.name != *node);
         let asked = members.iter().map(|it| release_of(self.peers, &it.name).boxed()).collect();
         let answers = join_all(asked).await;
-        let (mut peers, mut silent_since) = (Vec::new(), VecMap::new());
+        let mut peers = Vec::new();
+        let mut silent_since = VecMap::new();
         for (member, answer) in members.into_iter().zip(answers) {
             let (release, tables) = match answer {
                 ReleaseAnswer::Announced { release, tables, .. } => (release, tables),
@@ -179,7 +182,8 @@ impl Survey<'_> {
 
     async fn transfer(&mut self, to: &NodeName) -> Duration {
         let gate = self.gate;
-        let (why, began) = (gate.releases.reason_to_yield(), gate.node.host.now());
+        let why = gate.releases.reason_to_yield();
+        let began = gate.node.host.now();
         tracing::info!(target: LOG_TARGET, %to, why, "transferring the leadership");
         // Set first, since a change of the leader cancels the round.
         self.transfer_at = began + TRANSFER_SPACING;

@@ -19,7 +19,8 @@ pub(super) fn lost_variant(
     (stored, is_json): (&Value, bool),
     read: &Value,
 ) -> Option<String> {
-    let (read, mut probes) = (texts(read), VecMap::new());
+    let read = texts(read);
+    let mut probes = VecMap::new();
     let is_as_before = |changed: Option<Value>| {
         let Reread { bytes, .. } = reader(&encode(&changed?, is_json)?).ok()?;
         let (value, _) = parse(&bytes)?;

@@ -116,7 +116,8 @@ impl Cause {
                 return Ok(take(cause));
             }
         }
-        let (offset, stream) = (Some(event.offset.0), event.stream.to_string());
+        let offset = Some(event.offset.0);
+        let stream = event.stream.to_string();
         let mut cause = Self { offset, stream, version: event.version, ..Self::default() };
         if let PassedCause::Unknown = passed {
             cause.remote =

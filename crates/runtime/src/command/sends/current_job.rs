@@ -52,7 +52,8 @@ impl CurrentJob {
     }
 
     fn new(incarnation: u64, is_handler: bool, origin: Origin) -> Self {
-        let (origin, first_calls) = (Mutex::new(origin), Mutex::default());
+        let origin = Mutex::new(origin);
+        let first_calls = Mutex::default();
         let job = Arc::new(Job { incarnation, is_handler, origin, first_calls });
         Self { job, is_passed: false }
     }

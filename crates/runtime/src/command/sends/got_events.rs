@@ -58,7 +58,8 @@ impl GotEvents {
         journal: &dyn Journal,
         event: &RecordedEvent,
     ) -> Result<(), Fault> {
-        let (name, at_ms) = (name_of(event), event.meta.at.as_millis());
+        let name = name_of(event);
+        let at_ms = event.meta.at.as_millis();
         self.add_last(LastGot { name, at_ms, ordinal: ordinal(journal, event).await? });
         Ok(())
     }
@@ -90,7 +91,8 @@ impl GotEvents {
         journal: &dyn Journal,
         event: &RecordedEvent,
     ) -> Result<bool, Fault> {
-        let (name, at_ms) = (name_of(event), event.meta.at.as_millis());
+        let name = name_of(event);
+        let at_ms = event.meta.at.as_millis();
         Ok(match self.last.iter().find(|it| it.name == name) {
             Some(last) if last.at_ms == at_ms => ordinal(journal, event).await? <= last.ordinal,
             last => last.is_some_and(|it| at_ms < it.at_ms),
@@ -108,7 +110,8 @@ async fn event_at(
     stream: &str,
     version: u64,
 ) -> Result<Option<RecordedEvent>, Fault> {
-    let (mut scan, end) = (EventScan::default(), journal.applied().get());
+    let mut scan = EventScan::default();
+    let end = journal.applied().get();
     (scan.stream, scan.after_version) =
         (Some(StreamName::from_stored(stream)), version.saturating_sub(1));
     while scan.at < end {
@@ -121,7 +124,8 @@ async fn event_at(
 
 /// How many events of the same type, stream and time precede `event`.
 async fn ordinal(journal: &dyn Journal, event: &RecordedEvent) -> Result<u32, Fault> {
-    let (meta, mut ordinal) = (&event.meta, 0);
+    let meta = &event.meta;
+    let mut ordinal = 0;
     let mut before = meta.position.offset.next();
     while before > Offset(1) {
         let page = journal.stream_page_before(&meta.stream, before, 4).await?;

@@ -101,7 +101,8 @@ pub(crate) async fn check_replaced(
         };
         let lost = waiting.command.name;
         if waiting.due.is_none() && command.is_some() {
-            let (send, command) = (name, &lost);
+            let send = name;
+            let command = &lost;
             tracing::warn!(target: LOG_TARGET, send, command, "a new send replaces the dead letter of its name");
         }
         if command == Some(&*lost) && running != command {
@@ -142,7 +143,8 @@ async fn check_spelling(node: &NodeContext, name: &str, other: &str) {
     if let Ok(Some((_, waiting))) = read::<Waiting>(journal, &key(other)).await
         && matches!(journal.record(&key(name)).await, Ok(None))
     {
-        let (command, text) = (waiting.command.name, name.replace("%2F", "/"));
+        let command = waiting.command.name;
+        let text = name.replace("%2F", "/");
         let message = format!(
             "the send `{text}` of `{command}` was neither removed nor replaced, since its name is once a tuple and \
              once a text with `/`; write both in the same way"

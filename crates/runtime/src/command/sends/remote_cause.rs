@@ -66,7 +66,8 @@ pub(crate) struct CauseOfJob {
 
 impl CauseOfJob {
     pub(crate) async fn to_remote(&self, journal: &dyn Journal) -> Result<RemoteCause, Fault> {
-        let (cause, former) = (&self.cause, self.cause.remote.as_deref());
+        let cause = &self.cause;
+        let former = self.cause.remote.as_deref();
         let first = events_at(journal, cause.earliest()).await?;
         let since_ms = [time_of(&first), former.and_then(|it| it.since_ms)].into_iter().flatten();
         let since_ms = Some(since_ms.fold(self.began_ms, u64::min));
@@ -153,7 +154,8 @@ impl RemoteCause {
     }
 
     pub(crate) fn judge(&self, event: &RecordedEvent) -> Earlier {
-        let (at_ms, offset) = (event.meta.at.as_millis(), event.meta.position.offset.0);
+        let at_ms = event.meta.at.as_millis();
+        let offset = event.meta.position.offset.0;
         match self.since_ms.is_some_and(|it| at_ms >= it)
             || self.answered_at.is_some_and(|it| offset >= it)
         {

@@ -34,7 +34,8 @@ impl Weighter<StreamName, AggregateState> for StateWeight {
 impl AggregateCache {
     pub(crate) fn new() -> Self {
         let items = (BYTES_MAX / (4 * ENTRY_BYTES)) as usize;
-        let (hasher, lifecycle) = (Hasher::default(), DefaultLifecycle::default());
+        let hasher = Hasher::default();
+        let lifecycle = DefaultLifecycle::default();
         // One shard, since an entry that is heavier than a shard is not cached.
         let options = OptionsBuilder::new()
             .shards(1)

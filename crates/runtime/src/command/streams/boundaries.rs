@@ -16,7 +16,7 @@ use crate::command::streams::retention_queue::RetentionQueue;
 
 /// The key of the record with the last version of an ended stream. The record is never deleted.
 ///
-/// It uses the agenda's prefix, since a leader accepts forwarded conditions only on agenda records.
+/// It uses the scheduler's prefix, since a leader accepts forwarded conditions only on scheduler records.
 pub(crate) fn ended_key(stream: &StreamName) -> StreamName {
     StreamName::from_stored(["catga.agenda/ended/", stream.as_str()].concat())
 }

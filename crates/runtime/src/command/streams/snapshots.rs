@@ -59,9 +59,11 @@ pub(crate) struct Snapshots {
 
 impl Snapshots {
     pub(crate) fn new(files: NamedFiles, host: Arc<dyn Host>, journal: Arc<dyn Journal>) -> Self {
-        let (hasher, lifecycle) = (BuildHasherDefault::default(), DefaultLifecycle::default());
+        let hasher = BuildHasherDefault::default();
+        let lifecycle = DefaultLifecycle::default();
         let versions = Cache::with(FILES as usize, REMEMBERED, UnitWeighter, hasher, lifecycle);
-        let (build, writer) = (OnceLock::new(), Arc::new(Semaphore::new(1)));
+        let build = OnceLock::new();
+        let writer = Arc::new(Semaphore::new(1));
         Self { files, host, build, journal, versions, writer }
     }
 
@@ -140,7 +142,8 @@ impl Snapshots {
         }
         let Ok(permit) = Arc::clone(&self.writer).try_acquire_owned() else { return };
         self.versions.insert(stream.clone(), state.version);
-        let (this, stream) = (Arc::clone(self), stream.clone());
+        let this = Arc::clone(self);
+        let stream = stream.clone();
         let write = async move {
             if let Err(why) = this.write(&stream, &state, &codec).await {
                 tracing::warn!(target: LOG_TARGET, %stream, why, "cannot write a snapshot; the next start folds more events");
@@ -178,7 +181,8 @@ impl Snapshots {
             state: encoded.into(),
         };
         self.files.create_dir().await.map_err(|error| error.to_string())?;
-        let (path, content) = (self.path(stream), file.content());
+        let path = self.path(stream);
+        let content = file.content();
         let written =
             write_whole(&*self.files.files, &path, FileKind::View, state.version, &content);
         written.await.map_err(|error| error.to_string())
@@ -189,7 +193,8 @@ impl Snapshots {
         if version <= INTERVAL {
             return Ok(());
         }
-        let (files, path) = (&*self.files.files, self.path(stream));
+        let files = &*self.files.files;
+        let path = self.path(stream);
         let stays =
             |(at, file): (u64, SnapshotFile)| at >= version || file.stream != stream.as_str();
         if !SnapshotFile::read(files, &path).is_ok_and(|file| file.is_none_or(stays)) {

@@ -23,7 +23,8 @@ pub(crate) struct TagTurn {
 impl TagTurn {
     /// Waits until the commands before this one have their verdicts; none if the queue stalls.
     pub(crate) async fn wait(streams: &Streams, tag: &Tag, until: Duration) -> Option<Box<Self>> {
-        let (queues, name) = (Arc::clone(&streams.tag_queues), queue_name(tag));
+        let queues = Arc::clone(&streams.tag_queues);
+        let name = queue_name(tag);
         let waiting = queues.wait(&name, &streams.node);
         let permit = streams.node.deadlines.by(until, waiting).await.ok()??;
         // This also covers the wait for the views, and a handler that reads a table.

@@ -27,7 +27,8 @@ impl Claims {
     /// Notes the claims of `staged`, and also requires their values under the tags of other claims. `is_read` is true
     /// for an event of the views that the handler has read.
     pub(super) fn widen(&mut self, staged: &mut Staged, is_read: impl Fn(&str) -> bool) {
-        let (known, mut added) = (required(staged), Vec::new());
+        let known = required(staged);
+        let mut added = Vec::new();
         for event in &staged.events {
             for (tag, after) in event.tags.iter().filter_map(|tag| known.get_key_value(tag)) {
                 let (name, value) = split(tag);

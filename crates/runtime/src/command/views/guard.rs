@@ -368,7 +368,8 @@ mod tests {
     #[test]
     fn guard_covers_services_that_are_asked_indirectly_and_no_quarantined_view() {
         let [far, unrelated, own] = [3, 1, 7].map(|it| Arc::new(Watermark::new(Offset(it))));
-        let (near_query, far_query) = (TypeId::of::<u8>(), TypeId::of::<u16>());
+        let near_query = TypeId::of::<u8>();
+        let far_query = TypeId::of::<u16>();
         let mut reach = ViewReach::default();
         let mut service = |view: Option<&Arc<Watermark>>, asks: Option<TypeId>| {
             view.map(|view| reach.add_view(view));

@@ -67,7 +67,8 @@ pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> 
     let by_value: VecMap<_, _> = by_name.iter().map(|((_, value), it)| (value, *it)).collect();
     let mut problem = None;
     for (tag, after) in required {
-        let (name, value) = (split(tag).0, letters(tag));
+        let name = split(tag).0;
+        let value = letters(tag);
         let (why, similar) = match by_name.get(&(name, value.clone())) {
             Some(own) => ("spells its value otherwise than the event that it records", Some(own)),
             None if is_declared(tag) => continue,

@@ -97,7 +97,8 @@ impl VoidGuards {
         if !self.synonyms.values().any(|is_same| *is_same) {
             return;
         }
-        let (known, mut added) = (required(staged), Vec::new());
+        let known = required(staged);
+        let mut added = Vec::new();
         for ((name, other, _), _) in self.synonyms.iter().filter(|(_, is_same)| **is_same) {
             for (tag, after) in known.iter().filter(|(tag, _)| split(tag).0 == name) {
                 added.push((Tag::from_stored(format!("{other}/{}", split(tag).1)), *after));

@@ -81,7 +81,8 @@ impl EventTypes {
     }
 
     pub(super) fn of_line(&self, line: &Line) -> Result<&EventType, Fault> {
-        let (name, schema) = (&*line.name, |of: &EventType| line.schema.unwrap_or(of.version));
+        let name = &*line.name;
+        let schema = |of: &EventType| line.schema.unwrap_or(of.version);
         let mut found: Vec<_> =
             self.all.iter().filter(|it| it.has_schema(name, schema(it))).collect();
         if let (Some(stream), 2..) = (&line.stream, found.len()) {

@@ -96,7 +96,8 @@ impl EventExport {
         let events = self.after.into_iter().fold(self.events.clone(), Events::after);
         let page = events.before(before).page(LINES_MAX).await?;
         let mut people = self.decrypts.then(|| Decryption::in_form(PersonalForm::WithPerson));
-        let (mut lines, mut left_out) = (String::new(), Vec::new());
+        let mut lines = String::new();
+        let mut left_out = Vec::new();
         for event in &page.events {
             let place = || format!("version {} of {}", event.meta.version, event.meta.stream);
             let types = PortableEvents::of(&self.node.0)?.types.of_event(event);

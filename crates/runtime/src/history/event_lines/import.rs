@@ -75,7 +75,8 @@ impl EventImport<'_> {
     /// # Cancel safety
     /// After dropping the future, some first lines are recorded. Repeat the import to continue.
     pub async fn read(self, reader: impl AsyncRead + Send) -> Result<ImportProgress, Fault> {
-        let (mut reader, mut buffer) = (pin!(reader), vec![0; 64 << 10]);
+        let mut reader = pin!(reader);
+        let mut buffer = vec![0; 64 << 10];
         let chunks = stream::poll_fn(|cx| {
             let mut buffer = ReadBuf::new(&mut buffer);
             let read = ready!(reader.as_mut().poll_read(cx, &mut buffer));
@@ -99,7 +100,8 @@ impl EventImport<'_> {
         let zone =
             self.zone.take().map(|it| time::zone(&it).ok_or_else(|| unknown(it))).transpose()?;
         let Receipt { mut recorded, bytes_max, .. } = self.submit().await?;
-        let (mut input, earlier) = (Splitter::new(chunks, bytes_max / 2), recorded.events);
+        let mut input = Splitter::new(chunks, bytes_max / 2);
+        let earlier = recorded.events;
         loop {
             // The last line of a batch may add half of the limit.
             let has_more = self.fill(&mut input, zone.as_ref(), bytes_max / 4).await;
@@ -121,7 +123,8 @@ impl EventImport<'_> {
         zone: Option<&TimeZone>,
         bytes_max: usize,
     ) -> Result<bool, String> {
-        let (mut prefix, mut bytes) = (self.batch.after, 0);
+        let mut prefix = self.batch.after;
+        let mut bytes = 0;
         while self.numbers.len() < LINES_MAX && bytes <= bytes_max {
             let Some(text) = input.next().await? else { return Ok(false) };
             bytes += text.len() + LINE_OVERHEAD;

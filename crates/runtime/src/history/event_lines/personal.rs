@@ -46,7 +46,8 @@ impl BatchPeople {
         writes: &mut Writes,
     ) -> Result<(Box<RawValue>, Decryption), Fault> {
         let invalid = |error| Fault::invalid(reason(&error));
-        let (mut people, mut ids) = (Decryption::in_form(PersonalForm::Encrypted), Vec::new());
+        let mut people = Decryption::in_form(PersonalForm::Encrypted);
+        let mut ids = Vec::new();
         let Some(cipher) = &keys.cipher else { return Ok((data.to_owned(), people)) };
         let mut json: Value = serde_json::from_str(data.get()).map_err(invalid)?;
         visit(&mut json, &mut |id, value| ids.push((Arc::from(id), value["erased"] == true)));
@@ -114,7 +115,8 @@ fn encoded(value: &Value) -> Vec<u8> {
     if matches!(value, Value::String(_) | Value::Array(_) | Value::Object(_)) {
         return value.to_string().into_bytes();
     }
-    let (mut bytes, scalar) = (Vec::new(), rmpv::ext::to_value(value).expect("it is a scalar"));
+    let mut bytes = Vec::new();
+    let scalar = rmpv::ext::to_value(value).expect("it is a scalar");
     rmpv::encode::write_value(&mut bytes, &scalar).expect("a vector takes all bytes");
     bytes
 }

@@ -40,13 +40,15 @@ struct Head {
 
 /// Records the first lines of `batch`, as many as it can. A fault is that of the first line.
 pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, Fault> {
-    let (Batch { name, after, lines }, commands) = (decode(batch)?, &*inner.commands);
+    let Batch { name, after, lines } = decode(batch)?;
+    let commands = &*inner.commands;
     if name.is_empty() || name.len() > NAME_BYTES_MAX {
         return Err(Fault::invalid(format!(
             "an import needs a name of 1 to {NAME_BYTES_MAX} bytes"
         )));
     }
-    let (node, key) = (&commands.node, StreamName::new("catga.agenda", &("event-import", &name)));
+    let node = &commands.node;
+    let key = StreamName::new("catga.agenda", &("event-import", &name));
     if !node.has(Feature::Forgetting) {
         let message =
             "an import needs engine version 5; upgrade all members and unset ENGINE_VERSION_MAX";
@@ -90,8 +92,10 @@ async fn commit(
     }
     let mut effects = Vec::new();
     for (at, context, writes) in &mut staged {
-        let (Writes { events, records, conditions }, at) = (std::mem::take(writes), *at);
-        let (directive, cause) = (None, None);
+        let Writes { events, records, conditions } = std::mem::take(writes);
+        let at = *at;
+        let directive = None;
+        let cause = None;
         effects.push(InternalEffect { at, context, events, records, conditions, directive, cause });
     }
     commands.committer.commit_chain(effects).await.map(drop)
@@ -100,7 +104,8 @@ async fn commit(
 impl Staging<'_> {
     async fn stage(&mut self, line: &Line) -> Result<(Timestamp, Writes), Fault> {
         let Commands { node, people, gate, .. } = self.commands;
-        let (at, mut writes) = (line.time(None).map_err(Fault::invalid)?, Writes::default());
+        let at = line.time(None).map_err(Fault::invalid)?;
+        let mut writes = Writes::default();
         let of = self.types.of_line(line)?;
         let (json, people) = self.people.encrypt(people, &line.data, &mut writes).await?;
         let mut event = of.read(line, json, people)?;
@@ -125,7 +130,8 @@ impl Staging<'_> {
         event: &mut NewEvent,
         writes: &mut Writes,
     ) -> Result<(), Fault> {
-        let (stream, forget_after) = (event.stream.clone(), self.types.forget_after(of));
+        let stream = event.stream.clone();
+        let forget_after = self.types.forget_after(of);
         let mut head = self.head(&stream, line).await?;
         let is_first = head.version == 0 || line.boundary == Some(LineBoundary::BeginAgain);
         head.has_ended = line.boundary == Some(LineBoundary::End);

@@ -22,7 +22,8 @@ impl<'a> Splitter<'a> {
 
     /// Fails without reading on once a line is too long.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<u8>>, String> {
-        let (mut line, limit) = (Vec::new(), self.bytes_max);
+        let mut line = Vec::new();
+        let limit = self.bytes_max;
         self.number += 1;
         loop {
             while self.rest.is_empty() {

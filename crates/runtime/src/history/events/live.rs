@@ -73,7 +73,8 @@ impl Reader {
         if !events.is_back && !is_within {
             let checked = self.checked.replace(next);
             let after = checked.map_or(Offset::ZERO, HistoryCursor::offset_after);
-            let (journal, stream) = (&*events.context().journal, events.selection.stream.as_ref());
+            let journal = &*events.context().journal;
+            let stream = events.selection.stream.as_ref();
             let range =
                 (after, next.position().offset.min(Offset(after.0.saturating_add(CHECKED_MAX))));
             self.miss_check

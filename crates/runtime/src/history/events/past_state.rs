@@ -160,7 +160,8 @@ impl StreamHistory {
 
     /// Checks that the caller may read the stream at this point, and returns its last version.
     async fn admit(&self, at: At) -> Result<u64, StateError> {
-        let (stream, journal) = (&self.stream, &*self.node.commands().node.journal);
+        let stream = &self.stream;
+        let journal = &*self.node.commands().node.journal;
         self.node.commands().node.copied.check_shard(stream)?;
         if at == At::Latest && has_tx() {
             self.report_unguarded();
@@ -196,7 +197,8 @@ impl StreamHistory {
         last: u64,
         fold: &'a mut Fold<'a>,
     ) -> Result<PastState<()>, StateError> {
-        let (stream, journal) = (&self.stream, &*self.node.commands().node.journal);
+        let stream = &self.stream;
+        let journal = &*self.node.commands().node.journal;
         let mut folded: Option<PastState<()>> = None;
         let mut after = Offset::ZERO;
         'pages: while folded.as_ref().is_none_or(|folded| folded.version < last) {
@@ -219,14 +221,17 @@ impl StreamHistory {
                 }
                 if !is_included {
                     if folded.is_none() {
-                        let (position, at) = (meta.position, meta.at);
+                        let position = meta.position;
+                        let at = meta.at;
                         let stream = stream.clone();
                         return Err(StateError::BeforeFirst { stream, position, at });
                     }
                     break 'pages;
                 }
                 fold_one(fold, event)?;
-                let (version, position, at) = (meta.version, meta.position, meta.at);
+                let version = meta.version;
+                let position = meta.position;
+                let at = meta.at;
                 folded = Some(PastState { state: (), version, position, at });
             }
             if page.upto <= after {

@@ -97,8 +97,10 @@ impl BackupTimer {
     }
 
     pub(super) async fn run(mut self) {
-        let (maker, BackupSchedule { into, every }) = (self.maker.clone(), self.schedule.clone());
-        let (node, mut failures) = (&maker.commands.node, 0_u32);
+        let maker = self.maker.clone();
+        let BackupSchedule { into, every } = self.schedule.clone();
+        let node = &maker.commands.node;
+        let mut failures = 0_u32;
         let report = |why: &str| {
             let message = format!("no backups are made in {}: {why}", into.dir().display());
             node.findings.warn(FindingCode::BackupsFailing.finding(message));
@@ -110,7 +112,8 @@ impl BackupTimer {
         }
         while node.lifecycle.check().is_ok() {
             let changes = node.journal.leadership_changes().get();
-            let (mut round, limit) = (Box::pin(self.round()), every.max(STALL_WAIT));
+            let mut round = Box::pin(self.round());
+            let limit = every.max(STALL_WAIT);
             let outcome = loop {
                 match timeout(&*node.host, limit, &mut round).await {
                     Ok(outcome) => break outcome,
@@ -141,7 +144,8 @@ impl BackupTimer {
 
     /// Makes a backup if one is due. Returns the time until the next one may be due.
     async fn round(&mut self) -> Result<Duration, String> {
-        let (maker, every) = (self.maker.clone(), self.interval());
+        let maker = self.maker.clone();
+        let every = self.interval();
         let node = &maker.commands.node;
         let found = self.look().await;
         if found.is_err() && node.runs_here() {
@@ -201,7 +205,8 @@ impl BackupTimer {
     /// Fails unless the journal has the last effect of `backup`. The incarnation does not show that, since a copy of a
     /// data directory has that of its original.
     async fn check_continues(&self, backup: &Backup) -> Result<(), String> {
-        let (node, end) = (&self.maker.commands.node, backup.position.offset);
+        let node = &self.maker.commands.node;
+        let end = backup.position.offset;
         let failed = |fault: Fault| fault.to_string();
         // Another node may lead by now.
         let is_long_enough = node.journal.applied().get() >= end
@@ -293,7 +298,8 @@ mod tests {
                 BackupSchedule::configured(of_program, &settings).map_err(|it| it.to_string())?;
             Ok::<_, String>(schedule.map(|it| (it.into, it.every.as_secs())))
         };
-        let (dir, every) = (("BACKUP_DIR", "/b"), ("BACKUP_EVERY", "1m"));
+        let dir = ("BACKUP_DIR", "/b");
+        let every = ("BACKUP_EVERY", "1m");
         let own = |seconds| {
             Some(BackupSchedule { into: "/own".into(), every: Duration::from_secs(seconds) })
         };

@@ -23,7 +23,8 @@ pub(crate) async fn with_erased(
     commands: Arc<Commands>,
     into: Backups,
 ) -> Result<Backups, BackupError> {
-    let (files, journal) = (commands.node.host.files(), &*commands.node.journal);
+    let files = commands.node.host.files();
+    let journal = &*commands.node.journal;
     // Other members, or an earlier release, may have had the root keys that this node lacks.
     if commands.people.person_cipher().is_err() && !may_have_people(journal).await {
         return Ok(into);
@@ -58,7 +59,8 @@ pub(crate) async fn erase_again(
     if list.is_empty() {
         return Ok(None);
     }
-    let (before, mut count) = (commands.node.journal.applied().get(), 0);
+    let before = commands.node.journal.applied().get();
+    let mut count = 0;
     for id in list.ids() {
         if !matches!(commands.people.recorded_person(id).await?, RecordedPerson::Erased) {
             let (event, records) = person_erased(id, "erased again after a restore");

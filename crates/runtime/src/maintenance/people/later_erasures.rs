@@ -118,7 +118,8 @@ impl Listing {
         let work = node.supervisor.work(WorkKind::Task, "list of erasures");
         let mut warned = Vec::new();
         loop {
-            let (is_last, mut pause) = (self.stop.initialized(), None);
+            let is_last = self.stop.initialized();
+            let mut pause = None;
             let (directories, mut warnings) = (self.directories.lock().clone(), Vec::new());
             let mut error = None;
             for directory in &directories {
@@ -167,12 +168,14 @@ impl Listing {
     }
 
     async fn write(&self, directory: &Directory) -> Result<(), Unlisted> {
-        let (node, journal) = (&self.commands.node, &*self.commands.node.journal);
+        let node = &self.commands.node;
+        let journal = &*self.commands.node.journal;
         let failed = |why: &dyn Display| Unlisted::Failed(why.to_string());
         let last = self.last_erasure().await.map_err(|it| failed(&it))?;
         // The records of a snapshot are visible before its history.
         journal.applied().reach(last).await;
-        let (backups, files) = (&directory.backups, node.host.files());
+        let backups = &directory.backups;
+        let files = node.host.files();
         let listed = backups.list_erased_since(&files, node.name.as_str(), (journal, last)).await;
         if let Ok(Some(incarnation)) = listed {
             // Once after each start, and while the original of a restored journal may still erase.

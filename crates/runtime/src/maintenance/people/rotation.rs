@@ -28,7 +28,8 @@ pub(crate) fn rotate_keys(commands: &Commands) -> BoxFuture<'_, Result<u64, Faul
             return Err(Fault::new(FaultCode::NotLeader, message));
         }
         commands.node.confirmed_head(commands.node.limits.deadline).await?;
-        let (mut after, mut count) = (Offset::ZERO, 0);
+        let mut after = Offset::ZERO;
+        let mut count = 0;
         while after < commands.node.journal.applied().get() {
             let page = commands.node.journal.page(after, &PEOPLE, BATCH).await?;
             let people: Vec<_> =

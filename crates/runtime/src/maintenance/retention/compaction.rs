@@ -34,8 +34,10 @@ impl Compactions {
     /// Scans the history while this node leads. Runs until dropped.
     pub(crate) async fn run(self, readers: HistoryReaders) {
         // The cursor survives leader changes, so that a leader with short terms reaches all segments.
-        let (mut after, mut has_requested) = (Offset::ZERO, false);
-        let (host, began) = (&self.0.node.host, self.0.node.host.now());
+        let mut after = Offset::ZERO;
+        let mut has_requested = false;
+        let host = &self.0.node.host;
+        let began = self.0.node.host.now();
         let has_forgotten = self.0.node.journal.forgotten_upto() > Offset::ZERO;
         loop {
             let is_early = has_forgotten && host.now() < began + FIRST_PASS;

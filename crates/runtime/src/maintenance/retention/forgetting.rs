@@ -18,7 +18,7 @@ use crate::command::stored::unreadable;
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::sagas::records::event::ANSWERED;
 use crate::sagas::{receipts_before, saga_needing};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::held_time::HeldTime;
 use crate::scheduler::listing::RecordScan;
 use crate::subscribers::{recorded_subscribers, streams_with_dead_letters};
@@ -65,13 +65,17 @@ impl Retention {
         queues: &RetentionQueues,
         own: &ReaderProgress,
     ) -> Result<u32, Fault> {
-        let commands = &*self.agenda.commands;
-        let (holds, now_ms) = (Holds::read(&self.agenda, own).await?, own.at_ms);
-        let (mut entries, mut batch) = (queues.due(commands, now_ms), Batch::default());
-        let (mut held, mut overdue, mut example) = (0_u32, 0_u64, None);
+        let commands = &*self.scheduler.commands;
+        let holds = Holds::read(&self.scheduler, own).await?;
+        let now_ms = own.at_ms;
+        let mut entries = queues.due(commands, now_ms);
+        let mut batch = Batch::default();
+        let mut held = 0_u32;
+        let mut overdue = 0_u64;
+        let mut example = None;
         while let Some(entry) = entries.next().await? {
             let why = match holds.of(&entry, now_ms) {
-                None => held_by_saga(&self.agenda, &entry).await?,
+                None => held_by_saga(&self.scheduler, &entry).await?,
                 why => why,
             };
             // Last, since it asks for a checkpoint of what all other readers have released.
@@ -111,8 +115,8 @@ impl Retention {
 }
 
 impl Holds {
-    async fn read(agenda: &Agenda, own: &ReaderProgress) -> Result<Self, Fault> {
-        let commands = &*agenda.commands;
+    async fn read(scheduler: &Scheduler, own: &ReaderProgress) -> Result<Self, Fault> {
+        let commands = &*scheduler.commands;
         let mut members = vec![(commands.node.name.to_string(), own.clone())];
         let others = commands.node.peers.as_ref().map(|peers| peers.members()).unwrap_or_default();
         let mut reports_unchanged = Writes::default();
@@ -133,7 +137,7 @@ impl Holds {
         }
         Ok(Self {
             forgets_events: commands.node.has(Feature::Forgetting),
-            has_held_jobs: agenda.may_hold_jobs(),
+            has_held_jobs: scheduler.may_hold_jobs(),
             held_time: HeldTime::read(&*commands.node.journal).await?,
             members,
             reports_unchanged,
@@ -205,7 +209,8 @@ impl Batch {
     /// Commits the marks. After a conflict, the entries stay for the next round.
     async fn commit(self, commands: &Commands, holds: &Holds) -> Result<(), Fault> {
         let Self { mut writes, marks, .. } = self;
-        let (streams, mut receipts) = (marks.len(), Vec::new());
+        let streams = marks.len();
+        let mut receipts = Vec::new();
         writes.append(holds.reports_unchanged.clone());
         for (stream, kept) in marks {
             let key = KeptFrom::key(&stream);
@@ -242,12 +247,15 @@ fn removal_of(keys: &[StreamName]) -> Writes {
 }
 
 /// Why `entry` must wait for a saga; none if it need not.
-async fn held_by_saga(agenda: &Agenda, entry: &RetentionEntry) -> Result<Option<String>, Fault> {
+async fn held_by_saga(
+    scheduler: &Scheduler,
+    entry: &RetentionEntry,
+) -> Result<Option<String>, Fault> {
     if entry.queue != RetentionQueue::Streams {
         return Ok(None);
     }
     let kept = KeptFrom { version: entry.version, offset: entry.offset };
-    let saga = saga_needing(agenda, &entry.stream, kept).await?;
+    let saga = saga_needing(scheduler, &entry.stream, kept).await?;
     Ok(saga.map(|saga| {
         format!("saga {saga} waits for an event that it may have; let the saga go on or cancel it")
     }))

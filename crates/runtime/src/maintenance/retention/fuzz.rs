@@ -9,7 +9,9 @@ fn entries_to_forget_round_trip_and_sort_by_time() {
     catga_fuzz::target!(5_000, 256, |input: &[u8]| {
         let mut choices = Choices::new(input);
         let [one, other] = [(); 2].map(|()| {
-            let (ms, version, stream) = (choices.number(), choices.number(), choices.text(40));
+            let ms = choices.number();
+            let version = choices.number();
+            let stream = choices.text(40);
             let mut writes = Writes::default();
             RetentionQueue::Streams.push(
                 ms,

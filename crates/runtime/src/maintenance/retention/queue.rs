@@ -41,7 +41,8 @@ impl RetentionEntry {
                 u64::try_from(commands.node.limits.ended_sagas.as_millis()).unwrap_or(u64::MAX)
             }
         };
-        let (stream, due_ms) = (StreamName::from_stored(stream), time_ms.saturating_add(kept_ms));
+        let stream = StreamName::from_stored(stream);
+        let due_ms = time_ms.saturating_add(kept_ms);
         Some(Self { queue, key, stream, version, offset: head.offset, due_ms })
     }
 }

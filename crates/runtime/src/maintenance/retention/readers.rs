@@ -28,7 +28,8 @@ impl Readers {
         commands: &Commands,
         demand: Demand,
     ) -> Result<ReaderProgress, Fault> {
-        let (journal, needed) = (&commands.node.journal, demand.offset);
+        let journal = &commands.node.journal;
+        let needed = demand.offset;
         let mut progress =
             ReaderProgress { at_ms: demand.at_ms, upto: needed.0, ..ReaderProgress::default() };
         let mut note = |kind: &str, name: &str, upto: Offset| {

@@ -40,7 +40,8 @@ impl EngineUpgrade {
                 absent = AbsentNodes::default();
                 continue;
             };
-            let (members, engine) = (peers.members(), commands.node.journal.engine());
+            let members = peers.members();
+            let engine = commands.node.journal.engine();
             if let Some(to) = next_version(&members, engine) {
                 self.activate(to).await;
             } else if engine.active >= CLOSES_SESSIONS

@@ -65,7 +65,8 @@ async fn salt_writes(commands: &Commands, version: u32) -> Writes {
 /// # Errors
 /// When no leader activates it within `limits.start_wait`.
 pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fault> {
-    let (node, journal) = (&commands.node, &*commands.node.journal);
+    let node = &commands.node;
+    let journal = &*commands.node.journal;
     let Some(peers) = &node.peers else {
         if let Some(upgrade) = SingleNodeUpgrade::of(commands)
             && is_new(journal).await
@@ -117,7 +118,8 @@ pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fau
             Some(to) if node.leads() => EngineUpgrade(commands.clone()).activate(to).await,
             _ => {}
         }
-        let (applied, until) = (journal.applied(), node.host.now() + CHECK_INTERVAL);
+        let applied = journal.applied();
+        let until = node.host.now() + CHECK_INTERVAL;
         let next = applied.get().next();
         if is_due() && node.deadlines.by(until, applied.reach(next)).await == Ok(false) {
             return Err(Fault::new(FaultCode::LogUnavailable, "the journal is closed"));

@@ -13,7 +13,7 @@ use crate::applications::{
 };
 use crate::base::metrics::Metrics;
 use crate::calls::description::MessageDescription;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::{Backend, Export, Import, StartFault};
 
 /// Stands for the service of an imported message.
@@ -24,7 +24,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// its direct calls. The node starts even if that application is down.
     #[must_use]
     pub fn import<C: DeclaredContract>(mut self, import: Import<C>) -> Self {
-        let (edge, options) = (self.edge.clone(), import.options);
+        let edge = self.edge.clone();
+        let options = import.options;
         self.options.unused_layers.use_edge();
         self.options.has_imports = true;
         self.steps.push(Box::new(move |assembly| {
@@ -69,11 +70,12 @@ impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
         if const { is_command::<M>() } {
             assembly.catalog.add_imported::<M>(application.to_owned());
         }
-        let (application, edge) = (application.to_owned(), edge.clone());
+        let application = application.to_owned();
+        let edge = edge.clone();
         match &options.shards {
             Some(shards) => assembly.add_sharded::<M, E>(shards, None, edge),
-            None => assembly.sagas.push(Box::new(move |registry, agenda, metrics| {
-                registry.insert::<M>(dispatch_to::<M, E>(&application, &edge, agenda, metrics));
+            None => assembly.sagas.push(Box::new(move |registry, scheduler, metrics| {
+                registry.insert::<M>(dispatch_to::<M, E>(&application, &edge, scheduler, metrics));
             })),
         }
     }
@@ -82,12 +84,12 @@ impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
 pub(super) fn dispatch_to<M: Request, E>(
     application: &str,
     edge: &Arc<E>,
-    agenda: &Arc<Agenda>,
+    scheduler: &Arc<Scheduler>,
     metrics: &Metrics,
 ) -> ImportDispatch<E> {
-    let link = agenda.links.get(application).expect("each import has a link").clone();
+    let link = scheduler.links.get(application).expect("each import has a link").clone();
     ImportDispatch {
-        callee: Callee { agenda: agenda.clone(), link },
+        callee: Callee { scheduler: scheduler.clone(), link },
         edge: edge.clone(),
         metrics: is_command::<M>().then(|| metrics.handler(M::NAME)),
     }
@@ -102,7 +104,8 @@ impl Assembly {
         own: Option<usize>,
     ) {
         if let Some(shards) = &options.shards {
-            let (name, all) = (shards.name(), &mut self.wiring.inventory.shards);
+            let name = shards.name();
+            let all = &mut self.wiring.inventory.shards;
             if all.insert(name.to_owned(), shards.applications().to_vec()).is_some() {
                 let why =
                     "two imports have shards with this name; a shard imports its own by `shard`";
@@ -115,7 +118,8 @@ impl Assembly {
     }
 
     fn add_import(&mut self, import: CheckedImport) {
-        let (application, source) = (&import.link.application, import.link.import());
+        let application = &import.link.application;
+        let source = import.link.import();
         if self.applications.imports.iter().any(|it| it.link.application == *application) {
             let why = "it is imported twice; list all that this application uses in one import"
                 .to_owned();
@@ -181,7 +185,7 @@ impl Assembly {
             self.wiring.claim_name(event.message);
             let declared = self.wiring.inventory.event(event.message.name);
             (declared.version, declared.category) = (Some(event.version), Some(event.category));
-            (event.declare)(&mut self.wiring.schemas, &mut self.wiring.namesakes);
+            (event.declare)(&mut self.wiring.schemas, &mut self.wiring.name_collisions);
         }
     }
 }

@@ -48,7 +48,7 @@ use crate::node::peer_requests::PeerRequestHandler;
 use crate::node::questions::ResponderSlot;
 use crate::node::remote_dispatch::RemoteDispatch;
 use crate::node::route_keys::RouteRecords;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::sends::schedules::CheckedSchedule;
 use crate::subscribers::{Subscription, Subscriptions, TimeLimited};
 use crate::views::copies::ViewCopies;
@@ -106,8 +106,8 @@ type RegisterDurable = Box<
         + Send,
 >;
 
-/// Registers a saga, a remote command or an imported message. All need the agenda.
-type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Arc<Agenda>, &Metrics) + Send>;
+/// Registers a saga, a remote command or an imported message. All need the scheduler.
+type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Arc<Scheduler>, &Metrics) + Send>;
 
 /// Registers a subscriber of ephemeral events.
 type RegisterEphemeral = Box<dyn FnOnce(&mut Registry, &NodeContext) + Send>;
@@ -174,7 +174,7 @@ impl Assembly {
         }
         self.wiring.name::<T::Event>();
         self.wiring.schemas.add::<T::Event>();
-        self.wiring.namesakes.add::<T::Event>();
+        self.wiring.name_collisions.add::<T::Event>();
         self.wiring.inventory.reader("subscriber", T::NAME).add::<T::Event>();
         if <T::Event as Event>::EPHEMERAL {
             self.claim_subscriber(T::NAME);
@@ -199,7 +199,8 @@ impl Assembly {
 
     /// Adds `method` to the subscriber with its name, if its service has one.
     fn add_method(&mut self, method: Subscription, foreign: usize) {
-        let (name, mut new_names) = (method.name(), method.cursor_names());
+        let name = method.name();
+        let mut new_names = method.cursor_names();
         if let Some(subscription) = self.subscriptions.find_mut(name, foreign) {
             new_names.retain(|it| !subscription.cursor_names().contains(it));
             if let Err(reason) = subscription.add_methods(method) {
@@ -227,10 +228,11 @@ impl Assembly {
         self.remote.push(M::NAME);
         self.wiring.inventory.add_request::<M>("remote", None);
         let views = self.wiring.all_views();
-        self.sagas.push(Box::new(move |registry, agenda, metrics| {
-            let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME));
+        self.sagas.push(Box::new(move |registry, scheduler, metrics| {
+            let scheduler = scheduler.clone();
+            let metrics = metrics.handler(M::NAME);
             let versions = CommandVersions::of::<M>();
-            registry.insert::<M>(RemoteDispatch { agenda, edge, views, versions, metrics });
+            registry.insert::<M>(RemoteDispatch { scheduler, edge, views, versions, metrics });
         }));
     }
 
@@ -270,7 +272,7 @@ impl Assembly {
         let context = commands.node.clone();
         let NodeContext { name, host, journal, .. } = &*context;
         commands.streams.tenants.rules.get_or_init(|| self.wiring.tenants);
-        commands.releases.start(self.wiring.namesakes, now);
+        commands.releases.start(self.wiring.name_collisions, now);
         self.wiring.views.link(&self.views);
         let metrics = Arc::new(Metrics::new(
             commands.node.tracer.clone(),
@@ -287,7 +289,7 @@ impl Assembly {
         for register in self.durable {
             register(&mut registry, &mut remote_handlers, &mut joined, &commands, &metrics);
         }
-        let agenda = Agenda::new(
+        let scheduler = Scheduler::new(
             commands.clone(),
             self.catalog,
             joined,
@@ -295,9 +297,9 @@ impl Assembly {
             self.saga_hook,
             &metrics,
         );
-        commands.catalog.get_or_init(|| Arc::downgrade(&agenda.catalog));
+        commands.catalog.get_or_init(|| Arc::downgrade(&scheduler.catalog));
         for register in self.sagas {
-            register(&mut registry, &agenda, &metrics);
+            register(&mut registry, &scheduler, &metrics);
         }
         let session = host.spawn("session", Box::pin(commands.ids.clone().keep_session_open()));
         let compactions = Compactions(commands.clone()).run(history_readers());
@@ -327,7 +329,7 @@ impl Assembly {
         let table_watch = TableWatch::new(commands.clone(), self.wiring.tables.clone());
         tasks.extend(table_watch.spawn());
         tasks.extend(self.subscriptions.start(&commands, now));
-        let leases = Leases::new(agenda.clone());
+        let leases = Leases::new(scheduler.clone());
         tasks.push(host.spawn("leases", Box::pin(leases.clone().run())));
         tracing::info!(target: LOG_TARGET, node = %name, log = journal.guarantees().log, "started");
         let node = Arc::new(NodeInner {
@@ -352,7 +354,7 @@ impl Assembly {
             settings: self.settings,
             subscriptions: self.subscriptions,
             leases,
-            agenda,
+            scheduler,
             applications: self.applications,
             metrics,
             checks: self.checks,

@@ -11,7 +11,7 @@ pub(super) async fn join_peers(node: &Node) -> Result<(), StartError> {
     commands.balancer.exchange_announcements().await;
     if let Some(peer) = balance.directory.peer_with_other_sagas() {
         stop_launched(node).await;
-        let sagas: Vec<_> = node.0.agenda.catalog.sagas().collect();
+        let sagas: Vec<_> = node.0.scheduler.catalog.sagas().collect();
         return Err(StartError::new(vec![StartFault::BadOption {
             option: "sagas",
             value: sagas.join(", "),

@@ -136,7 +136,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             for event in outbox.messages() {
                 assembly.wiring.inventory.event(event.name).readers.insert(("outbox", outbox.name));
             }
-            outbox.declare(&mut assembly.wiring.namesakes);
+            outbox.declare(&mut assembly.wiring.name_collisions);
             outbox.check(&mut assembly.wiring.faults);
             assembly.claim_bridge(outbox.name);
             assembly.subscriptions.push(Subscription::of_outbox(outbox, assembly.wiring.people()));

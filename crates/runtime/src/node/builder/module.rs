@@ -34,7 +34,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         name: &'static str,
         add: impl FnOnce(Module<E, H>) -> Module<F, I>,
     ) -> Self {
-        let (edge, handlers) = (self.edge.clone(), self.handlers.clone());
+        let edge = self.edge.clone();
+        let handlers = self.handlers.clone();
         let empty = Builder {
             options: Options::default(),
             backend: Memory,
@@ -57,7 +58,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
 fn add_module(assembly: &mut Assembly, parts: ModuleParts) {
     let mut invalid = |why: &str| {
-        let (value, why) = (format!("{:?}", parts.name), why.to_owned());
+        let value = format!("{:?}", parts.name);
+        let why = why.to_owned();
         assembly.wiring.faults.push(StartFault::BadOption { option: "module", value, why });
     };
     if parts.name.trim().is_empty() {

@@ -100,7 +100,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[doc(hidden)]
     pub fn option_faults(mut self) -> Vec<StartFault> {
         self.steps.clear();
-        let (mut builder, mut assembly) = (self.into_plan().overridden(), Assembly::default());
+        let mut builder = self.into_plan().overridden();
+        let mut assembly = Assembly::default();
         builder.check_options(&mut assembly.wiring.faults);
         // The remaining steps are those of the settings, and add their errors.
         for step in builder.steps {
@@ -230,7 +231,8 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             journal.shutdown().await;
             return Err(balancing::without_peers(command));
         }
-        let (dir, profiler) = (data_dir.as_deref(), assembly.profiler.clone());
+        let dir = data_dir.as_deref();
+        let profiler = assembly.profiler.clone();
         let supervisor = Supervisor::start(host.clone(), dir, limits.stall_wait, is_held, profiler);
         if let Some(backend) = &assembly.wiring.table_backend
             && !assembly.wiring.tables.is_empty()
@@ -290,7 +292,8 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         {
             return Err(abandon(deadlines_task, &*journal, StartError::new(faults)).await);
         }
-        let (subscriptions, shard) = (&assembly.subscriptions, assembly.shard.take());
+        let subscriptions = &assembly.subscriptions;
+        let shard = assembly.shard.take();
         let mut before_erasures = None;
         let prepared = async {
             Box::pin(activate_version(&commands)).await?;
@@ -315,7 +318,8 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
         Box::pin(withdraw_report(&commands)).await;
         if is_current {
             let fetch = recovery.fetch(&mut assembly.table_projectors);
-            let (name, peers) = (&commands.node.name, commands.node.peers.as_deref());
+            let name = &commands.node.name;
+            let peers = commands.node.peers.as_deref();
             if let Err(faults) = without_leading(fetch, (&*host, name), peers).await {
                 return Err(abandon(deadlines_task, &*journal, StartError::new(faults)).await);
             }
@@ -325,7 +329,8 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
                 return Err(abandon(deadlines_task, &*journal, StartError::new(vec![fault])).await);
             }
         }
-        let (mut hashing, bookmarks) = (None, views.as_ref().map(ViewStore::bookmark_files));
+        let mut hashing = None;
+        let bookmarks = views.as_ref().map(ViewStore::bookmark_files);
         if let Some(views) = views.filter(|_| is_current) {
             let projectors = &assembly.wiring.projectors;
             if let Err(fault) = resume(projectors, &host, &views, &journal).await {
@@ -354,7 +359,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             DatabaseCheckpointer::new(node, database, view_copies.clone(), &stored_views)
         });
         let node = assembly.launch(now, commands, view_copies.clone(), deadlines_task, listener);
-        *node.0.agenda.last_reading.lock() = last_reading;
+        *node.0.scheduler.last_reading.lock() = last_reading;
         if let Some(dir) = data_dir {
             let _ = node.0.data_dir.set(dir);
         }
@@ -366,7 +371,7 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             node.0.tasks.lock().extend(task);
         }
         if let Some(shard) = shard
-            && let Err(fault) = shard.record(&node.0.agenda).await
+            && let Err(fault) = shard.record(&node.0.scheduler).await
         {
             stop_launched(&node).await;
             return Err(journal_fault(fault));
@@ -377,26 +382,28 @@ fn start_on(opened: OpenedNode) -> BoxFuture<'static, Result<Node, StartError>> 
             // So that the first load can use its snapshot.
             let _ = hashing.await;
         }
-        // Last, since the handlers that the agenda runs read views and call the node.
-        let rehearsals = rehearse_at_start(&node.0.agenda).await;
-        node.0.subscriptions.start_inboxes(&node.0.agenda.handlers());
-        let agenda = node.0.context.host.spawn("agenda", Box::pin(node.0.agenda.clone().run()));
+        // Last, since the handlers that the scheduler runs read views and call the node.
+        let rehearsals = rehearse_at_start(&node.0.scheduler).await;
+        node.0.subscriptions.start_inboxes(&node.0.scheduler.handlers());
+        let scheduler =
+            node.0.context.host.spawn("agenda", Box::pin(node.0.scheduler.clone().run()));
         let readers = Readers {
             projectors: node.0.projections.0.clone(),
             tables: node.0.tables.0.clone(),
             subscriptions: node.0.subscriptions.all().to_vec(),
             in_database: checkpointer.as_ref().map(|checkpointer| checkpointer.coverage.clone()),
         };
-        let retention = Retention { agenda: node.0.agenda.clone(), readers, view_copies };
+        let retention = Retention { scheduler: node.0.scheduler.clone(), readers, view_copies };
         let retention = node.0.context.host.spawn("retention", Box::pin(retention.run()));
         // The test of a saga reads no health, and the checks would be most of the cost of its virtual time.
-        let checks = node.0.agenda.hook.is_none().then(|| {
+        let checks = node.0.scheduler.hook.is_none().then(|| {
             let checks = keep_checking(node.0.context.host.clone(), Arc::downgrade(&node.0));
             node.0.context.host.spawn("health", Box::pin(checks))
         });
-        let downtime = last_reading.map(|it| report_if_uncounted(node.0.agenda.clone(), it));
+        let downtime = last_reading.map(|it| report_if_uncounted(node.0.scheduler.clone(), it));
         let downtime = downtime.map(|check| node.0.context.host.spawn("downtime", Box::pin(check)));
-        let tasks = rehearsals.into_iter().chain(downtime).chain([agenda, retention]).chain(checks);
+        let tasks =
+            rehearsals.into_iter().chain(downtime).chain([scheduler, retention]).chain(checks);
         node.0.tasks.lock().extend(tasks);
         let tasks = applications::start(&node.0).await;
         node.0.tasks.lock().extend(tasks);
@@ -423,10 +430,10 @@ async fn abandon(deadlines: Task, journal: &dyn Journal, error: StartError) -> S
 
 /// Stops a node whose start fails after its launch.
 pub(super) async fn stop_launched(node: &Node) {
-    // The agenda does not run yet, and the shutdown waits for it.
-    let agenda = node.0.context.host.spawn("agenda", Box::pin(node.0.agenda.clone().run()));
+    // The scheduler does not run yet, and the shutdown waits for it.
+    let scheduler = node.0.context.host.spawn("agenda", Box::pin(node.0.scheduler.clone().run()));
     node.shutdown().await;
-    agenda.await;
+    scheduler.await;
 }
 
 fn journal_fault(fault: Fault) -> StartError {

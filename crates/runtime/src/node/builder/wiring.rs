@@ -12,7 +12,7 @@ use catga_journal::Watermark;
 use crate::base::late::Late;
 use crate::base::message_type::MessageType;
 use crate::command::Running;
-use crate::command::releases::{EventSchemas, Namesakes};
+use crate::command::releases::{EventSchemas, NameCollisions};
 use crate::command::streams::tenants::TenantRules;
 use crate::command::views::{DeclaredTags, ViewReach, Views};
 use crate::node::NodeInner;
@@ -35,7 +35,7 @@ pub struct Wiring {
     pub(crate) dependencies: Dependencies,
     /// The event types that the node reads.
     pub(crate) schemas: EventSchemas,
-    pub(crate) namesakes: Namesakes,
+    pub(crate) name_collisions: NameCollisions,
     pub(crate) inventory: Inventory,
     pub(crate) indexes: Vec<IndexName>,
     pub(crate) tenants: TenantRules,
@@ -60,7 +60,7 @@ impl Default for Wiring {
             table_backend: None,
             dependencies: Dependencies::default(),
             schemas: EventSchemas::default(),
-            namesakes: Namesakes::default(),
+            name_collisions: NameCollisions::default(),
             inventory: Inventory::default(),
             indexes: Vec::new(),
             tenants: TenantRules::default(),
@@ -87,11 +87,12 @@ impl Wiring {
             self.faults.push(StartFault::TwoProjections { name: P::NAME });
         }
         P::visit_events(&mut self.schemas);
-        P::visit_events(&mut self.namesakes);
+        P::visit_events(&mut self.name_collisions);
         P::visit_events(&mut self.inventory.reader("projection", P::NAME));
         let cell = Arc::new(ViewCell::new(P::default()));
         let projector = Projector::new(cell.clone());
-        let (folded, lacks) = (projector.folded.clone(), projector.provenance.lacks.clone());
+        let folded = projector.folded.clone();
+        let lacks = projector.provenance.lacks.clone();
         self.projectors.push(projector);
         self.cells.insert::<P, _>((cell.clone(), folded.clone()));
         let set = self.views.add_view(&folded);
@@ -143,7 +144,7 @@ impl Wiring {
                     });
                 }
                 T::visit_events(&mut self.schemas);
-                T::visit_events(&mut self.namesakes);
+                T::visit_events(&mut self.name_collisions);
                 T::visit_events(&mut self.inventory.reader("table", T::NAME));
                 let table = Arc::new(TableState::of::<T>());
                 self.tables.push(table.clone());
@@ -189,7 +190,7 @@ impl Wiring {
         A::visit_events(&mut self.schemas);
         A::visit_events(&mut self.inventory.reader("aggregate", A::CATEGORY));
         self.views.add_tags(None, DeclaredTags::of(A::visit_events));
-        self.namesakes.add_aggregate::<A>();
+        self.name_collisions.add_aggregate::<A>();
     }
 
     /// Declares a `Unique` or a [`BlindIndex`](crate::BlindIndex); see [`Builder::index`](crate::Builder::index).

@@ -35,7 +35,8 @@ pub struct Appended {
 
 impl<'a, S> Appending<'a, S> {
     pub(crate) fn new(node: &'a NodeInner) -> Self {
-        let (append, context) = (Ok(DirectAppend::default()), Context::default());
+        let append = Ok(DirectAppend::default());
+        let context = Context::default();
         Self { node, append, context, inherits: true, stream: PhantomData }
     }
 
@@ -132,7 +133,8 @@ fn run(
 
 /// Waits a bounded time until the views and tables of this node have the effect at `offset`.
 pub(crate) async fn wait_until_folded(node: &NodeInner, offset: Offset) {
-    let (host, wait) = (&node.context.host, node.context.limits.visible_wait);
+    let host = &node.context.host;
+    let wait = node.context.limits.visible_wait;
     let visible = async {
         node.projections.reach(offset).await;
         node.tables.reach(offset, host).await;

@@ -78,7 +78,8 @@ impl<'a, M: Request> CallFuture<'a, M> {
         let this = self.project();
         match this.message.take().zip(level.take()) {
             Some((message, level)) => {
-                let (node, mut envelope) = (*this.node, this.envelope.take());
+                let node = *this.node;
+                let mut envelope = this.envelope.take();
                 if CurrentCall::is_set() {
                     // Inherit now, so that the inherited deadline limits the wait.
                     envelope = Some(inherit(envelope));

@@ -20,7 +20,10 @@ pub(super) fn is_limited(context: &Context) -> bool {
 
 /// True if `node` has a handler without a `Tx` for `command`.
 pub(super) fn is_plain(node: &NodeInner, command: &str) -> bool {
-    node.agenda.catalog.get(command).is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)))
+    node.scheduler
+        .catalog
+        .get(command)
+        .is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)))
 }
 
 /// Waits for the position and the `level` of a call, and runs its handler. Drops the handler after the deadline.

@@ -46,7 +46,8 @@ pub trait CallOptions: Sized {
     /// Sets the authenticated caller.
     #[must_use]
     fn principal(mut self, principal: impl Into<Arc<str>>) -> Self {
-        let (context, principal) = (self.context_mut(), principal.into());
+        let context = self.context_mut();
+        let principal = principal.into();
         // The context may be copied from another caller, whose grants must not carry over.
         if context.principal.as_ref().is_some_and(|former| *former != principal) {
             context.grants = Grants::NONE;

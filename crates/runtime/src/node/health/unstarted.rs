@@ -29,7 +29,7 @@ struct Expected {
 
 impl Unstarted {
     pub(super) fn of(node: &Node) -> Self {
-        let schedules = node.0.agenda.schedules.iter();
+        let schedules = node.0.scheduler.schedules.iter();
         let schedules =
             schedules.map(|it| (WorkKind::Schedule, &*it.name, schedules::key(&it.name)));
         let works = node.0.subscriptions.cursor_keys().chain(schedules);
@@ -44,7 +44,8 @@ impl Unstarted {
 
     pub(super) async fn check(&mut self, node: &NodeContext) {
         let relies_on_leader = !node.runs_here() && !node.supervisor.is_held();
-        let (now, mut findings) = (node.host.now(), Vec::new());
+        let now = node.host.now();
+        let mut findings = Vec::new();
         for Expected { kind, name, record, missing_since } in &mut self.works {
             // A journal that cannot be read has a finding of its own.
             if !relies_on_leader || !matches!(node.journal.record(record).await, Ok(None)) {

@@ -13,7 +13,7 @@ use crate::base::supervisor::{self, Interrupted};
 use crate::base::telemetry::job_span;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::sagas::records::instance::Instance;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::time::Time;
 
 pub(super) struct Attempt {
@@ -33,35 +33,35 @@ pub(super) struct Attempt {
 impl Attempt {
     /// Ready once, when a call that has waited for its views may start. Its time limit begins then.
     #[inline]
-    pub(super) fn poll_views(&mut self, agenda: &Agenda, cx: &mut Context<'_>) -> Poll<()> {
+    pub(super) fn poll_views(&mut self, scheduler: &Scheduler, cx: &mut Context<'_>) -> Poll<()> {
         if self.views.take_if(|views| views.as_mut().poll(cx).is_ready()).is_none() {
             return Poll::Pending;
         }
-        let limit = agenda.node.limits.attempt_timeout;
-        self.timeout = self.timeout.map(|_| agenda.now().after(limit));
+        let limit = scheduler.node.limits.attempt_timeout;
+        self.timeout = self.timeout.map(|_| scheduler.now().after(limit));
         Poll::Ready(())
     }
 
     /// The error at its time limit. Lagging views are an outage, for which no step is given up.
-    pub(super) fn why_late(&self, agenda: &Agenda) -> String {
+    pub(super) fn why_late(&self, scheduler: &Scheduler) -> String {
         match self.views {
             Some(_) => {
                 let why =
                     "the step waits for a projection or a table of its service; see `/health`";
                 Fault::new(FaultCode::PositionNotReached, why).to_string()
             }
-            None => Interrupted::TimedOut(agenda.node.limits.attempt_timeout).to_string(),
+            None => Interrupted::TimedOut(scheduler.node.limits.attempt_timeout).to_string(),
         }
     }
 
     /// Exports the span of the finished attempt at `step`, if sampled. A command with a `Tx` has its own spans.
     pub(super) fn export(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         (saga, step): (&Instance, u32),
         attempted: &Result<StepResult, JobError>,
     ) {
-        let (Some(tracer), Some(started)) = (&agenda.node.tracer, self.started) else {
+        let (Some(tracer), Some(started)) = (&scheduler.node.tracer, self.started) else {
             return;
         };
         let error = match attempted {
@@ -69,9 +69,10 @@ impl Attempt {
             Ok(_) => None,
             Err(error) => Some(error.to_string()),
         };
-        let (history, failures) = (&saga.history, saga.failures.get(step));
-        let (label, trace) =
-            (history.step(step).plan.label(), history.began.context.to_context().trace);
+        let history = &saga.history;
+        let failures = saga.failures.get(step);
+        let label = history.step(step).plan.label();
+        let trace = history.began.context.to_context().trace;
         if let Some(mut span) = job_span(tracer, label, (trace, started), error.as_deref()) {
             if history.outcome.is_some() {
                 span.name = format!("compensate {label}").into();
@@ -85,9 +86,12 @@ impl Attempt {
 
 /// Waits until the views of the saga's service have all that the node has applied, and so the earlier steps of `saga`.
 /// None if they have it already.
-pub(super) fn lagging_views(agenda: &Agenda, saga: &Instance) -> Option<BoxFuture<'static, ()>> {
-    let applied = agenda.node.journal.applied().get();
-    match &agenda.catalog.get(&saga.history.began.input.name).ok()?.handler {
+pub(super) fn lagging_views(
+    scheduler: &Scheduler,
+    saga: &Instance,
+) -> Option<BoxFuture<'static, ()>> {
+    let applied = scheduler.node.journal.applied().get();
+    match &scheduler.catalog.get(&saga.history.began.input.name).ok()?.handler {
         Handler::Saga(handler) if !handler.views.are_at(applied) => {
             let views = handler.views.clone();
             Some(Box::pin(async move { views.reach(applied).await }))

@@ -54,7 +54,8 @@ impl Attempts {
         run: &Run,
         function: Option<&Function>,
     ) -> impl Iterator<Item = u32> {
-        let (history, record) = (&run.saga.history, &run.saga.record);
+        let history = &run.saga.history;
+        let record = &run.saga.record;
         let is_due = move |step: &u32| {
             !self.running.contains_key(step) && run.saga.failures.is_due(*step, run.now)
         };
@@ -87,14 +88,15 @@ impl Attempts {
             if run.may_be_of_other_build() {
                 run.check_fields(step, function.as_deref());
             }
-            let (agenda, command) = (&*run.agenda, run.command_of(step, function.as_deref()));
-            let inject = |hook| injected((agenda, hook), (&run.saga, step), command.as_ref());
-            let injected = agenda.hook.as_deref().and_then(inject);
-            let journal = agenda.journal();
+            let scheduler = &*run.scheduler;
+            let command = run.command_of(step, function.as_deref());
+            let inject = |hook| injected((scheduler, hook), (&run.saga, step), command.as_ref());
+            let injected = scheduler.hook.as_deref().and_then(inject);
+            let journal = scheduler.journal();
             let mut views = None;
             let handler = match command {
                 _ if injected.is_some() => injected,
-                Some(command) => match agenda.catalog.handler(&command.name) {
+                Some(command) => match scheduler.catalog.handler(&command.name) {
                     Some(Handler::Plain(handle)) => Some(handle(
                         command.payload,
                         run.context.clone(),
@@ -109,7 +111,7 @@ impl Attempts {
                 None => {
                     let function = function.as_deref_mut().expect("a call has a function");
                     run.saga.pass_cause(journal, function);
-                    views = lagging_views(agenda, &run.saga);
+                    views = lagging_views(scheduler, &run.saga);
                     if views.is_none() {
                         function.driver.start_call(function.open[&step].0);
                     }
@@ -117,8 +119,8 @@ impl Attempts {
                 }
             };
             let timeout = (!run.has_own_time(step, function.as_deref()))
-                .then(|| run.now.after(agenda.node.limits.attempt_timeout));
-            let started = agenda.node.tracer.as_ref().map(|tracer| tracer.host().now());
+                .then(|| run.now.after(scheduler.node.limits.attempt_timeout));
+            let started = scheduler.node.tracer.as_ref().map(|tracer| tracer.host().now());
             let span = run.span(step);
             let attempt = Attempt { timeout, handler, views, span, started, watched: None };
             self.running.insert(step, attempt);
@@ -143,7 +145,7 @@ impl Attempts {
                 attempt.handler = None;
                 self.results.push_back((*step, attempted));
             }
-            if attempt.poll_views(&run.agenda, cx).is_ready()
+            if attempt.poll_views(&run.scheduler, cx).is_ready()
                 && let Some(function) = &mut function
                 && let Some((id, _)) = function.open.get(step)
             {
@@ -164,7 +166,7 @@ impl Attempts {
 
     /// Lets the supervisor watch each awaited attempt. One with a `within` stalls only when another would time out.
     pub(super) fn watch(&mut self, run: &Run, function: Option<&Function>, work: &Work) {
-        let patience = run.agenda.node.limits.attempt_timeout;
+        let patience = run.scheduler.node.limits.attempt_timeout;
         for (step, attempt) in self.running.iter_mut() {
             if function.is_some_and(|function| !function.awaits(*step)) {
                 attempt.watched = None;
@@ -201,7 +203,7 @@ impl Attempts {
             let is_late =
                 |step: &u32| self.running[step].timeout.is_some_and(|at| run.now.has_reached(at));
             let step = self.awaited(function.as_deref()).find(is_late)?;
-            let why = self.running[&step].why_late(&run.agenda);
+            let why = self.running[&step].why_late(&run.scheduler);
             Some((step, Err(AttemptError::Transient(why))))
         })
     }

@@ -20,8 +20,11 @@ impl EventWait<'_> {
         cause: &RemoteCause,
         start: Offset,
     ) -> Result<Option<RecordedEvent>, Fault> {
-        let (node, saga, plan) = (self.node, self.saga, self.plan());
-        let (mut before, mut first) = (start, None);
+        let node = self.node;
+        let saga = self.saga;
+        let plan = self.plan();
+        let mut before = start;
+        let mut first = None;
         while before.0 > 1 {
             let page = node.journal.stream_page_before(&self.stream, before, PAGE).await?;
             for event in page.events {

@@ -31,7 +31,7 @@ impl Run {
         watch: ErrorWatch,
     ) -> Result<SagaChange, Blocker> {
         if let StepResult::Fault(fault) = &mut answer {
-            let text = self.agenda.node.error_texts.clean(watch, &*fault);
+            let text = self.scheduler.node.error_texts.clean(watch, &*fault);
             // The original code could wrongly claim that nothing was executed, or that a retry helps.
             *fault = Fault::new(
                 FaultCode::SagaFailed,
@@ -75,10 +75,10 @@ impl Run {
     pub(super) fn end_if_compensated(&mut self) -> Result<bool, Blocker> {
         let history = &self.saga.history;
         if let Some((step, command)) = history.next_compensation() {
-            let checked = self.agenda.catalog.check_compensation(command);
+            let checked = self.scheduler.catalog.check_compensation(command);
             checked.map_err(|why| Blocker::by_code(why).at(step))?;
             let is_bound =
-                self.agenda.links.0.is_empty() || history.step(step).has_remote_compensation();
+                self.scheduler.links.0.is_empty() || history.step(step).has_remote_compensation();
             return Ok(!is_bound && self.bind_if_imported(step, command.clone(), false));
         }
         if !history.children.is_empty() || !history.unsettled.is_empty() {
@@ -103,12 +103,12 @@ impl Run {
             return Ok(false);
         }
         if let Some(parent) = &history.began.parent {
-            SagaId::of_job(parent).wake(&self.agenda.commands, &mut self.saga.pending);
+            SagaId::of_job(parent).wake(&self.scheduler.commands, &mut self.saga.pending);
         }
         if self.cancel.is_some() {
             self.saga.pending.delete(self.saga.id.cancel_key());
         }
-        self.saga.end(&self.agenda.commands, self.now);
+        self.saga.end(&self.scheduler.commands, self.now);
         Ok(true)
     }
 
@@ -116,7 +116,8 @@ impl Run {
     /// the first. A compensation with a `Tx` is not repeated, since it takes effect exactly once. Neither is another
     /// command that an operator has put in its place: only the program's own is written to be repeated.
     pub(super) fn repeat_compensation_later(&mut self, step: u32) {
-        let (commands, history) = (&self.agenda.commands, &self.saga.history);
+        let commands = &self.scheduler.commands;
+        let history = &self.saga.history;
         let origin = self.saga.origin(step, history.step(step).identity);
         let step = history.step(step);
         if Failpoint::TxCompensatedTwice.is_active()
@@ -133,7 +134,7 @@ impl Run {
             && !step.has_succeeded()
             && let Some(command) = &step.plan.compensation
             && step.planned_compensation.as_ref().is_none_or(|name| *name == command.name)
-            && (self.agenda.catalog.is_plain(&command.name)
+            && (self.scheduler.catalog.is_plain(&command.name)
                 || remote.is_some_and(|it| it.is_undo_external))
         {
             let send =

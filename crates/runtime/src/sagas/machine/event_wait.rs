@@ -37,7 +37,8 @@ impl EventWait<'_> {
         &self,
         end: Offset,
     ) -> Result<Option<(Offset, Timestamp, Fault)>, Fault> {
-        let (journal, stream) = (&*self.node.journal, &self.stream);
+        let journal = &*self.node.journal;
+        let stream = &self.stream;
         let last = last_event(journal, stream)
             .await?
             .filter(|event| event.boundary() == Some(Boundary::End));
@@ -73,8 +74,11 @@ impl EventWait<'_> {
     }
 
     pub(super) async fn find(&self, end: Offset) -> Result<Option<RecordedEvent>, Fault> {
-        let (journal, searched) = (&*self.node.journal, &self.watcher.searched);
-        let (mut scan, mut limit, mut first) = (EventScan::default(), READ_MIN, None);
+        let journal = &*self.node.journal;
+        let searched = &self.watcher.searched;
+        let mut scan = EventScan::default();
+        let mut limit = READ_MIN;
+        let mut first = None;
         (scan.stream, scan.after_version) = (Some(self.stream.clone()), self.cursor.version);
         scan.at = Offset(self.cursor.offset.saturating_sub(1));
         let may_be_long = end.0.saturating_sub(scan.at.0) > READ_MAX as u64;

@@ -20,7 +20,8 @@ use crate::sagas::records::remote_step::Settlement;
 impl Machine {
     /// Records how an attempt has ended, unless the function has dropped its step.
     pub(crate) fn finish(&mut self, step: u32, attempted: AttemptResult) {
-        let (texts, watch) = (&self.run.agenda.node.error_texts, self.error_watch);
+        let texts = &self.run.scheduler.node.error_texts;
+        let watch = self.error_watch;
         let attempted = match attempted {
             // Other faults are recorded already, or have been cleaned.
             Ok(StepResult::Fault(fault)) if self.attempts.get(step).is_some() => {
@@ -29,7 +30,7 @@ impl Machine {
             attempted => attempted.map_err(|error| JobError::from(error).cleaned(texts, watch)),
         };
         if let Some(attempt) = self.attempts.get(step) {
-            attempt.export(&self.run.agenda, (&self.run.saga, step), &attempted);
+            attempt.export(&self.run.scheduler, (&self.run.saga, step), &attempted);
         }
         if let Some(function) = &mut self.function {
             let Some(&(id, _)) = function.open.get(&step) else { return };
@@ -58,7 +59,8 @@ impl Machine {
 
     #[cold]
     fn fail(&mut self, step: u32, error: &JobError) -> Result<(), Blocker> {
-        let (run, function) = (&mut self.run, self.function.as_deref());
+        let run = &mut self.run;
+        let function = self.function.as_deref();
         run.dequeue(step, function);
         match error.kind {
             // No policy applies to an attempt that only waits for its turn at a guard.
@@ -96,7 +98,7 @@ impl Machine {
             (&self.run.saga.record.block, &self.run.saga.history.outcome)
         {
             let error = JobError::new(JobErrorKind::Permanent, block.reason.clone());
-            self.run.saga.failures.change(step, |it| it.add(&error, &self.run.agenda.commands));
+            self.run.saga.failures.change(step, |it| it.add(&error, &self.run.scheduler.commands));
         }
     }
 
@@ -227,12 +229,16 @@ impl Machine {
                 self.run.now.wall_at(due).as_millis().saturating_sub(self.run.now.wall.as_millis());
             wait = pause_before_timeout(wait, Duration::from_millis(left));
         }
-        self.run.agenda.metrics.count_step("postponed");
-        self.run.saga.failures.change(step, |it| it.postpone(why, wait, &self.run.agenda.commands));
+        self.run.scheduler.metrics.count_step("postponed");
+        self.run
+            .saga
+            .failures
+            .change(step, |it| it.postpone(why, wait, &self.run.scheduler.commands));
     }
 
     fn fail_call(&mut self, step: u32, purpose: Purpose, error: &JobError) -> Result<(), Blocker> {
-        let (run, function) = (&mut self.run, self.function.as_deref());
+        let run = &mut self.run;
+        let function = self.function.as_deref();
         match error.kind {
             // The function has given the attempt up meanwhile.
             _ if Purpose::of(run, step) != Some(purpose) => {}
@@ -243,7 +249,7 @@ impl Machine {
             }
             // No operator may skip a withdrawal, so it is repeated until it expires.
             _ if purpose.is_withdrawal => {
-                run.saga.failures.change(step, |it| it.add(error, &run.agenda.commands));
+                run.saga.failures.change(step, |it| it.add(error, &run.scheduler.commands));
                 streaks::note_failure(run, step, None);
             }
             _ => return run.fail(step, error, function),

@@ -8,18 +8,19 @@ use crate::command::sends::CurrentJob;
 use crate::command::stored::StoredCommand;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::replay::function::Function;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::{AttemptFuture, DueAttempt, SagaHook};
 
 /// What `hook` runs in place of the attempt at `step`. `command` is none for a call.
 #[cold]
 pub(super) fn injected(
-    (agenda, hook): (&Agenda, &dyn SagaHook),
+    (scheduler, hook): (&Scheduler, &dyn SagaHook),
     (saga, step): (&Instance, u32),
     command: Option<&StoredCommand>,
 ) -> Option<AttemptFuture> {
-    let (history, plan) = (&saga.history, &saga.history.step(step).plan);
-    let handler = command.and_then(|it| agenda.catalog.handler(&it.name));
+    let history = &saga.history;
+    let plan = &saga.history.step(step).plan;
+    let handler = command.and_then(|it| scheduler.catalog.handler(&it.name));
     let attempt = DueAttempt {
         saga: saga.id.job(),
         run: history.began.run,
@@ -31,9 +32,9 @@ pub(super) fn injected(
         has_time_limit: plan.due.is_some(),
     };
     hook.attempt(&attempt, &|| match (command, handler) {
-        (None, _) => detached_call(agenda, saga, step),
+        (None, _) => detached_call(scheduler, saga, step),
         (Some(command), Some(Handler::Plain(run))) => {
-            let journal = agenda.journal();
+            let journal = scheduler.journal();
             let job = CurrentJob::of_handler(journal, saga.cause_of_step(step));
             let context = history.began.context.to_context();
             Some(run(command.payload.clone(), context, journal.applied().get(), job))
@@ -43,11 +44,11 @@ pub(super) fn injected(
 }
 
 /// Runs a call in another replay of the function, as a deposed leader does.
-fn detached_call(agenda: &Agenda, saga: &Instance, step: u32) -> Option<AttemptFuture> {
-    let build = agenda.node.host.build_id();
-    let mut function = Function::start(&agenda.catalog, saga, build).ok()?;
+fn detached_call(scheduler: &Scheduler, saga: &Instance, step: u32) -> Option<AttemptFuture> {
+    let build = scheduler.node.host.build_id();
+    let mut function = Function::start(&scheduler.catalog, saga, build).ok()?;
     function.replay(&saga.history).ok()?;
-    saga.pass_cause(agenda.journal(), &mut function);
+    saga.pass_cause(scheduler.journal(), &mut function);
     let mut driver = function.driver;
     driver.start_call(function.open.get(&step)?.0);
     Some(Box::pin(poll_fn(move |cx| {

@@ -70,7 +70,7 @@ impl Run {
             if let Action::Again(input) = &request.action {
                 for wait in self.saga.history.dropped_events.in_doubt() {
                     if self.saga.history.step(wait).plan.kind() == StepKind::Event {
-                        function.report_dropped(&self.agenda.node, &self.saga.history, wait);
+                        function.report_dropped(&self.scheduler.node, &self.saga.history, wait);
                     }
                 }
                 return self.next_input(input).map(Some).map_err(Blocker::by_code);
@@ -109,14 +109,14 @@ impl Run {
             && let Some(wait) = self.saga.history.dropped_events.repeated_by(&plan)
         {
             if plan.kind() == StepKind::Event {
-                function.report_dropped(&self.agenda.node, &self.saga.history, wait);
+                function.report_dropped(&self.scheduler.node, &self.saga.history, wait);
             } else {
                 self.signals.doubted_children.push(wait);
                 self.signals.is_unread = true;
             }
         }
         let step = self.saga.history.steps.len() as u32;
-        let build = self.agenda.node.host.build_id();
+        let build = self.scheduler.node.host.build_id();
         self.saga.record.build = build.filter(|_| step == 0 || self.is_same_build());
         self.record_plan(step, plan, &request);
         self.bind_step(step, &request);
@@ -134,7 +134,7 @@ impl Run {
             pending.delete(wait_key(&plan.target, step, id));
         } else if history.children.contains(&step) && !Failpoint::ChildOutlivesParent.is_active() {
             let reason = cancel_reason::BY_PARENT;
-            SagaId::of_job(&plan.target).cancel(reason, &self.agenda.commands, pending);
+            SagaId::of_job(&plan.target).cancel(reason, &self.scheduler.commands, pending);
         }
     }
 
@@ -166,8 +166,9 @@ impl Run {
                 if command.payload.len() <= INPUT_BYTES_MAX {
                     plan.input = command.payload.clone();
                 } else {
-                    plan.order =
-                        (self.agenda.catalog.get(&command.name)?.schemas.order)(&command.payload);
+                    plan.order = (self.scheduler.catalog.get(&command.name)?.schemas.order)(
+                        &command.payload,
+                    );
                 }
             }
             // A past date is stored unchanged, so that later events are ordered after it.
@@ -181,25 +182,25 @@ impl Run {
             Action::Call | Action::Again(_) => {}
         }
         if matches!(plan.kind(), StepKind::Timer | StepKind::Deadline | StepKind::Compensation) {
-            plan.build = Some(self.agenda.node.host.build_id().unwrap_or_default());
+            plan.build = Some(self.scheduler.node.host.build_id().unwrap_or_default());
         }
         if let Some(command) = compensation {
             let stored = plan.compensation.insert(command.into());
             // Checked before the step runs, since it could not be compensated otherwise.
-            let entry = self.agenda.catalog.entry_of_compensation(stored)?;
-            entry.check_type(&self.agenda.node, command);
-            check_size(&self.agenda.commands, command)?;
+            let entry = self.scheduler.catalog.entry_of_compensation(stored)?;
+            entry.check_type(&self.scheduler.node, command);
+            check_size(&self.scheduler.commands, command)?;
         }
         Ok(plan)
     }
 
     /// True if a new step may have to wait for its first attempt: behind other steps, or for the next owner.
     fn may_be_queued(&self, kind: StepKind, operation: &str) -> bool {
-        let is_imported = || self.agenda.catalog.imported(operation).is_some();
+        let is_imported = || self.scheduler.catalog.imported(operation).is_some();
         let has_most_calls = self.saga.history.unsettled.len() >= PARALLEL_MAX;
         let is_crowded = match kind {
             StepKind::Command if is_imported() => has_most_calls,
-            StepKind::Command if has_most_calls && self.agenda.catalog.is_sharded(operation) => {
+            StepKind::Command if has_most_calls && self.scheduler.catalog.is_sharded(operation) => {
                 true
             }
             StepKind::Command => !self.open.commands.is_empty() || !self.open.retries.is_empty(),
@@ -209,7 +210,7 @@ impl Run {
             }
             _ => return false,
         };
-        is_crowded || self.agenda.is_draining()
+        is_crowded || self.scheduler.is_draining()
     }
 
     /// Replans an open step if a new release awaits it after it was abandoned, or has another kind of handler for it.
@@ -239,7 +240,7 @@ impl Run {
     fn bind_step(&mut self, step: u32, request: &StepRequest) {
         let recorded = self.saga.history.step(step);
         if let Action::Command(command) = &request.action
-            && !self.agenda.links.0.is_empty()
+            && !self.scheduler.links.0.is_empty()
             && recorded.plan.kind() != StepKind::Child
             && recorded.deferred.is_none()
             && !recorded.is_remote()
@@ -255,7 +256,7 @@ impl Run {
         command: StoredCommand,
         is_detached: bool,
     ) -> bool {
-        let Some(application) = self.agenda.catalog.callee_of(&command) else {
+        let Some(application) = self.scheduler.catalog.callee_of(&command) else {
             return false;
         };
         let round = self.saga.history.step(step).remote.as_ref().map_or(0, |it| it.undo_rounds);
@@ -272,11 +273,14 @@ impl Run {
 
     /// Records a plan together with the wait for its event, or the start of its child.
     fn record_plan(&mut self, step: u32, mut plan: Plan, request: &StepRequest) {
-        let (commands, saga) = (&self.agenda.commands, &mut self.saga);
+        let commands = &self.scheduler.commands;
+        let saga = &mut self.saga;
         match &request.action {
             Action::Event(matcher) => {
-                saga.pending
-                    .put(wait_key(&plan.target, step, &saga.id), wait_value(&self.agenda, matcher));
+                saga.pending.put(
+                    wait_key(&plan.target, step, &saga.id),
+                    wait_value(&self.scheduler, matcher),
+                );
                 self.signals.is_unread = true;
             }
             Action::Command(input) if plan.kind() == StepKind::Child && plan.target.is_empty() => {
@@ -304,14 +308,14 @@ impl Run {
     fn kind_of(&self, request: &StepRequest) -> Result<StepKind, String> {
         let Action::Command(command) = &request.action else {
             if let Action::Event(matcher) = &request.action {
-                let own = self.agenda.node.copied.check_shard(&matcher.stream);
+                let own = self.scheduler.node.copied.check_shard(&matcher.stream);
                 own.map_err(|fault| format!("the wait cannot end here: {}", fault.message()))?;
             }
             return Ok(kind_of(request).expect("`again` is no step"));
         };
-        check_size(&self.agenda.commands, command)?;
-        let entry = self.agenda.catalog.get(&command.name)?;
-        entry.check_type(&self.agenda.node, command);
+        check_size(&self.scheduler.commands, command)?;
+        let entry = self.scheduler.catalog.get(&command.name)?;
+        entry.check_type(&self.scheduler.node, command);
         Ok(match entry.handler {
             Handler::Durable | Handler::Imported(_) => StepKind::Command,
             Handler::Saga(_) if request.retry.is_some() => {
@@ -320,7 +324,9 @@ impl Run {
                     request.label()
                 ));
             }
-            _ if entry.is_sharded() && self.agenda.catalog.callee_of(&command.into()).is_some() => {
+            _ if entry.is_sharded()
+                && self.scheduler.catalog.callee_of(&command.into()).is_some() =>
+            {
                 StepKind::Command
             }
             Handler::Plain(_) => StepKind::PlainCommand,
@@ -336,11 +342,12 @@ impl Run {
                 input.name
             ));
         }
-        to_stored(&self.agenda.commands, input)
+        to_stored(&self.scheduler.commands, input)
     }
 
     fn check_room(&self) -> Result<(), String> {
-        let (steps, bytes) = (self.saga.history.steps.len(), self.saga.history.bytes);
+        let steps = self.saga.history.steps.len();
+        let bytes = self.saga.history.bytes;
         if steps >= STEPS_MAX || bytes >= RUN_BYTES_MAX {
             return Err(format!(
                 "the run has {steps} steps of {bytes} bytes, and the limits are {STEPS_MAX} and {RUN_BYTES_MAX}; \

@@ -13,7 +13,8 @@ use crate::sagas::records::event::EventCursor;
 impl EventWait<'_> {
     /// Reports an awaited event between the cause of the replaced send and the beginning of `chain`.
     pub(super) async fn check_postponed(&self, chain: Chain, cause: &Cause) -> Result<(), Fault> {
-        let (plan, stream) = (self.plan(), self.stream.as_str());
+        let plan = self.plan();
+        let stream = self.stream.as_str();
         let names = [plan.cursor_name(&plan.operation)];
         let Some((offset, version)) = cause.start_of_replaced(stream, &names) else {
             return Ok(());

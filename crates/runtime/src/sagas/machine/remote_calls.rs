@@ -145,7 +145,8 @@ fn attempt_at(
     step: u32,
     purpose: Purpose,
 ) -> Option<BoxFuture<'static, Attempted>> {
-    let (Purpose { is_compensation, is_withdrawal }, agenda) = (purpose, Arc::clone(&run.agenda));
+    let Purpose { is_compensation, is_withdrawal } = purpose;
+    let scheduler = Arc::clone(&run.scheduler);
     if is_withdrawal && is_compensation && Failpoint::ReplacedWithoutWithdrawal.is_active() {
         return Some(Box::pin(ready(Ok(JobAnswer::Withdrawn(GotEvents::default())))));
     }
@@ -161,7 +162,7 @@ fn attempt_at(
     let job = purpose.job(run, step)?.clone();
     let command = match is_withdrawal {
         true => {
-            let schema = agenda.catalog.get(&job.command).map_or(1, |it| it.schemas.version);
+            let schema = scheduler.catalog.get(&job.command).map_or(1, |it| it.schemas.version);
             StoredCommand { schema, ..StoredCommand::default() }
         }
         false => run.command_of(step, function)?,
@@ -177,5 +178,5 @@ fn attempt_at(
         waits_for_saga: true,
         saga_key: None,
     };
-    Some(Box::pin(async move { call.attempt(&agenda).await }))
+    Some(Box::pin(async move { call.attempt(&scheduler).await }))
 }

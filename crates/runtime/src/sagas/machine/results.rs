@@ -39,7 +39,7 @@ impl Run {
         else {
             return Ok(SagaChange::Compensated(()));
         };
-        let entry = self.agenda.catalog.get(&command.name).ok();
+        let entry = self.scheduler.catalog.get(&command.name).ok();
         let text = entry.map(|entry| (entry.rejection)(&error)).unwrap_or_default();
         let reason = format!("{} was rejected{QUOTE}{text}", self.describe(step));
         Err(Blocker::by_step(step, &reason)
@@ -48,7 +48,7 @@ impl Run {
 
     /// Upcasts the deferred result of `step`.
     pub(super) fn recorded(&self, step: u32, result: &StoredResult) -> AttemptResult {
-        current_result(&self.agenda.catalog, &self.saga.history.step(step).plan, result)
+        current_result(&self.scheduler.catalog, &self.saga.history.step(step).plan, result)
             .map_err(AttemptError::Permanent)
     }
 
@@ -58,8 +58,9 @@ impl Run {
         command: Option<&str>,
         result: StepResult,
     ) -> Result<StoredResult, String> {
-        let result = stored_result(&self.agenda.catalog, command, result);
-        let (bytes, limit) = (result.payload.len(), self.agenda.node.limits.answer_bytes);
+        let result = stored_result(&self.scheduler.catalog, command, result);
+        let bytes = result.payload.len();
+        let limit = self.scheduler.node.limits.answer_bytes;
         if bytes <= limit {
             return Ok(result);
         }
@@ -85,7 +86,7 @@ impl Run {
                 "compensated"
             }
         };
-        self.agenda.metrics.count_step(outcome);
+        self.scheduler.metrics.count_step(outcome);
         let correlation_id = self.context.correlation.as_deref();
         tracing::debug!(target: LOG_TARGET, saga = %self.saga.id, step = self.saga.history.step(step).plan.label(), outcome, correlation_id, "step ended");
         self.push_noted(step, change, note);
@@ -97,12 +98,12 @@ impl Run {
         error: &JobError,
         function: Option<&Function>,
     ) -> Result<(), Blocker> {
-        self.agenda.metrics.count_step("failed");
+        self.scheduler.metrics.count_step("failed");
         let what = self.describe(step);
         let (is_retried, attempts) = self
             .saga
             .failures
-            .change(step, |it| (it.add(error, &self.agenda.commands), it.attempts));
+            .change(step, |it| (it.add(error, &self.scheduler.commands), it.attempts));
         streaks::note_failure(self, step, None);
         if !is_retried && !self.has_own_time(step, function) {
             let reason = format!("{what} has failed {attempts} times{QUOTE}{error}");

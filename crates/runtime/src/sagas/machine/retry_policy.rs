@@ -70,15 +70,17 @@ fn policy(run: &Run, function: Option<&Function>, step: u32) -> Option<Retry> {
 
 /// Records the time of the next attempt, without using one up.
 pub(super) fn postpone(run: &mut Run, step: u32, error: &JobError, wait: Duration) {
-    run.saga.failures.change(step, |it| it.postpone(error, wait, &run.agenda.commands));
-    run.agenda.metrics.count_step("postponed");
+    run.saga.failures.change(step, |it| it.postpone(error, wait, &run.scheduler.commands));
+    run.scheduler.metrics.count_step("postponed");
     streaks::note_failure(run, step, Some(wait));
 }
 
 /// Uses up an attempt, and records the time of the next one or that there is none.
 fn count(run: &mut Run, (step, retry): (u32, Retry), error: &JobError, postponed: Duration) {
-    let (commands, before) = (&run.agenda.commands, run.saga.failures.attempts(step));
-    let (attempts, now) = (before.saturating_add(1), Now::of(commands));
+    let commands = &run.scheduler.commands;
+    let before = run.saga.failures.attempts(step);
+    let attempts = before.saturating_add(1);
+    let now = Now::of(commands);
     let delay = retry.delays_after(attempts).map(|(first, longest)| {
         let backoff = Backoff::new(first.max(DELAY_MIN), longest.max(DELAY_MIN));
         backoff.delay(before, commands.node.host.random()).max(postponed)
@@ -90,10 +92,12 @@ fn count(run: &mut Run, (step, retry): (u32, Retry), error: &JobError, postponed
         it.next_attempt.set_after = delay.and_then(|it| now.time_of(Due::After(it)).set_after);
     });
     record_clocks(now, &mut run.saga.pending);
-    run.agenda.metrics.count_step("failed");
+    run.scheduler.metrics.count_step("failed");
     streaks::note_failure(run, step, None);
     let plan = &run.step(step).plan;
-    let (saga, what, error) = (&run.saga.id, plan.label(), error.to_string());
+    let saga = &run.saga.id;
+    let what = plan.label();
+    let error = error.to_string();
     let correlation_id = run.context.correlation.as_deref();
     if delay.is_some() {
         tracing::warn!(target: LOG_TARGET, %saga, what, attempts, error, correlation_id, "a step of a saga failed; trying again");

@@ -89,8 +89,12 @@ impl Claims {
 impl EventWait<'_> {
     /// The next event for `saga`.
     pub(super) async fn next(&self, end: Offset) -> Result<Option<RecordedEvent>, Fault> {
-        let (node, saga, plan) = (self.node, self.saga, self.plan());
-        let (journal, claims, mut wait) = (&*node.journal, &self.watcher.claims, self.clone());
+        let node = self.node;
+        let saga = self.saga;
+        let plan = self.plan();
+        let journal = &*node.journal;
+        let claims = &self.watcher.claims;
+        let mut wait = self.clone();
         let (chain, round) = saga.chain().unzip();
         let round = round.unwrap_or_default();
         let remote = saga.history.began.cause.as_ref().and_then(|it| it.remote.as_deref());
@@ -166,7 +170,9 @@ impl EventWait<'_> {
 
     /// Reports `event` if another saga of `series` gets it too.
     async fn check_series(&self, series: Chain, event: &RecordedEvent) -> Result<(), Fault> {
-        let (node, saga, claims) = (self.node, self.saga, &self.watcher.claims);
+        let node = self.node;
+        let saga = self.saga;
+        let claims = &self.watcher.claims;
         let key = early_key(series, self.plan(), event.meta.version);
         if !claims.claim(series, saga, event, true)
             || saga.foreign_receipt(&*node.journal, key).await?.is_some()
@@ -185,8 +191,11 @@ impl EventWait<'_> {
     /// Whether another family of `chain` has got the event `name` at the cursor; none if the journal cannot tell. It
     /// searches the results up to `end`.
     async fn is_taken(&self, chain: Chain, name: &str, end: Offset) -> Result<Option<bool>, Fault> {
-        let (index, mut after) = (self.watcher.claims.results(), Offset(self.cursor.offset));
-        let (journal, saga, plan) = (&*self.node.journal, self.saga, self.plan());
+        let index = self.watcher.claims.results();
+        let mut after = Offset(self.cursor.offset);
+        let journal = &*self.node.journal;
+        let saga = self.saga;
+        let plan = self.plan();
         for _ in 0..PAGES_MAX {
             after = index.lock().skip_read(self.cursor, after);
             let page = journal.page(after, &Filter::Names(&[COMPLETED]), PAGE).await?;

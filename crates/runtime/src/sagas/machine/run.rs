@@ -16,7 +16,7 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::records::note::Note;
 use crate::sagas::records::run_history::RecordedStep;
 use crate::sagas::replay::function::Function;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::downtime::record_clocks;
 use crate::scheduler::time::{Now, Time};
 
@@ -24,7 +24,7 @@ const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::run";
 
 /// The current run of a saga. It holds no future, so the next owner can rebuild it from the journal.
 pub(crate) struct Run {
-    pub(super) agenda: Arc<Agenda>,
+    pub(super) scheduler: Arc<Scheduler>,
     pub(crate) saga: Instance,
     pub(crate) context: Context,
     pub(super) open: OpenSteps,
@@ -71,7 +71,7 @@ impl Run {
     /// The failures of `step`, for the event that ends them.
     #[inline]
     pub(crate) fn note_of(&self, step: u32) -> Option<Box<Note>> {
-        Note::of_step(&self.saga, step, &self.agenda.node.error_texts, self.now)
+        Note::of_step(&self.saga, step, &self.scheduler.node.error_texts, self.now)
     }
 
     /// Lets the `within` of a queued step run from now.
@@ -94,13 +94,14 @@ impl Run {
 
     pub(super) fn is_same_build(&self) -> bool {
         self.saga.record.build.is_some()
-            && self.saga.record.build == self.agenda.node.host.build_id()
+            && self.saga.record.build == self.scheduler.node.host.build_id()
     }
 
     /// Reports a value that this build ignores in the recorded command of an open step, or in its compensation.
     pub(super) fn check_fields(&self, step: u32, function: Option<&Function>) {
-        let (agenda, plan) = (&*self.agenda, &self.saga.history.step(step).plan);
-        let check = |command: &_| agenda.catalog.check_fields(&agenda.node, command);
+        let scheduler = &*self.scheduler;
+        let plan = &self.saga.history.step(step).plan;
+        let check = |command: &_| scheduler.catalog.check_fields(&scheduler.node, command);
         if function.is_none() {
             plan.compensation.iter().for_each(check);
         } else {
@@ -116,7 +117,7 @@ impl Run {
     ) -> Option<StoredCommand> {
         let Some(function) = function else {
             let stored = self.saga.history.step(step).plan.compensation.clone()?;
-            return Some(match self.agenda.catalog.entry_of(&stored) {
+            return Some(match self.scheduler.catalog.entry_of(&stored) {
                 Ok((entry, payload)) => {
                     StoredCommand { schema: entry.schemas.version, payload, ..stored }
                 }
@@ -131,8 +132,10 @@ impl Run {
     }
 
     pub(crate) fn span(&self, step: u32) -> Span {
-        let (history, attempt) = (&self.saga.history, self.saga.failures.attempts(step) + 1);
-        let (step, compensation) = (history.step(step).plan.label(), history.outcome.is_some());
+        let history = &self.saga.history;
+        let attempt = self.saga.failures.attempts(step) + 1;
+        let step = history.step(step).plan.label();
+        let compensation = history.outcome.is_some();
         tracing::debug_span!(target: LOG_TARGET, "saga_step", step, compensation, attempt)
     }
 

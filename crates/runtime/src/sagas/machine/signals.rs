@@ -20,7 +20,7 @@ use crate::sagas::waits::dropped_children::check_inherited;
 use crate::sagas::waits::early_events;
 use crate::sagas::waits::event_waits::{WaitRecord, build_of_waits, wait_key};
 use crate::sagas::{EventWaits, PREFIX, SagaId, SagaState};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::time::{Now, Time};
 
 /// The number of events in one read of the changes.
@@ -92,7 +92,8 @@ impl Signals {
         if !step.plan.kind().is_wait() {
             return;
         }
-        let (is_event, key) = (step.plan.kind() == StepKind::Event, key_of(number, &step.plan));
+        let is_event = step.plan.kind() == StepKind::Event;
+        let key = key_of(number, &step.plan);
         self.stale.insert(key.0);
         if history.children.contains(&number) || (is_event && step.is_open()) {
             self.waits.insert(key);
@@ -129,13 +130,14 @@ impl Signals {
     /// event wakes the saga.
     pub(super) async fn read(
         &mut self,
-        (agenda, watcher): (&Agenda, &EventWaits),
+        (scheduler, watcher): (&Scheduler, &EventWaits),
         saga: &mut Instance,
         mut function: Option<&mut Function>,
     ) -> Result<impl Iterator<Item = (u32, AttemptResult)> + use<>, Fault> {
-        let journal = agenda.journal();
-        let (now, end) = (agenda.now(), journal.applied().get());
-        let has_renewed_waits = renew_waits(agenda, saga, function.as_deref_mut()).await?;
+        let journal = scheduler.journal();
+        let now = scheduler.now();
+        let end = journal.applied().get();
+        let has_renewed_waits = renew_waits(scheduler, saga, function.as_deref_mut()).await?;
         if saga.record.state() == SagaState::Paused {
             // It takes no result now, and reads all waits when it goes on.
             (self.read_upto, self.stale) = (None, BTreeSet::new());
@@ -143,9 +145,10 @@ impl Signals {
             self.note_changes(journal, end).await?;
         }
         let (children, awaited) = self.take_stale(&saga.history, function.as_deref_mut());
-        let waits = self.event_waits(agenda, saga, awaited).await?;
+        let waits = self.event_waits(scheduler, saga, awaited).await?;
         waits.iter().for_each(|(_, stream, ..)| watcher.watch(stream, journal));
-        let (mut signals, watched_from) = (Vec::<Signal>::new(), journal.applied().get());
+        let mut signals = Vec::<Signal>::new();
+        let watched_from = journal.applied().get();
         for step in children {
             let id = SagaId::of_job(&saga.history.step(step).plan.target);
             // Until the outcome, the function or a new release may still ask for the answer.
@@ -164,23 +167,24 @@ impl Signals {
                 saga.push(now.wall, step, SagaChange::ChildEnded(answer.is_success()));
                 self.update(step, &saga.history);
             } else {
-                let result = current_result(&agenda.catalog, &saga.history.step(step).plan, answer);
+                let result =
+                    current_result(&scheduler.catalog, &saga.history.step(step).plan, answer);
                 signals.push(((offset, 0), step, result.map_err(AttemptError::Permanent)));
             }
         }
         saga.tidy_cursors(journal).await?;
-        let node = &*agenda.node;
+        let node = &*scheduler.node;
         for (step, stream, matches, cursor) in waits {
             let wait = EventWait { node, watcher, saga, step, stream, matches, cursor };
             if let Some(event) = wait.next(watched_from).await? {
-                if let Some(types) = agenda.commands.releases.namesakes.get() {
+                if let Some(types) = scheduler.commands.releases.name_collisions.get() {
                     types.check_fields(std::slice::from_ref(&event));
                 }
-                if agenda.node.copied.has_any() {
-                    early_events::check(&agenda.node, saga, &event);
+                if scheduler.node.copied.has_any() {
+                    early_events::check(&scheduler.node, saga, &event);
                 }
                 let place = (event.meta.position.offset, event.meta.index);
-                let result = self.result_of(agenda, saga, step, event).await?;
+                let result = self.result_of(scheduler, saga, step, event).await?;
                 signals.push((place, step, Ok(result)));
             } else if let Some((offset, at, fault)) = wait.ended(watched_from).await? {
                 self.stream_ends.insert(step, at);
@@ -205,13 +209,13 @@ impl Signals {
     /// The result of the wait `step`, which has found `event`. The stream of another tenant ends it with a fault.
     async fn result_of(
         &mut self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         saga: &Instance,
         step: u32,
         event: RecordedEvent,
     ) -> Result<StepResult, Fault> {
         let tenant = saga.history.began.context.tenant.as_deref();
-        match agenda.commands.streams.tenants.admit_event(&event.meta, tenant).await {
+        match scheduler.commands.streams.tenants.admit_event(&event.meta, tenant).await {
             Err(fault) if fault.code() == FaultCode::Denied => {
                 self.stream_ends.insert(step, event.meta.at);
                 Ok(StepResult::Fault(fault))
@@ -246,10 +250,12 @@ impl Signals {
         history: &RunHistory,
         mut function: Option<&mut Function>,
     ) -> (Vec<u32>, Vec<(u32, EventMatcher)>) {
-        let (mut children, mut awaited) = (Vec::new(), Vec::new());
+        let mut children = Vec::new();
+        let mut awaited = Vec::new();
         self.held.clear();
         for stream in std::mem::take(&mut self.stale) {
-            let (mut from, last) = ((stream, 0, 0), (stream, u64::MAX, u32::MAX));
+            let mut from = (stream, 0, 0);
+            let last = (stream, u64::MAX, u32::MAX);
             while let Some(&(_, name, step)) = self.waits.range(from..=last).next() {
                 from = (stream, name, step + 1);
                 if history.children.contains(&step) {
@@ -275,13 +281,16 @@ impl Signals {
 
     async fn event_waits(
         &mut self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         saga: &Instance,
         awaited: Vec<(u32, EventMatcher)>,
     ) -> Result<Vec<Awaited>, Fault> {
-        let (commands, began) = (&agenda.commands, &saga.history.began);
-        let (journal, types) = (&*commands.node.journal, commands.releases.namesakes.get());
-        let (mut waits, mut former) = (Vec::new(), None);
+        let commands = &scheduler.commands;
+        let began = &saga.history.began;
+        let journal = &*commands.node.journal;
+        let types = commands.releases.name_collisions.get();
+        let mut waits = Vec::new();
+        let mut former = None;
         for (step, matcher) in awaited {
             let plan = &saga.history.step(step).plan;
             let key = (matcher.names, &plan.target);
@@ -296,7 +305,7 @@ impl Signals {
                 && !began.cursors.contains_key(&plan.cursor_name(&plan.operation))
             {
                 // Damage in other sagas must not stop this one.
-                _ = Box::pin(check_inherited(agenda, saga, (plan, matcher.names), cursor)).await;
+                _ = Box::pin(check_inherited(scheduler, saga, (plan, matcher.names), cursor)).await;
             }
             let stream = StreamName::from_stored(plan.target.as_str());
             let id = (matcher.shape)().id;
@@ -326,7 +335,7 @@ fn matcher_of(function: Option<&Function>, step: u32) -> Option<&EventMatcher> {
 
 /// Rewrites the waits that another build has recorded. Returns true if the function holds one of them.
 async fn renew_waits(
-    agenda: &Agenda,
+    scheduler: &Scheduler,
     saga: &mut Instance,
     function: Option<&mut Function>,
 ) -> Result<bool, Fault> {
@@ -334,7 +343,8 @@ async fn renew_waits(
     if !std::mem::take(has_former_waits) || history.outcome.is_some() {
         return Ok(false);
     }
-    let (journal, mut is_held) = (agenda.journal(), false);
+    let journal = scheduler.journal();
+    let mut is_held = false;
     for (step, number) in history.steps.iter().zip(0..) {
         if step.plan.kind() != StepKind::Event || !step.is_open() {
             continue;
@@ -342,7 +352,7 @@ async fn renew_waits(
         let key = wait_key(&step.plan.target, number, id);
         let Some((offset, wait)) = read::<WaitRecord>(journal, &key).await? else { continue };
         let matcher = matcher_of(function.as_deref(), number);
-        if let Some(renewed) = wait.renewed(offset, matcher, build_of_waits(agenda)) {
+        if let Some(renewed) = wait.renewed(offset, matcher, build_of_waits(scheduler)) {
             pending.put(key, encode(&renewed));
             is_held |= matcher.is_some();
         }

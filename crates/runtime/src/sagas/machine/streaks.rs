@@ -23,14 +23,14 @@ pub(super) fn note_timeout(run: &Run, step: u32) {
 
 #[inline]
 pub(super) fn note_result(run: &Run, step: u32, result: &StepResult) {
-    let streaks = &run.agenda.node.supervisor.streaks;
+    let streaks = &run.scheduler.node.supervisor.streaks;
     if streaks.has_any() && !is_timeout(result) {
         streaks.end(subject(run, step));
     }
 }
 
 fn extend_streak(run: &Run, step: u32, setback: Setback<'_>) {
-    let node = &run.agenda.node;
+    let node = &run.scheduler.node;
     node.supervisor.streaks.extend(subject(run, step), setback, node.host.now());
 }
 

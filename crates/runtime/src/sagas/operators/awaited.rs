@@ -17,7 +17,9 @@ pub(crate) async fn awaited(
     id: &SagaId,
     record: &SagaRecord,
 ) -> Result<Vec<String>, Fault> {
-    let (mut waits, mut closed, mut before) = (VecSet::new(), VecSet::new(), Offset(u64::MAX));
+    let mut waits = VecSet::new();
+    let mut closed = VecSet::new();
+    let mut before = Offset(u64::MAX);
     'run: while waits.is_empty() && before.0 > 1 && record.block.is_none() {
         let page = journal.stream_page_before(id.stream(), before, EVENTS).await?;
         for SagaEvent { step, change, .. } in page.events.iter().flat_map(SagaEvent::of) {

@@ -130,8 +130,10 @@ impl Sagas<'_> {
         event: &RecordedEvent,
         is_wanted: &(dyn Fn(&RecordedEvent) -> Result<bool, Fault> + Sync),
     ) -> Result<Option<RecordedEvent>, Fault> {
-        let (journal, meta) = (self.0.journal(), &event.meta);
-        let (mut before, mut read) = (meta.position.offset.next(), 0);
+        let journal = self.0.journal();
+        let meta = &event.meta;
+        let mut before = meta.position.offset.next();
+        let mut read = 0;
         while before.0 > 1 && read < EVENTS_BACK_MAX {
             let page = journal.stream_page_before(&meta.stream, before, read.max(8)).await?;
             (before, read) = (page.upto, read + page.events.len().max(1));

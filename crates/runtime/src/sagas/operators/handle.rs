@@ -11,7 +11,7 @@ use crate::sagas::records::note::Note;
 use crate::sagas::records::run_details::RunDetails;
 use crate::sagas::start::sent_row::wait_for_sent_row;
 use crate::sagas::{SagaFilter, SagaId, SagaState, SagaStatus, SagaSummary};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::time::Now;
 
@@ -25,7 +25,7 @@ use crate::scheduler::time::Now;
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Copy, Debug)]
-pub struct Sagas<'n>(pub(crate) &'n Agenda);
+pub struct Sagas<'n>(pub(crate) &'n Scheduler);
 
 /// One saga, from [`Node::saga`](crate::Node::saga). Its methods fail with `not-found` if the saga does not exist.
 ///
@@ -39,7 +39,7 @@ pub struct Sagas<'n>(pub(crate) &'n Agenda);
 /// ```
 #[derive(Clone, Debug)]
 pub struct SagaHandle<'n> {
-    pub(crate) agenda: &'n Agenda,
+    pub(crate) scheduler: &'n Scheduler,
     pub(crate) id: SagaId,
     version: Option<u64>,
     operator: String,
@@ -52,7 +52,7 @@ impl<'n> Sagas<'n> {
             Some("") => SagaId::of_empty_principal(command, key),
             _ => SagaId::new(command, key, principal),
         };
-        SagaHandle { agenda: self.0, id, version: None, operator: String::new() }
+        SagaHandle { scheduler: self.0, id, version: None, operator: String::new() }
     }
 
     /// The key of the saga that a call without a key has begun, by the id in its [report](crate::Sending::reported).
@@ -105,7 +105,7 @@ impl SagaHandle<'_> {
     #[must_use]
     pub fn principal(self, principal: &str) -> Self {
         let (command, key, _) = self.id.parts();
-        Self { id: Sagas(self.agenda).get(&command, &key, Some(principal)).id, ..self }
+        Self { id: Sagas(self.scheduler).get(&command, &key, Some(principal)).id, ..self }
     }
 
     /// Selects the saga that this authenticated caller has begun over HTTP, such as the caller of
@@ -114,7 +114,7 @@ impl SagaHandle<'_> {
     pub fn of(self, caller: &Context) -> Self {
         let (command, key, _) = self.id.parts();
         let principal = caller.qualified_principal();
-        Self { id: Sagas(self.agenda).get(&command, &key, principal.as_deref()).id, ..self }
+        Self { id: Sagas(self.scheduler).get(&command, &key, principal.as_deref()).id, ..self }
     }
 
     /// Makes a repair or a cancel fail with `wrong-state` unless the saga still has this
@@ -135,7 +135,7 @@ impl SagaHandle<'_> {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn exists(&self) -> Result<bool, Fault> {
-        let journal = self.agenda.node.current_journal().await?;
+        let journal = self.scheduler.node.current_journal().await?;
         let id = self.id.clone().stored(journal).await?;
         Ok(!journal.stream_page_before(id.stream(), Offset(u64::MAX), 1).await?.events.is_empty())
     }
@@ -147,8 +147,8 @@ impl SagaHandle<'_> {
     pub async fn status(&self) -> Result<SagaStatus, Fault> {
         let mut details = RunDetails::default();
         let saga = self.load_into(Some(&mut details)).await?;
-        let is_held = !saga.has_ended() && self.agenda.holds(saga.record.incarnation).await?;
-        Ok(SagaStatus::of(&saga, details, is_held, self.agenda))
+        let is_held = !saga.has_ended() && self.scheduler.holds(saga.record.incarnation).await?;
+        Ok(SagaStatus::of(&saga, details, is_held, self.scheduler))
     }
 
     /// Requests that the saga stops and compensates its steps. The request is durable when this returns.
@@ -179,7 +179,7 @@ impl SagaHandle<'_> {
                 return Err(self.wrong_state("cancel", "it has answered; see its status"));
             }
             let mut writes = Writes::default();
-            saga.id.cancel(reason, &self.agenda.commands, &mut writes);
+            saga.id.cancel(reason, &self.scheduler.commands, &mut writes);
             if self.version.is_some() {
                 saga.require_unchanged(&mut writes);
             }
@@ -187,7 +187,7 @@ impl SagaHandle<'_> {
         };
         let cancelled = self.change("cancel", &mut decide).await;
         let is_missing = matches!(&cancelled, Err(fault) if fault.code() == FaultCode::NotFound);
-        if is_missing && Box::pin(wait_for_sent_row(self.agenda, &self.id)).await? {
+        if is_missing && Box::pin(wait_for_sent_row(self.scheduler, &self.id)).await? {
             return self.change("cancel", &mut decide).await;
         }
         cancelled
@@ -200,7 +200,8 @@ impl SagaHandle<'_> {
         decide: &'a mut (dyn FnMut(&mut Instance) -> Result<Writes, Fault> + Send),
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            let (commands, mut conflicts) = (&self.agenda.commands, Conflicts::default());
+            let commands = &self.scheduler.commands;
+            let mut conflicts = Conflicts::default();
             loop {
                 let mut saga = self.load().await?;
                 let now = saga.record.version_for_repairs();
@@ -222,7 +223,7 @@ impl SagaHandle<'_> {
 
     /// The note of a repair, with the failures of `step`, which the repair removes.
     pub(crate) fn note(&self, saga: &Instance, step: Option<u32>, now: Now) -> Box<Note> {
-        let texts = &self.agenda.node.error_texts;
+        let texts = &self.scheduler.node.error_texts;
         let mut note =
             step.and_then(|step| Note::of_step(saga, step, texts, now)).unwrap_or_default();
         (note.operator, note.retried_ms) = (Some(self.operator.clone()), now.wall.as_millis());
@@ -238,7 +239,7 @@ impl SagaHandle<'_> {
         mut details: Option<&'a mut RunDetails>,
     ) -> BoxFuture<'a, Result<Instance, Fault>> {
         Box::pin(async move {
-            let journal = self.agenda.node.current_journal().await?;
+            let journal = self.scheduler.node.current_journal().await?;
             let own = Instance::load_into(journal, &self.id, true, details.as_deref_mut()).await?;
             let saga = match (own, self.id.former()) {
                 (None, Some(former)) => {

@@ -33,14 +33,17 @@ impl Sagas<'_> {
         is_spent: IsSpent<'_>,
         mut visit: Option<Visit<'_>>,
     ) -> Result<FoundSagas, Fault> {
-        let (journal, names) = (self.0.journal(), filter.event_names());
+        let journal = self.0.journal();
+        let names = filter.event_names();
         let start = match from {
             "" => journal.applied().get().next(),
             from => Offset(from.parse().map_err(|_| {
                 Fault::invalid(format!("`{from}` is not the `next` of a page of this search"))
             })?),
         };
-        let (mut search, mut found, mut before) = (Search::default(), FoundSagas::default(), start);
+        let mut search = Search::default();
+        let mut found = FoundSagas::default();
+        let mut before = start;
         search.names = names.iter().filter(|_| visit.is_none()).map(|it| (*it).into()).collect();
         let events = if visit.is_none() { Filter::Names(names) } else { Filter::All };
         // Each page makes progress.
@@ -79,7 +82,8 @@ impl Sagas<'_> {
         filter: &SagaFilter,
         event: &RecordedEvent,
     ) -> Result<Option<FoundSaga>, Fault> {
-        let (journal, stream) = (self.0.journal(), &event.meta.stream);
+        let journal = self.0.journal();
+        let stream = &event.meta.stream;
         let Some(id) = stream.as_str().strip_prefix(PREFIX).map(SagaId::of_job) else {
             return Ok(None);
         };

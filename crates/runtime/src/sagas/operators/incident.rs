@@ -139,7 +139,8 @@ impl Incident {
 
 #[inline]
 fn check_order(events: &[RecordedEvent]) -> Result<(), String> {
-    let (mut versions, mut last) = (HashMap::new(), None);
+    let mut versions = HashMap::new();
+    let mut last = None;
     for RecordedEvent { meta, .. } in events {
         let place = Some((meta.position.offset, meta.index));
         let former = versions.insert(&meta.stream, meta.version).unwrap_or(0);
@@ -152,7 +153,8 @@ fn check_order(events: &[RecordedEvent]) -> Result<(), String> {
 
 impl StoredEvent {
     fn of(event: &RecordedEvent) -> Self {
-        let (meta, text) = (&event.meta, |text: &Option<Arc<str>>| text.as_deref().map(Into::into));
+        let meta = &event.meta;
+        let text = |text: &Option<Arc<str>>| text.as_deref().map(Into::into);
         Self {
             stream: meta.stream.as_str().to_owned(),
             version: meta.version,

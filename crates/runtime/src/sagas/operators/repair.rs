@@ -10,7 +10,7 @@ use crate::sagas::records::record::Blocker;
 use crate::sagas::{PREFIX, SagaHandle, SagaId, SagaRecord};
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::scheduler::time::Now;
-use crate::scheduler::{Agenda, Tasks};
+use crate::scheduler::{Scheduler, Tasks};
 use crate::sends::to_stored;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::repair";
@@ -69,15 +69,15 @@ impl SagaHandle<'_> {
     /// # Errors
     /// The same as for `replace`.
     pub async fn replace_json(&self, command: &str, json: &str) -> Result<(), Fault> {
-        let entry = self.agenda.catalog.get(command).map_err(Fault::invalid)?;
+        let entry = self.scheduler.catalog.get(command).map_err(Fault::invalid)?;
         self.replace_by((entry.from_json)(json)).await
     }
 
     async fn replace_by(&self, command: Result<EncodedCommand, Fault>) -> Result<(), Fault> {
         let command = command.map_err(|fault| Fault::invalid(fault.message()))?;
-        let agenda = self.agenda;
-        let command = to_stored(&agenda.commands, &command).map_err(Fault::invalid)?;
-        agenda.catalog.check_compensation(&command).map_err(Fault::invalid)?;
+        let scheduler = self.scheduler;
+        let command = to_stored(&scheduler.commands, &command).map_err(Fault::invalid)?;
+        scheduler.catalog.check_compensation(&command).map_err(Fault::invalid)?;
         let change = |_: &Blocker, is_stuck: bool| {
             let change = SagaChange::CompensationReplaced(command.clone());
             is_stuck.then_some(change).ok_or("it is not stuck")
@@ -91,7 +91,8 @@ impl SagaHandle<'_> {
         request: &str,
         change: &(dyn Fn(&Blocker, bool) -> Result<SagaChange, &'static str> + Sync),
     ) -> Result<(), Fault> {
-        let (commands, mut meant) = (&self.agenda.commands, None);
+        let commands = &self.scheduler.commands;
+        let mut meant = None;
         let mut decide = |saga: &mut Instance| {
             let version = saga.record.version_for_repairs();
             if *meant.get_or_insert(version) != version {
@@ -127,10 +128,10 @@ impl SagaHandle<'_> {
 }
 
 /// Unblocks the sagas that the code of a former leader could not run.
-pub(crate) async fn retry_blocked_by_code(agenda: &Agenda) -> Result<(), Fault> {
-    let commands = &agenda.commands;
-    let (mut scan, mut commits) =
-        (RecordScan::new(&*commands.node.journal, PREFIX, ""), Tasks::new());
+pub(crate) async fn retry_blocked_by_code(scheduler: &Scheduler) -> Result<(), Fault> {
+    let commands = &scheduler.commands;
+    let mut scan = RecordScan::new(&*commands.node.journal, PREFIX, "");
+    let mut commits = Tasks::new();
     while let Some(ScannedRecord { name, offset, record }) = scan.next::<SagaRecord>().await? {
         if record.block.as_ref().is_some_and(|block| block.is_by_code) {
             let id = SagaId::of_job(&name);
@@ -140,7 +141,7 @@ pub(crate) async fn retry_blocked_by_code(agenda: &Agenda) -> Result<(), Fault> 
                 StepFailures::load(&*commands.node.journal, &saga.id, &saga.record).await?;
             saga.record.retried_block_ms = saga.record.blocked_ms();
             saga.unblock(Now::of(commands));
-            let commit = agenda.commit(saga.take_writes());
+            let commit = scheduler.commit(saga.take_writes());
             commits.push(Box::pin(async { commit.await.map(drop) }));
         }
         if commits.len() == BATCH {

@@ -19,8 +19,10 @@ impl SagaHandle<'_> {
     /// `forgotten` if retention has removed its steps.
     #[doc(hidden)]
     pub async fn export(&self) -> Result<IncidentRun, Fault> {
-        let (node, saga) = (&self.agenda.node, self.load().await?);
-        let (stream, record) = (saga.id.stream(), &saga.record);
+        let node = &self.scheduler.node;
+        let saga = self.load().await?;
+        let stream = saga.id.stream();
+        let record = &saga.record;
         let mut events = node.journal.stream_after(stream, record.run_start).await?.events;
         events.retain(|event| event.meta.version <= record.version);
         if events.first().is_none_or(|first| first.meta.version > record.run_start + 1) {
@@ -46,7 +48,8 @@ pub(crate) fn replay_run(catalog: Catalog, run: &IncidentRun) -> Result<Replay, 
     let damaged = |why| Fault::new(FaultCode::Unreadable, format!("{}: {why}", run.stream));
     let job = run.stream.as_str().strip_prefix(PREFIX).ok_or_else(|| damaged("it is no saga"))?;
     let mut saga = Instance::of_record(SagaId::of_job(job), None);
-    let (mut warnings, mut checked) = (Vec::new(), Ok(()));
+    let mut warnings = Vec::new();
+    let mut checked = Ok(());
     if run.events.is_empty() {
         return Err(damaged("the run has no events"));
     }

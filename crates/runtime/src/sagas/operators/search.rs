@@ -164,7 +164,8 @@ impl<'a> Sagas<'a> {
         limit: usize,
         is_spent: IsSpent<'_>,
     ) -> Result<(Vec<(SagaId, SagaRecord)>, FoundSagas), Fault> {
-        let (mut sagas, texts) = (Vec::new(), &self.0.node.error_texts);
+        let mut sagas = Vec::new();
+        let texts = &self.0.node.error_texts;
         let mut visit = |job: &str, record: &SagaRecord| {
             let cause = || SagaSummary::of(&SagaId::of_job(job), record, false, texts).cause;
             if filter.cause.is_none() || (record.has_trouble() && filter.cause == cause()) {
@@ -218,10 +219,12 @@ impl<'a> Sagas<'a> {
     ) -> Result<SagaGroups, Fault> {
         let texts = &self.0.node.error_texts;
         let seen = SagasSeen::now(&self.0.commands);
-        let (mut counts, mut is_cut) = (Vec::<SagaCount>::new(), false);
+        let mut counts = Vec::<SagaCount>::new();
+        let mut is_cut = false;
         let mut groups = Groups::new();
         let mut visit = |job: &str, record: &SagaRecord| {
-            let (command, state) = (job.split('/').next().unwrap_or_default(), record.state());
+            let command = job.split('/').next().unwrap_or_default();
+            let state = record.state();
             // The records are ordered by command.
             let mut own = counts.iter_mut().rev().take_while(|it| it.command == command);
             match own.find(|it| it.state == state) {
@@ -309,7 +312,9 @@ fn add_to_group(groups: &mut Groups, saga: SagaSummary, seen: SagasSeen) -> bool
     } else if is_full {
         return false;
     } else if let Some((state, cause)) = saga.trouble() {
-        let (command, code, since) = (saga.command.clone(), saga.code.clone(), saga.blocked);
+        let command = saga.command.clone();
+        let code = saga.code.clone();
+        let since = saga.blocked;
         let group = SagaGroup {
             id: id.clone(),
             seen,

@@ -42,7 +42,8 @@ impl SagasSeen {
         journal: &dyn Journal,
         saga: &ScannedRecord<SagaRecord>,
     ) -> Result<bool, Fault> {
-        let (record, seen) = (&saga.record, self.position.offset);
+        let record = &saga.record;
+        let seen = self.position.offset;
         if saga.offset <= seen {
             return Ok(record.has_trouble());
         }

@@ -45,8 +45,9 @@ impl SagaHandle<'_> {
         step: usize,
         reply: Option<&str>,
     ) -> Result<Writes, Fault> {
-        let agenda = self.agenda;
-        let (now, history) = (agenda.now(), &saga.history);
+        let scheduler = self.scheduler;
+        let now = scheduler.now();
+        let history = &saga.history;
         let recorded = history.steps.get(step).filter(|_| !saga.has_ended());
 
         let Some(recorded) = recorded.filter(|it| it.awaits_callee()) else {
@@ -60,13 +61,13 @@ impl SagaHandle<'_> {
             _ if history.outcome.is_some() || !recorded.is_open() => None,
             Some(json) => {
                 let name = &recorded.plan.operation;
-                let Some(from_json) = agenda.catalog.reply_from_json(name) else {
+                let Some(from_json) = scheduler.catalog.reply_from_json(name) else {
                     return Err(Fault::invalid(format!(
                         "this node does not import `{name}`, so it cannot read its reply"
                     )));
                 };
                 let reply = StepResult::Reply(from_json(json)?);
-                Some(SagaChange::Completed(stored_result(&agenda.catalog, Some(name), reply)))
+                Some(SagaChange::Completed(stored_result(&scheduler.catalog, Some(name), reply)))
             }
             None => {
                 let why = "an operator has said that the step has not run";
@@ -79,7 +80,7 @@ impl SagaHandle<'_> {
         result.into_iter().for_each(|change| saga.push(now.wall, step as u32, change));
         saga.unblock(now);
         // A worker may be calling.
-        saga.id.wake(&agenda.commands, &mut saga.pending);
+        saga.id.wake(&scheduler.commands, &mut saga.pending);
         Ok(saga.take_writes())
     }
 }

@@ -12,7 +12,7 @@ use crate::sagas::records::event::{ResultKind, StoredResult};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_details::RunDetails;
 use crate::sagas::{RecordedCall, SagaName, SagaRepair, SagaState, SagaSummary, StepStatus};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// A saga with the steps of its current run, from [`SagaHandle::status`](crate::sagas::SagaHandle::status).
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -73,10 +73,17 @@ pub enum SagaAnswer {
 
 impl SagaStatus {
     /// Its error texts are decrypted.
-    pub(crate) fn of(saga: &Instance, details: RunDetails, is_held: bool, agenda: &Agenda) -> Self {
-        let (history, texts) = (&saga.history, &agenda.node.error_texts);
+    pub(crate) fn of(
+        saga: &Instance,
+        details: RunDetails,
+        is_held: bool,
+        scheduler: &Scheduler,
+    ) -> Self {
+        let history = &saga.history;
+        let texts = &scheduler.node.error_texts;
         let state = if saga.has_ended() { SagaState::Ended } else { saga.record.state() };
-        let (now, catalog) = (agenda.now(), &agenda.catalog);
+        let now = scheduler.now();
+        let catalog = &scheduler.catalog;
         let format = catalog.format_of(&history.began.input.name);
         let mut status = Self {
             summary: SagaSummary {

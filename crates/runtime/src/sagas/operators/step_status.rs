@@ -195,7 +195,9 @@ impl StepStatus {
         catalog: &Catalog,
         now: Now,
     ) -> Self {
-        let (history, plan, failures) = (&saga.history, &step.plan, saga.failures.get(number));
+        let history = &saga.history;
+        let plan = &step.plan;
+        let failures = saga.failures.get(number);
         let block = saga.record.block.as_ref().filter(|block| block.step == Some(number));
         let job = step.remote.as_ref().and_then(|it| it.job.as_ref());
         let format = match plan.kind() {

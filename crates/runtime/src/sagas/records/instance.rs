@@ -67,7 +67,8 @@ impl Instance {
 
     /// A new saga that is due at once.
     pub(crate) fn begin(commands: &Commands, id: SagaId, began: RunStart) -> Self {
-        let (mut saga, now) = (Self::of_record(id, None), Now::of(commands));
+        let mut saga = Self::of_record(id, None);
+        let now = Now::of(commands);
         saga.pending.conditions.push(Condition::StreamAbsent { stream: saga.id.stream().clone() });
         saga.record.incarnation = commands.node.journal.incarnation();
         saga.record.alarms = vec![now.ready()];
@@ -175,7 +176,8 @@ impl Instance {
     }
 
     pub(crate) fn origin_as(&self, step: u32, identity: u64, is_compensation: bool) -> String {
-        let (run, equal_ones) = (self.history.began.run, self.history.repetition(step, identity));
+        let run = self.history.began.run;
+        let equal_ones = self.history.repetition(step, identity);
         format!("{}/{run}/{identity:x}/{equal_ones}/{is_compensation}", self.id.stream())
     }
 
@@ -243,7 +245,8 @@ impl Instance {
     pub(crate) fn end(&mut self, commands: &Commands, now: Now) {
         self.push(now.wall, 0, SagaChange::Ended(self.record.run_start));
         if commands.node.limits.ended_sagas != Duration::MAX {
-            let (stream, version) = (self.id.stream(), self.record.version);
+            let stream = self.id.stream();
+            let version = self.record.version;
             RetentionQueue::Sagas.push(now.journal_ms, stream, version, &mut self.pending);
         }
     }
@@ -259,7 +262,8 @@ impl Instance {
 
     /// Takes the next effect. The saga must be loaded again unless that is [`committed`](Self::committed).
     pub(crate) fn take_writes(&mut self) -> Writes {
-        let (mut writes, key) = (std::mem::take(&mut self.pending), self.id.stream());
+        let mut writes = std::mem::take(&mut self.pending);
+        let key = self.id.stream();
         self.pending_bytes = 0;
         self.require_unchanged(&mut writes);
         if self.has_ended() {

@@ -69,7 +69,8 @@ impl Settlement {
 
     /// The callee, and the position of its answer.
     pub(crate) fn answer(&self) -> Option<(&str, Position)> {
-        let (incarnation, offset) = (self.incarnation, Offset(self.offset));
+        let incarnation = self.incarnation;
+        let offset = Offset(self.offset);
         (self.offset > 0)
             .then_some((&self.application, Position { incarnation, partition: 0, offset }))
     }
@@ -152,7 +153,9 @@ pub(crate) async fn lost_steps(
     application: &str,
     (incarnation, common): (u64, u64),
 ) -> Result<Vec<LostStep>, Fault> {
-    let (mut lost, mut after, end) = (Vec::new(), Offset::ZERO, journal.applied().get());
+    let mut lost = Vec::new();
+    let mut after = Offset::ZERO;
+    let end = journal.applied().get();
     while after < end && lost.len() < LOST_MAX {
         let page = journal.page(after, &Filter::Names(&[SETTLED]), 1000).await?;
         for recorded in &page.events {
@@ -163,8 +166,8 @@ pub(crate) async fn lost_steps(
                 && it.incarnation != incarnation
                 && it.offset > common
             {
-                let ((command, key, principal), at) =
-                    (SagaId::of_job(job).parts(), Timestamp::from_millis(event.at_ms));
+                let (command, key, principal) = SagaId::of_job(job).parts();
+                let at = Timestamp::from_millis(event.at_ms);
                 lost.push(LostStep {
                     command,
                     key,

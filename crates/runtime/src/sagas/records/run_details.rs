@@ -100,7 +100,8 @@ pub(crate) struct Attempts {
 impl RunDetails {
     pub(crate) fn apply(&mut self, event: &SagaEvent, meta: &EventMeta) {
         let Some(change) = &event.change else { return };
-        let (at, number) = (Timestamp::from_millis(event.at_ms), event.step as usize);
+        let at = Timestamp::from_millis(event.at_ms);
+        let number = event.step as usize;
         self.add_repair(event, change, at);
         match change {
             SagaChange::Began(_) => self.position = Some(meta.position),

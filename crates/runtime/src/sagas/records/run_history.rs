@@ -115,7 +115,8 @@ impl RunHistory {
     /// As [`apply`](Self::apply), for an event whose encoding is known to have `bytes`.
     pub(super) fn apply_sized(&mut self, bytes: usize, event: SagaEvent) -> Option<()> {
         self.bytes += bytes;
-        let (at, number) = (Timestamp::from_millis(event.at_ms), event.step);
+        let at = Timestamp::from_millis(event.at_ms);
+        let number = event.step;
         let step = self.steps.get_mut(number as usize);
         if let Some(SagaChange::Compensated(()) | SagaChange::CompensationSkipped(())) =
             event.change
@@ -219,7 +220,8 @@ impl RunHistory {
             self.steps.get_mut(*kept as usize)?.compensation = Some(CompensationState::NotNeeded);
         }
         if number as usize == self.steps.len() {
-            let (identity, is_next_round) = (plan.identity(), self.add_round(number, &plan));
+            let identity = plan.identity();
+            let is_next_round = self.add_round(number, &plan);
             let count = self.identities.entry(identity).or_default();
             self.steps.push(RecordedStep {
                 identity,

@@ -99,7 +99,8 @@ impl StoredResult {
                     version,
                     Timestamp::default(),
                 );
-                let (name, schema) = (self.name.as_str().into(), self.schema);
+                let name = self.name.as_str().into();
+                let schema = self.schema;
                 StepResult::Event(Box::new(RecordedEvent {
                     name,
                     schema,

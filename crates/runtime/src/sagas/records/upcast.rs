@@ -69,7 +69,8 @@ pub(crate) fn result_in_doubt(
     number: u32,
     request: &StepRequest,
 ) -> Option<Finding> {
-    let (saga, step) = (&history.began.input.name, history.step(number));
+    let saga = &history.began.input.name;
+    let step = history.step(number);
     let result = step.result()?;
     match (result.to_result(&step.plan.target), &request.action) {
         (StepResult::Reply(reply), _) => field_in_doubt(saga, "result", request.reread?, &reply),

@@ -250,7 +250,8 @@ impl Function {
 
     /// Matches all requests, and returns the first failure.
     fn match_requests(&mut self, history: &RunHistory) -> Result<(), Blocker> {
-        let (mut others, mut matched) = (Vec::new(), Ok(()));
+        let mut others = Vec::new();
+        let mut matched = Ok(());
         let requests: Vec<_> = self.driver.take_boxed_requests().collect();
         let events = requests.iter().filter(|(_, it)| matches!(it.action, Action::Event(_)));
         let found = events.map(|(_, it)| self.unclaimed.find(history, it));
@@ -366,7 +367,9 @@ impl Function {
     ) -> Result<(), Blocker> {
         let plan = &history.step(number).plan;
         if !has_same_kind(&request, plan) {
-            let (label, recorded, asked) = (plan.label(), &plan.operation, request.operation);
+            let label = plan.label();
+            let recorded = &plan.operation;
+            let asked = request.operation;
             return Err(Blocker::by_code(format!(
                 "step `{label}` is recorded as `{recorded}`, and the function asks for `{asked}`; give it another name"
             )));

@@ -5,7 +5,7 @@ use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
 use crate::base::supervisor::{Interrupted, Work, WorkKind};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// The name under which the supervisor counts the attempts.
 const WORK: &str = "catga.rehearsal";
@@ -21,9 +21,9 @@ pub(crate) struct ReplayGuard<'a> {
 }
 
 impl<'a> ReplayGuard<'a> {
-    pub(crate) fn new(agenda: &'a Agenda) -> Self {
-        let work = |kind| agenda.node.supervisor.work(kind, WORK);
-        let crashed = &agenda.crashed_replays;
+    pub(crate) fn new(scheduler: &'a Scheduler) -> Self {
+        let work = |kind| scheduler.node.supervisor.work(kind, WORK);
+        let crashed = &scheduler.crashed_replays;
         Self { crashed, sends: work(WorkKind::Send), sagas: work(WorkKind::Saga) }
     }
 

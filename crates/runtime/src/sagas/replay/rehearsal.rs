@@ -21,7 +21,7 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_history::RunOutcome;
 use crate::sagas::records::upcast::{current_result, fields_in_doubt, result_in_doubt};
 use crate::sagas::{PREFIX, SagaId, SagaRecord};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::listing::RecordScan;
 use crate::sends;
 use crate::sends::SendRecord;
@@ -65,13 +65,14 @@ pub(crate) async fn rehearse(catalog: Catalog, journal: &dyn Journal) -> Result<
 async fn rehearse_on(
     catalog: &Arc<Catalog>,
     journal: &dyn Journal,
-    node: Option<&Agenda>,
+    node: Option<&Scheduler>,
 ) -> Result<Rehearsal, Fault> {
     let mut rehearsal = Rehearsal::default();
     if journal.time_ms().is_none() {
         return Ok(rehearsal);
     }
-    let (commands, guard) = (node.map(|it| &*it.commands), node.map(ReplayGuard::new));
+    let commands = node.map(|it| &*it.commands);
+    let guard = node.map(ReplayGuard::new);
     let host = commands.map(|it| &it.node.host);
     let skips_unknown = commands.is_some_and(|it| it.balancer.balance.is_some());
     let until = host.map(|host| host.now() + START_TIME_MAX);
@@ -123,15 +124,15 @@ async fn rehearse_on(
 }
 
 /// Rehearses within the startup limits. Returns the task that repeats the rehearsal while it has findings.
-pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
-    if agenda.node.supervisor.is_held() {
+pub(crate) async fn rehearse_at_start(scheduler: &Arc<Scheduler>) -> Option<Task> {
+    if scheduler.node.supervisor.is_held() {
         return None;
     }
-    let Unfinished { findings, mut pause } = update_warning(agenda).await?;
+    let Unfinished { findings, mut pause } = update_warning(scheduler).await?;
     for finding in findings {
         tracing::warn!(target: LOG_TARGET, finding, "rehearsal: this build cannot run an open saga or send");
     }
-    let own = Arc::clone(agenda);
+    let own = Arc::clone(scheduler);
     let task = async move {
         loop {
             own.commands.node.host.sleep(pause).await;
@@ -139,14 +140,14 @@ pub(crate) async fn rehearse_at_start(agenda: &Arc<Agenda>) -> Option<Task> {
             pause = unfinished.pause;
         }
     };
-    Some(agenda.node.host.spawn("rehearsal", Box::pin(task)))
+    Some(scheduler.node.host.spawn("rehearsal", Box::pin(task)))
 }
 
 /// Ends the health warning without delay if its jobs are gone, as after a hand-over.
-pub(crate) async fn rehearse_again(agenda: &Agenda) {
-    let findings = agenda.node.findings.current();
+pub(crate) async fn rehearse_again(scheduler: &Scheduler) {
+    let findings = scheduler.node.findings.current();
     if findings.iter().any(|it| it.code == FindingCode::RehearsalFailed.as_str()) {
-        update_warning(agenda).await;
+        update_warning(scheduler).await;
     }
 }
 
@@ -157,8 +158,8 @@ struct Unfinished {
 }
 
 /// Rehearses and updates the health warning. Returns none if there is no finding.
-async fn update_warning(agenda: &Agenda) -> Option<Unfinished> {
-    let rehearsal = rehearse_on(&agenda.catalog, agenda.journal(), Some(agenda)).await;
+async fn update_warning(scheduler: &Scheduler) -> Option<Unfinished> {
+    let rehearsal = rehearse_on(&scheduler.catalog, scheduler.journal(), Some(scheduler)).await;
     let pause = if rehearsal.is_ok() { REPEAT_INTERVAL } else { RETRY_INTERVAL };
     let (failed, findings) = match rehearsal {
         Ok(rehearsal) => {
@@ -169,7 +170,8 @@ async fn update_warning(agenda: &Agenda) -> Option<Unfinished> {
         }
         Err(fault) => (1, vec![fault.to_string()]),
     };
-    let (store, code) = (&agenda.node.findings, FindingCode::RehearsalFailed);
+    let store = &scheduler.node.findings;
+    let code = FindingCode::RehearsalFailed;
     if let Some(first) = findings.first() {
         store.raise(code.counted("sagas and sends that this build cannot run", failed, first));
     } else {

@@ -52,7 +52,8 @@ impl UnclaimedSteps {
         let mut all =
             Self { catalog: catalog.clone(), by_name, by_input, unnamed, digests, orders };
         for (step, number) in history.steps.iter().zip(0..) {
-            let (plan, operation) = (&step.plan, operation_of_plan(&step.plan));
+            let plan = &step.plan;
+            let operation = operation_of_plan(&step.plan);
             let digests = current_digests(catalog, step);
             let key = |digest: &u64| (operation, *digest, rank(number, plan));
             all.by_input.extend(digests.iter().map(key));
@@ -86,7 +87,9 @@ impl UnclaimedSteps {
         {
             return Some((*number, Likeness::Same));
         }
-        let (kind, digest, asked) = (kind_of(request)?, request.digest, OnceLock::new());
+        let kind = kind_of(request)?;
+        let digest = request.digest;
+        let asked = OnceLock::new();
         let last = if request.name.is_none() { u32::MAX } else { NAMED - 1 };
         let with_digest =
             |name: &str| steps_in(&self.by_input, operation(kind, name), digest, last);

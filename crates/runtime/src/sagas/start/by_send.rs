@@ -25,7 +25,8 @@ pub(crate) fn check_key_of_send(
     sent: &EncodedCommand,
     key: &str,
 ) -> Result<(), Fault> {
-    let (catalog, command) = (commands.catalog.get().and_then(Weak::upgrade), &*sent.name);
+    let catalog = commands.catalog.get().and_then(Weak::upgrade);
+    let command = &*sent.name;
     let why = match catalog.as_ref().and_then(|it| it.get(command).ok()).map(|it| &it.handler) {
         _ if key.trim().is_empty() => "its key is blank",
         _ if key.len() > KEY_BYTES_MAX => {
@@ -45,7 +46,8 @@ pub(crate) async fn begin_by_send(
     schemas: &CommandSchemas,
     payload: &[u8],
 ) -> Result<Option<Writes>, Fault> {
-    let (journal, name) = (&*commands.node.journal, &send.command.name);
+    let journal = &*commands.node.journal;
+    let name = &send.command.name;
     let mut began = RunStart {
         input: send.command.clone(),
         context: send.context.clone(),

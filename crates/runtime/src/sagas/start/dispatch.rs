@@ -35,14 +35,14 @@ use crate::sagas::records::event::{RunStart, StoredResult};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::upcast::decode_answer;
 use crate::sagas::{SagaId, SagaRecord};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::time::Now;
 
 /// The maximum combined size of a saga's key and principal. Each of its events contains both.
 pub(super) const KEY_BYTES_MAX: usize = 512;
 
 pub(crate) struct SagaDispatch<L> {
-    pub(crate) agenda: Arc<Agenda>,
+    pub(crate) scheduler: Arc<Scheduler>,
     /// The edge layers and the handler layers. Both wrap the call, since the function itself is replayed.
     pub(crate) layers: Arc<L>,
     pub(crate) views: Views,
@@ -58,12 +58,12 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let node = &*self.agenda.node;
+            let node = &*self.scheduler.node;
             let observed = ObservedCall::begin(&self.metrics, node, &mut envelope);
             observed.stopwatch.iter().for_each(|stopwatch| stopwatch.set_saga());
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let mut report = None;
-            let caller = Caller::new::<M>(&self.agenda, &self.views, context, &mut report);
+            let caller = Caller::new::<M>(&self.scheduler, &self.views, context, &mut report);
             let call = SagaCall { caller, message };
             let answer = CatchPanic::new(within_layers(&*self.layers, call)).await;
             let answer =
@@ -102,17 +102,19 @@ impl<M: Request> Call for SagaCall<'_, M> {
 
 /// Begins or joins a saga whose function is on other nodes.
 pub(crate) async fn call_saga<M: Request>(
-    agenda: &Arc<Agenda>,
+    scheduler: &Arc<Scheduler>,
     views: &Views,
     message: M,
     context: &Context,
     report: &mut Option<Report>,
 ) -> Answer<M::Reply, M::Error> {
-    SagaCall { caller: Caller::new::<M>(agenda, views, context, report), message }.proceed().await
+    SagaCall { caller: Caller::new::<M>(scheduler, views, context, report), message }
+        .proceed()
+        .await
 }
 
 struct Caller<'a> {
-    agenda: &'a Arc<Agenda>,
+    scheduler: &'a Arc<Scheduler>,
     views: &'a Views,
     context: &'a Context,
     report: &'a mut Option<Report>,
@@ -137,22 +139,23 @@ enum Progress {
 
 impl<'a> Caller<'a> {
     fn new<M: Request>(
-        agenda: &'a Arc<Agenda>,
+        scheduler: &'a Arc<Scheduler>,
         views: &'a Views,
         context: &'a Context,
         report: &'a mut Option<Report>,
     ) -> Self {
-        Self { agenda, views, context, report, schemas: CommandSchemas::of::<M>() }
+        Self { scheduler, views, context, report, schemas: CommandSchemas::of::<M>() }
     }
 
     /// Boxed, so that it is compiled once in this crate and not in each program.
     fn call(self, input: EncodedCommand, order: u64) -> BoxFuture<'a, Result<StoredResult, Fault>> {
         Box::pin(async move {
-            let (commands, context) = (&self.agenda.commands, self.context);
+            let commands = &self.scheduler.commands;
+            let context = self.context;
             let digest = (self.schemas.digest)(&input.payload);
             let asked = Input { payload: &input.payload, digest, order };
             self.check_context()?;
-            let _awaited = self.agenda.admit_caller()?;
+            let _awaited = self.scheduler.admit_caller()?;
             // The saga's stream deduplicates by key and digest, so the engine does not.
             let hashes = PayloadHashes::default();
             if let Some(overload) =
@@ -168,11 +171,13 @@ impl<'a> Caller<'a> {
                 // The engine decides between this effect and a withdrawal.
                 (call.key, call.hashes) = (key.clone(), JobMark::SagaBegun.hashes());
             }
-            let (mut report, until) = (Report::new(call.id), call.until);
+            let mut report = Report::new(call.id);
+            let until = call.until;
             *self.report = Some(report);
             let id = self.saga_id(&input.name, call.id).await?;
             let journal = &*commands.node.journal;
-            let (job, mut offer) = (CurrentJob::of_call(journal, context), None);
+            let job = CurrentJob::of_call(journal, context);
+            let mut offer = None;
             let cause = called_by_job::cause(job.as_ref(), journal, (&input.name, call.id)).await?;
             let is_new = context.key.is_none() && context.message_id.is_none();
             if is_new || matches!(self.progress(&id, asked).await?, Progress::Absent) {
@@ -209,7 +214,8 @@ impl<'a> Caller<'a> {
     }
 
     async fn saga_id(&self, name: &str, call: MessageId) -> Result<SagaId, Fault> {
-        let (journal, context) = (self.agenda.journal(), self.context);
+        let journal = self.scheduler.journal();
+        let context = self.context;
         let generated = || SagaId::key_of_call(journal.incarnation(), call).into();
         let key = context.key.clone().unwrap_or_else(generated);
         if SagaId::has_empty_principal(context) {
@@ -219,11 +225,11 @@ impl<'a> Caller<'a> {
     }
 
     async fn check_tenant(&self, id: &SagaId) -> Result<(), Fault> {
-        let saga = Instance::load(self.agenda.journal(), id).await;
+        let saga = Instance::load(self.scheduler.journal(), id).await;
         let saga = saga.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
         let Some(saga) = saga else { return Ok(()) };
         let tenant = saga.history.began.context.tenant.as_deref();
-        check_tenant(&self.agenda.node, &id.parts().0, self.context, tenant)
+        check_tenant(&self.scheduler.node, &id.parts().0, self.context, tenant)
     }
 
     /// True unless the call repeats a saga that runs or has finished.
@@ -245,7 +251,7 @@ impl<'a> Caller<'a> {
                 "the key and the principal of a saga have {bytes} bytes, and the limit is {KEY_BYTES_MAX}"
             )));
         }
-        after.map_or(Ok(()), |seen| check_incarnation(self.agenda.journal(), seen))
+        after.map_or(Ok(()), |seen| check_incarnation(self.scheduler.journal(), seen))
     }
 
     async fn begin<'i>(
@@ -255,9 +261,9 @@ impl<'a> Caller<'a> {
         cause: Option<Cause>,
         call: &mut AdmittedCommand<'_>,
     ) -> Result<Option<Offer<'i>>, Fault> {
-        let commands = &self.agenda.commands;
-        commands.node.wait_for(Feature::Agenda, call.until).await;
-        commands.node.check_agenda()?;
+        let commands = &self.scheduler.commands;
+        commands.node.wait_for(Feature::Jobs, call.until).await;
+        commands.node.check_jobs()?;
         let of_key = match key {
             Some(key) => Some(saga_keys::admit_saga(&*commands.node.journal, key).await?),
             None => None,
@@ -289,14 +295,15 @@ impl<'a> Caller<'a> {
         began: RunStart,
         call: MessageId,
     ) -> (Writes, Option<Offer<'i>>) {
-        let (agenda, commands) = (self.agenda, &self.agenda.commands);
-        let has_function = agenda.catalog.get(&began.input.name).is_ok();
+        let scheduler = self.scheduler;
+        let commands = &self.scheduler.commands;
+        let has_function = scheduler.catalog.get(&began.input.name).is_ok();
         let mut saga = Instance::begin(commands, id.clone(), began);
         // Planning the first steps here saves an effect. Only the leader has the journal time for their timers.
         if !(commands.node.runs_here() && has_function) {
             return (saga.take_writes(), None);
         }
-        let mut machine = Machine::new(agenda, saga);
+        let mut machine = Machine::new(scheduler, saga);
         machine.advance();
         if machine.run.saga.record.block.is_some() {
             // The worker runs into the same blocker and reports it.
@@ -307,7 +314,7 @@ impl<'a> Caller<'a> {
         let is_offered = self.context.message_id.is_none()
             && machine.function.is_some()
             && machine.run.saga.record.is_running();
-        (writes, is_offered.then(|| agenda.handovers.offer(id, call, machine)).flatten())
+        (writes, is_offered.then(|| scheduler.handovers.offer(id, call, machine)).flatten())
     }
 
     async fn answer(
@@ -317,11 +324,11 @@ impl<'a> Caller<'a> {
         until: Duration,
         offer: Option<Offer<'_>>,
     ) -> Result<AnswerWithOffset, Fault> {
-        let commands = &self.agenda.commands;
+        let commands = &self.scheduler.commands;
         let answered = async {
             if let Some(mut offer) = offer
                 && let Some(Some(answer)) =
-                    unless(self.agenda.callers_released(), offer.answer()).await
+                    unless(self.scheduler.callers_released(), offer.answer()).await
             {
                 return Ok(Some(answer));
             }
@@ -331,7 +338,7 @@ impl<'a> Caller<'a> {
                     Progress::Answered(answer) => return Ok(Some(answer)),
                     Progress::Absent | Progress::Open => {}
                 }
-                if unless(self.agenda.callers_released(), watch.changed()).await.is_none() {
+                if unless(self.scheduler.callers_released(), watch.changed()).await.is_none() {
                     return Ok(None);
                 }
             }
@@ -349,7 +356,7 @@ impl<'a> Caller<'a> {
     }
 
     async fn progress(&self, id: &SagaId, input: Input<'_>) -> Result<Progress, Fault> {
-        let journal = self.agenda.journal();
+        let journal = self.scheduler.journal();
         let unknown = |fault: Fault| fault.with_outcome(Outcome::Unknown);
         let record = read::<SagaRecord>(journal, id.stream()).await.map_err(unknown)?;
         // Earlier builds have recorded the order of tuples alone.

@@ -14,17 +14,17 @@ use crate::command::sends::GotEvents;
 use crate::command::stored::{read, unreadable};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::{SagaId, SagaRecord};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 pub(crate) struct SagaOfJob<'a> {
-    agenda: &'a Agenda,
+    scheduler: &'a Scheduler,
     command: &'a str,
     id: SagaId,
 }
 
 impl<'a> SagaOfJob<'a> {
-    pub(crate) fn new(agenda: &'a Agenda, command: &'a str, key: &str) -> Self {
-        Self { agenda, command, id: SagaId::new(command, key, Some(OWNER)) }
+    pub(crate) fn new(scheduler: &'a Scheduler, command: &'a str, key: &str) -> Self {
+        Self { scheduler, command, id: SagaId::new(command, key, Some(OWNER)) }
     }
 
     pub(crate) fn stream(&self) -> &StreamName {
@@ -39,7 +39,8 @@ impl<'a> SagaOfJob<'a> {
         mut must_cancel: bool,
         until: Duration,
     ) -> Result<Option<(StepResult, Offset, GotEvents)>, Fault> {
-        let (commands, journal) = (&self.agenda.commands, self.agenda.journal());
+        let commands = &self.scheduler.commands;
+        let journal = self.scheduler.journal();
         let watch = journal.watch_records(self.stream().as_str());
         while let Some((offset, record)) = read::<SagaRecord>(journal, self.stream()).await? {
             if std::mem::take(&mut must_cancel)
@@ -49,7 +50,7 @@ impl<'a> SagaOfJob<'a> {
                 self.id.cancel(cancel_reason::BY_CALLER, commands, &mut writes);
                 commands.request_writes(writes).await?;
             }
-            let changed = unless(self.agenda.draining(), watch.changed());
+            let changed = unless(self.scheduler.draining(), watch.changed());
             if !commands.node.deadlines.by(until, changed).await.is_ok_and(|it| it.is_some()) {
                 let message = format!("saga {} of the callee is", self.id);
                 let message = with_saga_state(&message, record.state().as_str());

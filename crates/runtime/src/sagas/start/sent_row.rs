@@ -10,7 +10,7 @@ use catga_core::{Fault, FaultCode};
 use catga_host::{Backoff, timeout};
 
 use crate::sagas::SagaId;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::listing::RecordScan;
 use crate::sends;
 use crate::sends::SendRecord;
@@ -22,14 +22,14 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_
 ///
 /// # Errors
 /// A retryable fault if one still can after `limits.deadline`, or the database cannot be asked.
-pub(crate) async fn wait_for_sent_row(agenda: &Agenda, id: &SagaId) -> Result<bool, Fault> {
+pub(crate) async fn wait_for_sent_row(scheduler: &Scheduler, id: &SagaId) -> Result<bool, Fault> {
     let (command, key, principal) = id.parts();
-    let tables = &agenda.commands.command_tables;
+    let tables = &scheduler.commands.command_tables;
     // The key of a row belongs to the program, even if the row has a principal.
     if principal.is_some() || !tables.may_send(&command) {
         return Ok(false);
     }
-    let host = &*agenda.node.host;
+    let host = &*scheduler.node.host;
     let cannot_tell = |error: Unavailable| {
         let message = format!("cannot tell whether a transaction has sent saga {id}: {error}");
         Fault::new(FaultCode::DependencyUnavailable, message).of_call()
@@ -38,14 +38,14 @@ pub(crate) async fn wait_for_sent_row(agenda: &Agenda, id: &SagaId) -> Result<bo
         let mut repeated = 0;
         // In this order, since the inbox records the send before it removes the row.
         while tables.has_row(&command, &key).await.map_err(cannot_tell)?
-            || has_send(agenda, &command, &key).await?
+            || has_send(scheduler, &command, &key).await?
         {
             host.sleep(BACKOFF.delay(repeated, host.random())).await;
             repeated += 1;
         }
         Ok::<bool, Fault>(true)
     };
-    timeout(host, agenda.node.limits.deadline, wait).await.unwrap_or_else(|_| {
+    timeout(host, scheduler.node.limits.deadline, wait).await.unwrap_or_else(|_| {
         let message = format!(
             "a transaction may have sent saga {id}, and the inbox has not begun it yet; try again"
         );
@@ -53,8 +53,8 @@ pub(crate) async fn wait_for_sent_row(agenda: &Agenda, id: &SagaId) -> Result<bo
     })
 }
 
-async fn has_send(agenda: &Agenda, command: &str, key: &str) -> Result<bool, Fault> {
-    let mut scan = RecordScan::new(agenda.node.current_journal().await?, sends::PREFIX, "");
+async fn has_send(scheduler: &Scheduler, command: &str, key: &str) -> Result<bool, Fault> {
+    let mut scan = RecordScan::new(scheduler.node.current_journal().await?, sends::PREFIX, "");
     while let Some(send) = scan.next::<SendRecord>().await? {
         if send.record.begins_saga(command, key) {
             return Ok(true);

@@ -62,7 +62,8 @@ impl Instance {
     /// The cause of the sends that the handler of a step makes. Their sagas are not of this family, so a round begins
     /// after the last event that this saga has got, or at their own send if this saga repeats the command.
     pub(crate) fn cause_of_step(&self, step: u32) -> Cause {
-        let (history, step) = (&self.history, self.history.step(step));
+        let history = &self.history;
+        let step = self.history.step(step);
         let mut cause = self.cause_of_own_work();
         cause.add(&step.plan.operation);
         let is_repeated = history.began.run > 0 || step.repetition > 0 || step.is_next_round;
@@ -76,8 +77,10 @@ impl Instance {
 
     /// The cause of a step that another application runs. That knows no cursors of this family.
     pub(crate) fn cause_of_job(&self, step: u32, job: &RemoteJob) -> CauseOfJob {
-        let (history, mut cause) = (&self.history, self.cause_of_own_work());
-        let (began, settled) = (&history.began, history.settled.as_deref());
+        let history = &self.history;
+        let mut cause = self.cause_of_own_work();
+        let began = &history.began;
+        let settled = history.settled.as_deref();
         cause.offset = self.events_from();
         cause.skip(began.cursors.iter().map(|(name, cursor)| (name.clone(), cursor.version)));
         self.skip_remote(&mut cause);
@@ -156,7 +159,8 @@ impl Instance {
         cause.offset = self.events_from();
         cause.add(&began.input.name);
         self.skip_remote(&mut cause);
-        let (family, series) = (Some(self.family().to_owned()), began.series);
+        let family = Some(self.family().to_owned());
+        let series = began.series;
         if began.family.is_none() {
             self.cursor_records = CursorRecords::Possible;
             for name in std::mem::take(&mut self.history.unshared_cursors) {
@@ -194,7 +198,8 @@ impl Instance {
 
     /// What a saga that was just loaded knows of the records.
     pub(crate) fn cursor_records_at_load(&self) -> CursorRecords {
-        let (began, mut steps) = (&self.history.began, self.history.steps.iter());
+        let began = &self.history.began;
+        let mut steps = self.history.steps.iter();
         let may_exist = began.family.is_none()
             && !self.has_ended()
             && (began.run > 0 || steps.any(|step| step.plan.kind() == StepKind::Child));
@@ -229,7 +234,8 @@ impl Instance {
 
     /// The chain of this saga, and the offset at which its round began.
     pub(crate) fn chain(&self) -> Option<(Chain, u64)> {
-        let (began, round) = (&self.history.began, self.events_from()?);
+        let began = &self.history.began;
+        let round = self.events_from()?;
         Some((began.cause.as_ref()?.chain(&began.input.name, round), round))
     }
 
@@ -246,7 +252,8 @@ impl Instance {
     ) -> Result<Option<EventCursor>, Fault> {
         let began = &self.history.began;
         let inherits_upto = began.events_from.filter(|_| began.family.is_some());
-        let (prefix, own) = (self.prefix_of_cursor(name), self.cursor_suffix());
+        let prefix = self.prefix_of_cursor(name);
+        let own = self.cursor_suffix();
         let mut scan = RecordScan::new(journal, &prefix, "");
         while let Some(found) = scan.next::<EventCursor>().await? {
             if found.name.ends_with(&own) || inherits_upto.is_some_and(|it| found.offset.0 <= it) {

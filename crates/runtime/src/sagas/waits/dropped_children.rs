@@ -15,7 +15,7 @@ use crate::sagas::records::event::{
 use crate::sagas::records::instance::Instance;
 use crate::sagas::replay::function::Function;
 use crate::sagas::{CompensationState, PREFIX, SagaId};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::listing::RecordScan;
 
 /// The events of a parent that are searched for the end of a step. A limit keeps the cost of many parallel children
@@ -45,18 +45,20 @@ impl LongChecks {
 
 /// Checks the `event` after which the wait `plan` of the child `saga` begins. It may be stored under any of `names`.
 pub(crate) async fn check_inherited(
-    agenda: &Agenda,
+    scheduler: &Scheduler,
     saga: &Instance,
     (plan, names): (&Plan, &[&str]),
     event: EventCursor,
 ) -> Result<(), Fault> {
-    let (node, mut dropped_by) = (&agenda.node, None);
+    let node = &scheduler.node;
+    let mut dropped_by = None;
     let journal = &*node.journal;
     for name in names {
         let prefix = saga.prefix_of_event(&plan.cursor_name(name), event);
-        let (mut scan, mut checked) = (RecordScan::new(journal, &prefix, ""), 0);
+        let mut scan = RecordScan::new(journal, &prefix, "");
+        let mut checked = 0;
         while let Some(found) = scan.next::<EventCursor>().await? {
-            if checked == RECHECKED_MAX && !agenda.long_checks.begin(&prefix) {
+            if checked == RECHECKED_MAX && !scheduler.long_checks.begin(&prefix) {
                 return Ok(());
             }
             checked += 1;
@@ -65,7 +67,7 @@ pub(crate) async fn check_inherited(
             let page = journal.page(before, &Filter::Names(&[COMPLETED]), 1).await?;
             let result = page.events.first().filter(|it| it.meta.position.offset == found.offset);
             match result.and_then(|it| it.meta.stream.as_str().strip_prefix(PREFIX)) {
-                Some(job) if is_lost(agenda, saga, job, (&plan.target, event)).await? => {
+                Some(job) if is_lost(scheduler, saga, job, (&plan.target, event)).await? => {
                     dropped_by = Some(SagaId::of_job(job));
                 }
                 _ => return Ok(()),
@@ -85,16 +87,16 @@ pub(crate) async fn check_inherited(
 }
 
 /// True if the child `job` or a descendant has got an event of which only its answer is left.
-pub(crate) async fn answer_holds_event(agenda: &Agenda, job: &str) -> Result<bool, Fault> {
+pub(crate) async fn answer_holds_event(scheduler: &Scheduler, job: &str) -> Result<bool, Fault> {
     let mut next = Some(SagaId::of_job(job));
     while let Some(id) = next.take() {
-        let Some(saga) = Instance::load(agenda.journal(), &id).await? else {
+        let Some(saga) = Instance::load(scheduler.journal(), &id).await? else {
             break;
         };
         // Each check may be a replay, so only the last wait gets one.
         let mut steps = saga.history.steps.iter();
         let last = steps.rposition(|it| it.plan.kind().is_wait() && it.has_succeeded());
-        if let Some(last) = last.filter(|last| !is_used(agenda, &saga, *last as u32)) {
+        if let Some(last) = last.filter(|last| !is_used(scheduler, &saga, *last as u32)) {
             let plan = &saga.history.steps[last].plan;
             if plan.kind() == StepKind::Event {
                 return Ok(true);
@@ -108,14 +110,15 @@ pub(crate) async fn answer_holds_event(agenda: &Agenda, job: &str) -> Result<boo
 /// Follows `event` from the saga `job`, which has got it, towards the ancestors of `heir`. True if it ends unused in
 /// a saga that was dropped.
 async fn is_lost(
-    agenda: &Agenda,
+    scheduler: &Scheduler,
     heir: &Instance,
     job: &str,
     (stream, event): (&str, EventCursor),
 ) -> Result<bool, Fault> {
-    let journal = agenda.journal();
+    let journal = scheduler.journal();
     let own = [Some(heir.id.job()), heir.history.began.parent.as_deref(), Some(heir.family())];
-    let (mut path, mut next) = (Vec::<(Instance, u32)>::new(), Some(job.to_owned()));
+    let mut path = Vec::<(Instance, u32)>::new();
+    let mut next = Some(job.to_owned());
     while let Some(job) = next.take().filter(|job| !own.contains(&Some(job.as_str()))) {
         let Some(saga) = Instance::load(journal, &SagaId::of_job(&job)).await? else { break };
         let step = saga.history.steps.iter().position(|step| match path.last() {
@@ -130,7 +133,7 @@ async fn is_lost(
         next.clone_from(&saga.history.began.parent);
         path.push((saga, step as u32));
         if is_dropped {
-            return Ok(!path.iter().any(|(saga, step)| is_used(agenda, saga, *step)));
+            return Ok(!path.iter().any(|(saga, step)| is_used(scheduler, saga, *step)));
         }
     }
     Ok(false)
@@ -152,7 +155,9 @@ async fn is_unheard(journal: &dyn Journal, child: &Instance) -> Result<bool, Fau
     let Some((parent, start)) = began.parent.as_ref().zip(began.events_from) else {
         return Ok(false);
     };
-    let (parent, before, mut step) = (SagaId::of_job(parent), start.saturating_sub(1), None);
+    let parent = SagaId::of_job(parent);
+    let before = start.saturating_sub(1);
+    let mut step = None;
     let page = journal.stream_page(parent.stream(), Offset(before), SEARCHED_MAX).await?;
     for event in page.events.iter().take(SEARCHED_MAX) {
         let event = SagaEvent::of(event)?;
@@ -173,7 +178,7 @@ async fn is_unheard(journal: &dyn Journal, child: &Instance) -> Result<bool, Fau
 }
 
 /// True if the result of `wait` may be dropped, or has led to a call or a command whose effect stays.
-fn is_used(agenda: &Agenda, saga: &Instance, wait: u32) -> bool {
+fn is_used(scheduler: &Scheduler, saga: &Instance, wait: u32) -> bool {
     let history = &saga.history;
     let plan = &history.step(wait).plan;
     if plan.kind() == StepKind::Event && plan.name.is_some() {
@@ -193,5 +198,5 @@ fn is_used(agenda: &Agenda, saga: &Instance, wait: u32) -> bool {
             && (step.plan.compensation.is_none() || is_kept || has_replied)
     };
     let steps: Vec<_> = (wait + 1..history.steps.len() as u32).filter(stays).collect();
-    !steps.is_empty() && Function::needs_result(agenda, saga, wait, &steps)
+    !steps.is_empty() && Function::needs_result(scheduler, saga, wait, &steps)
 }

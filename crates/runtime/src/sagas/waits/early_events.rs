@@ -13,7 +13,8 @@ const EARLY_MS: u64 = 60_000;
 
 #[cold]
 pub(crate) fn check(node: &NodeContext, saga: &Instance, event: &RecordedEvent) {
-    let (began, stream) = (&saga.history.began, &event.meta.stream);
+    let began = &saga.history.began;
+    let stream = &event.meta.stream;
     // A saga with a cause is meant to get earlier events.
     let is_called = began.run == 0
         && began.parent.is_none()

@@ -18,7 +18,7 @@ use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 use crate::sagas::SagaId;
 use crate::sagas::machine::rounds::Claims;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::listing::RecordScan;
 
 pub(crate) const WAIT_PREFIX: &str = "catga.wait/";
@@ -67,7 +67,8 @@ impl WaitRecord {
         matcher: Option<&EventMatcher>,
         build: u64,
     ) -> Option<Self> {
-        let (build, since) = (Some(build), self.since);
+        let build = Some(build);
+        let since = self.since;
         let renewed = match matcher {
             Some(matcher) => Self { names: names_of(matcher), build, since, idle_in: None },
             None if self.build == build => return None,
@@ -87,15 +88,16 @@ pub(crate) fn wait_key(stream: &str, step: u32, saga: &SagaId) -> StreamName {
 }
 
 /// The build in this node's waits. On a host that knows none, each start counts as another build.
-pub(crate) fn build_of_waits(agenda: &Agenda) -> u64 {
-    let node = &agenda.node;
+pub(crate) fn build_of_waits(scheduler: &Scheduler) -> u64 {
+    let node = &scheduler.node;
     // With the offset, since a simulated machine may draw the numbers of an earlier one.
     let of_start = || node.host.random() ^ node.journal.applied().get().0;
-    *agenda.build_of_waits.get_or_init(|| node.host.build_id().unwrap_or_else(of_start))
+    *scheduler.build_of_waits.get_or_init(|| node.host.build_id().unwrap_or_else(of_start))
 }
 
-pub(crate) fn wait_value(agenda: &Agenda, matcher: &EventMatcher) -> Bytes {
-    let (names, build) = (names_of(matcher), Some(build_of_waits(agenda)));
+pub(crate) fn wait_value(scheduler: &Scheduler, matcher: &EventMatcher) -> Bytes {
+    let names = names_of(matcher);
+    let build = Some(build_of_waits(scheduler));
     encode(&WaitRecord { names, build, ..WaitRecord::default() })
 }
 
@@ -125,8 +127,9 @@ impl EventWaits {
     }
 
     /// Runs until the journal fails.
-    pub(crate) async fn run(&self, agenda: &Agenda) -> Result<(), Fault> {
-        let (commands, journal) = (&*agenda.commands, agenda.journal());
+    pub(crate) async fn run(&self, scheduler: &Scheduler) -> Result<(), Fault> {
+        let commands = &*scheduler.commands;
+        let journal = scheduler.journal();
         let key = StreamName::from_stored(CURSOR);
         let mut recorded = read::<u64>(journal, &key).await?.unwrap_or_default().1;
         let mut cursor = match self.load_categories(journal).await? {
@@ -136,11 +139,11 @@ impl EventWaits {
         let mut index = WaitIndex::default();
         while journal.applied().reach(cursor.next()).await {
             let page = commands.releases.page(journal, cursor, &Filter::All, BATCH).await?;
-            let mut writes = self.wake_ups(agenda, &mut index, &page.events).await?;
+            let mut writes = self.wake_ups(scheduler, &mut index, &page.events).await?;
             cursor = page.upto;
             if !writes.records.is_empty() || cursor.0 > recorded + SKIPPED_MAX {
                 writes.put(key.clone(), encode(&cursor.0));
-                agenda.commit(writes).await?;
+                scheduler.commit(writes).await?;
                 recorded = cursor.0;
             }
             yield_now().await;
@@ -151,12 +154,14 @@ impl EventWaits {
     /// Commits the wake-ups for `events` in batches, and returns the last batch.
     async fn wake_ups(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         index: &mut WaitIndex,
         events: &[RecordedEvent],
     ) -> Result<Writes, Fault> {
-        let (commands, build) = (&*agenda.commands, build_of_waits(agenda));
-        let (mut writes, mut woken) = (Writes::default(), BTreeSet::new());
+        let commands = &*scheduler.commands;
+        let build = build_of_waits(scheduler);
+        let mut writes = Writes::default();
+        let mut woken = BTreeSet::new();
         index.add_planned(events);
         for (stream, events) in self.watched(events) {
             index.find((&*commands.node.journal, build), (stream, &events), &mut woken).await?;
@@ -164,7 +169,7 @@ impl EventWaits {
         for saga in woken {
             SagaId::of_job(&saga).wake(commands, &mut writes);
             if writes.records.len() == BATCH {
-                agenda.commit(std::mem::take(&mut writes)).await?;
+                scheduler.commit(std::mem::take(&mut writes)).await?;
             }
         }
         Ok(writes)

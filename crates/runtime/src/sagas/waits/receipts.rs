@@ -70,7 +70,8 @@ pub(crate) async fn receipts_before(
     stream: &StreamName,
     kept: KeptFrom,
 ) -> Result<Vec<StreamName>, Fault> {
-    let (prefix, mut keys) = (prefix_of(stream.as_str()), Vec::new());
+    let prefix = prefix_of(stream.as_str());
+    let mut keys = Vec::new();
     let mut scan = RecordScan::new(journal, &prefix, "");
     while let Some(found) = scan.next::<Receipt>().await? {
         if found.record.event.version < kept.version {
@@ -85,7 +86,8 @@ pub(crate) fn early_key(chain: Chain, wait: &Plan, version: u64) -> StreamName {
 }
 
 pub(crate) fn last_key(chain: Chain, wait: &Plan) -> StreamName {
-    let (prefix, name) = (prefix_of(&wait.target), &wait.operation);
+    let prefix = prefix_of(&wait.target);
+    let name = &wait.operation;
     StreamName::from_stored(format!("{prefix}{}/last/{name}", chain.key()))
 }
 

@@ -13,7 +13,7 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::replay::function::Function;
 use crate::sagas::replay::guard::ReplayGuard;
 use crate::sagas::{PREFIX, SagaId, SagaRecord, SagaState};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::listing::RecordScan;
 
 /// The number of sagas between two pauses, and the most wake-ups in one effect.
@@ -27,8 +27,9 @@ const TAKEOVER_WAIT: Duration = Duration::from_secs(5);
 
 /// Replays all waiting sagas, and wakes the stranded ones. Each new owner does so, since the one before may have been
 /// another release.
-pub(crate) async fn wake_stranded(agenda: &Agenda) -> Result<(), Fault> {
-    let (commands, node) = (&agenda.commands, &agenda.node);
+pub(crate) async fn wake_stranded(scheduler: &Scheduler) -> Result<(), Fault> {
+    let commands = &scheduler.commands;
+    let node = &scheduler.node;
     if node.peers.is_some() {
         node.host.sleep(TAKEOVER_WAIT).await;
         node.linearizable_head().await?;
@@ -38,15 +39,16 @@ pub(crate) async fn wake_stranded(agenda: &Agenda) -> Result<(), Fault> {
         (record.state() == SagaState::Waiting).then(|| name.to_owned())
     };
     while let Some(from) = next {
-        let (began, mut writes) = (node.host.now(), Writes::default());
+        let began = node.host.now();
+        let mut writes = Writes::default();
         let batch = RecordScan::new(&*node.journal, PREFIX, &from).list(BATCH, waiting).await?;
         // One for each batch, since the supervisor counts only the first attempts of a work.
-        let guard = ReplayGuard::new(agenda);
+        let guard = ReplayGuard::new(scheduler);
         for name in &batch.items {
             let id = SagaId::of_job(name);
             let wakes = match Instance::load(&*node.journal, &id).await {
                 Ok(saga) => saga.is_some_and(|saga| {
-                    guard.run(WorkKind::Saga, name, || is_stranded(agenda, &saga)) == Ok(true)
+                    guard.run(WorkKind::Saga, name, || is_stranded(scheduler, &saga)) == Ok(true)
                 }),
                 // Its worker retries the read and reports it, so that the other sagas need not wait.
                 Err(_) => true,
@@ -58,7 +60,7 @@ pub(crate) async fn wake_stranded(agenda: &Agenda) -> Result<(), Fault> {
         }
         let pause = node.host.now().saturating_sub(began) * PAUSE_FACTOR;
         if !writes.records.is_empty() {
-            agenda.commit(writes).await?;
+            scheduler.commit(writes).await?;
         }
         node.host.sleep(pause).await;
         next = batch.next;
@@ -67,12 +69,12 @@ pub(crate) async fn wake_stranded(agenda: &Agenda) -> Result<(), Fault> {
 }
 
 /// True if `saga` waits, and its function asks for a new wait or would pause at a recorded one.
-fn is_stranded(agenda: &Agenda, saga: &Instance) -> bool {
+fn is_stranded(scheduler: &Scheduler, saga: &Instance) -> bool {
     if saga.record.state() != SagaState::Waiting || saga.history.outcome.is_some() {
         return false;
     }
-    let build = agenda.node.host.build_id();
-    let Ok(mut function) = Function::start(&agenda.catalog, saga, build) else { return false };
+    let build = scheduler.node.host.build_id();
+    let Ok(mut function) = Function::start(&scheduler.catalog, saga, build) else { return false };
     let is_wait = |step| saga.history.step(step).plan.kind() == StepKind::Event;
     match function.replay(&saga.history).err() {
         Some(block) => block.step.is_some_and(is_wait),

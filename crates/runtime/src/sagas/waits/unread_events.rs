@@ -11,7 +11,7 @@ use crate::base::race::yield_now;
 use crate::sagas::SagaId;
 use crate::sagas::records::event::EventCursor;
 use crate::sagas::records::instance::Instance;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 /// The number of events in one read.
@@ -19,11 +19,12 @@ const PAGE: usize = 1000;
 
 /// The name of a saga with a recorded wait that may need an event of `stream` before `kept`.
 pub(crate) async fn saga_needing(
-    agenda: &Agenda,
+    scheduler: &Scheduler,
     stream: &StreamName,
     kept: KeptFrom,
 ) -> Result<Option<String>, Fault> {
-    let (journal, prefix) = (agenda.journal(), waits_of(stream.as_str()));
+    let journal = scheduler.journal();
+    let prefix = waits_of(stream.as_str());
     let mut waits = RecordScan::new(journal, &prefix, "");
     let mut next = waits.next::<WaitRecord>().await?;
     if next.is_none() {
@@ -35,7 +36,7 @@ pub(crate) async fn saga_needing(
     while let Some(ScannedRecord { name, record, .. }) = next {
         let event = newest
             .iter()
-            .filter(|(name, _)| record.may_await(name, build_of_waits(agenda)))
+            .filter(|(name, _)| record.may_await(name, build_of_waits(scheduler)))
             .map(|(_, event)| *event)
             .max_by_key(|event| event.version);
         if let Some(event) = event
@@ -77,7 +78,8 @@ async fn newest_by_name(
     stream: &StreamName,
     kept: KeptFrom,
 ) -> Result<VecMap<String, EventCursor>, Fault> {
-    let (mut newest, mut after) = (VecMap::new(), Offset::ZERO);
+    let mut newest = VecMap::new();
+    let mut after = Offset::ZERO;
     loop {
         let page = journal.stream_page(stream, after, PAGE).await?;
         for event in page.events.iter().filter(|event| event.meta.version < kept.version) {

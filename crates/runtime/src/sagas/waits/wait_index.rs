@@ -73,7 +73,8 @@ impl WaitIndex {
         let end = events.last().filter(|event| event.boundary() == Some(Boundary::End));
         let newest: VecMap<_, _> =
             events.iter().map(|event| (&*event.name, event.meta.position.offset)).collect();
-        let (mut named, mut reads) = (Vec::new(), 0_usize);
+        let mut named = Vec::new();
+        let mut reads = 0_usize;
         for (names, group) in waits.iter_mut() {
             if end.is_none()
                 && !names.is_empty()
@@ -122,9 +123,11 @@ impl WaitIndex {
         journal: &dyn Journal,
         stream: &StreamName,
     ) -> Result<(Waits, bool), Fault> {
-        let (prefix, mut waits) = (waits_of(stream.as_str()), Waits::new());
+        let prefix = waits_of(stream.as_str());
+        let mut waits = Waits::new();
         let mut page = journal.records(&prefix, &prefix, FEW_RECORDS).await?;
-        let (is_kept, mut listed) = (page.next.is_some(), 0);
+        let is_kept = page.next.is_some();
+        let mut listed = 0;
         loop {
             for (key, _) in &page.records {
                 if let Some((step, saga)) = key.as_str()[prefix.len()..].split_once('/')

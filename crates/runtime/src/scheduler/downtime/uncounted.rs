@@ -15,7 +15,7 @@ use crate::base::context::NodeContext;
 use crate::base::supervisor::WorkKind::Task;
 use crate::command::Commands;
 use crate::command::commit::Writes;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// A shorter downtime is not reported, since the clocks of two machines may differ so much.
 const REPORTED_MIN_MS: u64 = 30_000;
@@ -41,8 +41,9 @@ pub(super) async fn dismiss(commands: &Commands, ms: u64) -> Result<(), Fault> {
 }
 
 /// Shows a finding until the downtime since `reading` is recorded, for a day at most.
-pub(crate) async fn report_if_uncounted(agenda: Arc<Agenda>, reading: LastReading) {
-    let (commands, node) = (&agenda.commands, &agenda.node);
+pub(crate) async fn report_if_uncounted(scheduler: Arc<Scheduler>, reading: LastReading) {
+    let commands = &scheduler.commands;
+    let node = &scheduler.node;
     let downtime_ms = || reading.downtime_ms(commands).filter(|ms| *ms >= REPORTED_MIN_MS);
     if !reading.had_timers || downtime_ms().is_none() {
         return;
@@ -67,7 +68,7 @@ pub(crate) async fn report_if_uncounted(agenda: Arc<Agenda>, reading: LastReadin
             watch.changed().await;
         }
     };
-    let supervised = agenda.supervise((Task, "check of the downtime"), until_counted);
+    let supervised = scheduler.supervise((Task, "check of the downtime"), until_counted);
     let _ = timeout(&*node.host, SHOWN_FOR, supervised).await;
     node.findings.clear(FindingCode::DowntimeNotCounted);
 }

@@ -57,9 +57,12 @@ impl Dispatcher {
 
     /// Runs until the node drains.
     pub(super) async fn run(&self, owner: &Arc<Owner>) {
-        let (agenda, slots) = (&owner.agenda, owner.workers(JobKind::Send).slots(&self.command));
-        let (work, mut turns) = (&slots.work, Tasks::new());
-        let places = agenda.retrying(work, || Place::all(agenda.journal(), &self.command)).await;
+        let scheduler = &owner.scheduler;
+        let slots = owner.workers(JobKind::Send).slots(&self.command);
+        let work = &slots.work;
+        let mut turns = Tasks::new();
+        let places =
+            scheduler.retrying(work, || Place::all(scheduler.journal(), &self.command)).await;
         let Some(places) = places else { return };
         for entry in places {
             self.lanes.lock().start(entry);
@@ -90,7 +93,7 @@ impl Dispatcher {
             self.changed.notified().await;
         }
         let slot = slots.take().await;
-        owner.limited.read_until(owner.agenda.now()).await;
+        owner.limited.read_until(owner.scheduler.now()).await;
         slot
     }
 
@@ -102,12 +105,14 @@ impl Dispatcher {
         entry: Entry,
         slot: Option<Slot>,
     ) -> Result<(), Fault> {
-        let agenda = &owner.agenda;
+        let scheduler = &owner.scheduler;
         if let Some(slot) = slot {
             self.attempt(owner, work, entry, slot).await;
         }
-        if agenda.catalog.is_saga(&self.command) {
-            agenda.retrying(work, || Place::vacated(agenda, &self.command, entry.nonce)).await;
+        if scheduler.catalog.is_saga(&self.command) {
+            scheduler
+                .retrying(work, || Place::vacated(scheduler, &self.command, entry.nonce))
+                .await;
         }
         self.lanes.lock().end(entry);
         self.changed.notify_one();
@@ -122,12 +127,14 @@ impl Dispatcher {
         entry: Entry,
         slot: Slot,
     ) -> Option<()> {
-        let (agenda, workers) = (&owner.agenda, owner.workers(JobKind::Send));
+        let scheduler = &owner.scheduler;
+        let workers = owner.workers(JobKind::Send);
         let time = Time::new(entry.clock, entry.order - self.shift_ms(entry.clock));
         let prefix = JobKind::Send.pointer(time, entry.nonce, "");
-        let read = || agenda.journal().records(prefix.as_str(), prefix.as_str(), 1);
-        let (pointer, _) = agenda.retrying(work, read).await?.records.pop()?;
-        let ((_, job), (turn, handled)) = (parse(pointer.as_str())?, oneshot::channel());
+        let read = || scheduler.journal().records(prefix.as_str(), prefix.as_str(), 1);
+        let (pointer, _) = scheduler.retrying(work, read).await?.records.pop()?;
+        let (_, job) = parse(pointer.as_str())?;
+        let (turn, handled) = oneshot::channel();
         if let Some(mailbox) = workers.open(job, &pointer, work, slot, Some(turn)) {
             owner.spawn_worker(JobKind::Send, mailbox);
         }

@@ -7,7 +7,7 @@ use prost::Message;
 use super::lanes::Entry;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::sends::SendRecord;
 
@@ -34,7 +34,8 @@ impl Place {
 
     /// The entries that stand for the places of `command`.
     pub(super) async fn all(journal: &dyn Journal, command: &str) -> Result<Vec<Entry>, Fault> {
-        let (prefix, mut entries) = (prefix(command), Vec::new());
+        let prefix = prefix(command);
+        let mut entries = Vec::new();
         let mut scan = RecordScan::new(journal, &prefix, "");
         while let Some(ScannedRecord { record, .. }) = scan.next::<Self>().await? {
             entries.push(Entry { lane: record.lane, nonce: record.nonce, ..Entry::default() });
@@ -43,11 +44,16 @@ impl Place {
     }
 
     /// Waits until the saga of a send has ended, and removes its place. Returns at once if the send has begun none.
-    pub(super) async fn vacated(agenda: &Agenda, command: &str, nonce: u64) -> Result<(), Fault> {
-        let (journal, key) = (agenda.journal(), key(command, nonce));
-        if !agenda.node.runs_here() && journal.record(&key).await?.is_none() {
+    pub(super) async fn vacated(
+        scheduler: &Scheduler,
+        command: &str,
+        nonce: u64,
+    ) -> Result<(), Fault> {
+        let journal = scheduler.journal();
+        let key = key(command, nonce);
+        if !scheduler.node.runs_here() && journal.record(&key).await?.is_none() {
             // A follower may not have applied the effect of its worker yet.
-            Box::pin(agenda.node.current_journal()).await?;
+            Box::pin(scheduler.node.current_journal()).await?;
         }
         let Some((_, place)) = read::<Self>(journal, &key).await? else { return Ok(()) };
         let watch = journal.watch_records(&place.saga);
@@ -57,7 +63,7 @@ impl Place {
         }
         let mut writes = Writes::default();
         writes.delete(key);
-        agenda.commit(writes).await.map(drop)
+        scheduler.commit(writes).await.map(drop)
     }
 }
 

@@ -72,7 +72,9 @@ impl Field {
     fn rewrite(&self, item: &str) -> Option<Result<String, String>> {
         let (range, step) = item.split_at(item.find('/').unwrap_or(item.len()));
         let by = step.get(1..).map_or(Some(1), |by| by.parse::<u16>().ok().filter(|by| *by > 0));
-        let (by, min, max) = (u32::from(by?), self.min, self.max);
+        let by = u32::from(by?);
+        let min = self.min;
+        let max = self.max;
         let Some((first, last)) = range.split_once('-') else {
             let first = if range.is_empty() { min } else { self.value(range)? };
             return (!step.is_empty()).then(|| match first {
@@ -88,7 +90,8 @@ impl Field {
         if self.is_weekday() && (last.parse() == Ok(SUNDAY) || last.eq_ignore_ascii_case("SUN")) {
             return None;
         }
-        let (first, last) = (self.value(first)?, self.value(last)?);
+        let first = self.value(first)?;
+        let last = self.value(last)?;
         if self.is_time() && by > 1 {
             // croner takes a list as fixed times when the clocks change, but not a range with a step.
             let end = if first <= last { last } else { last + max + 1 };

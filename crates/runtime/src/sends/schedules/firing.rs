@@ -14,7 +14,7 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{StoredCommand, StoredContext, read};
 use crate::sagas::SagaId;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::restore::RESUMED;
 use crate::scheduler::time::{Clock, Now, Time};
 use crate::sends;
@@ -29,26 +29,32 @@ const MISSED_MAX: usize = 100;
 const AHEAD_MAX_MS: u64 = 3_600_000;
 
 impl CheckedSchedule {
-    pub(super) fn run_boxed<'a>(&'a self, agenda: &'a Agenda) -> BoxFuture<'a, Result<(), Fault>> {
-        Box::pin(self.run(agenda))
+    pub(super) fn run_boxed<'a>(
+        &'a self,
+        scheduler: &'a Scheduler,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(self.run(scheduler))
     }
 
     /// Sends the command at each occurrence, until the journal fails. The send and the record are one effect.
-    async fn run(&self, agenda: &Agenda) -> Result<(), Fault> {
-        let (commands, journal) = (&agenda.commands, agenda.journal());
-        let (key, resumed) = (key(&self.name), journal.watch_records(RESUMED));
-        let (work, mut started) =
-            (commands.node.supervisor.work(WorkKind::Schedule, &self.name), None);
+    async fn run(&self, scheduler: &Scheduler) -> Result<(), Fault> {
+        let commands = &scheduler.commands;
+        let journal = scheduler.journal();
+        let key = key(&self.name);
+        let resumed = journal.watch_records(RESUMED);
+        let work = commands.node.supervisor.work(WorkKind::Schedule, &self.name);
+        let mut started = None;
         let changes = journal.watch_records(key.as_str());
         commands.pauses.report_to(&changes);
-        commands.node.activated(Feature::Agenda).await;
+        commands.node.activated(Feature::Jobs).await;
         loop {
             let (offset, mut record) = ScheduleRecord::read(journal, &key).await?;
-            if agenda.holds(record.incarnation).await? {
+            if scheduler.holds(record.incarnation).await? {
                 resumed.changed().await;
                 continue;
             }
-            let (now, mut writes) = (Now::of(commands), Writes::default());
+            let now = Now::of(commands);
+            let mut writes = Writes::default();
             if !now.is_wall_confirmed {
                 commands.clock.confirm_wall().await;
                 continue;
@@ -75,7 +81,7 @@ impl CheckedSchedule {
                 (record.edited_ms, record.held_ms) = (edited_ms, held_ms);
             } else {
                 let cron = former.as_ref().unwrap_or(&self.cron);
-                let turn = self.wait_for_turn(agenda, &work, &record, cron.after(upto));
+                let turn = self.wait_for_turn(scheduler, &work, &record, cron.after(upto));
                 if unless(changes.changed(), turn).await.transpose()? != Some(true) {
                     continue;
                 }
@@ -83,26 +89,26 @@ impl CheckedSchedule {
                 // All occurrences are one item, since each start has another one.
                 let _attempt = match work.begin(()) {
                     Ok(attempt) => attempt,
-                    Err(crashed) => return self.stop(agenda, &crashed).await,
+                    Err(crashed) => return self.stop(scheduler, &crashed).await,
                 };
-                self.fire(agenda, (cron, until), &mut record, &mut writes)?;
+                self.fire(scheduler, (cron, until), &mut record, &mut writes)?;
             }
             writes.append(record.writes(&key, offset));
-            agenda.commit(writes).await?;
+            scheduler.commit(writes).await?;
             work.advanced();
-            agenda.due_schedules.lock().remove(&self.name);
+            scheduler.due_schedules.lock().remove(&self.name);
         }
     }
 
     /// Waits until an extra occurrence or the `next` one can be sent. False if the time must be checked again.
     async fn wait_for_turn(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         work: &Work,
         record: &ScheduleRecord,
         next: Option<Timestamp>,
     ) -> Result<bool, Fault> {
-        let commands @ Commands { pauses, .. } = &*agenda.commands;
+        let commands @ Commands { pauses, .. } = &*scheduler.commands;
         let now = Now::of(commands);
         // The node of the operator may have a faster clock.
         let extra = record.extra_ms.map(|ms| ms.min(now.wall.as_millis()));
@@ -112,35 +118,39 @@ impl CheckedSchedule {
         let is_awaited = now.has_reached(next) && !pauses.is_paused(Pausable::Sends, self.command);
         work.set_waiting(is_awaited);
         match is_awaited {
-            true => agenda.due_schedules.lock().insert(self.name.clone(), next.ms),
-            false => agenda.due_schedules.lock().remove(&self.name),
+            true => scheduler.due_schedules.lock().insert(self.name.clone(), next.ms),
+            false => scheduler.due_schedules.lock().remove(&self.name),
         };
         if !now.has_reached(next) {
             next.wait(commands).await;
             return Ok(false);
         }
-        self.wait_for_former(agenda, record).await?;
+        self.wait_for_former(scheduler, record).await?;
         commands.clock.confirm_wall().await;
         Ok(true)
     }
 
     /// Stops a schedule until the next start, since making its command ends the process.
-    async fn stop(&self, agenda: &Agenda, why: &Interrupted) -> Result<(), Fault> {
+    async fn stop(&self, scheduler: &Scheduler, why: &Interrupted) -> Result<(), Fault> {
         let name = &self.name;
         let message =
             format!("schedule {name} skips all occurrences: its command cannot be made: {why}");
         tracing::error!(target: LOG_TARGET, schedule = name, %why, "a schedule is stopped");
         let finding = FindingCode::ScheduleSkipped.finding(message).with("schedule", name);
-        agenda.node.findings.raise(finding);
+        scheduler.node.findings.raise(finding);
         pending().await
     }
 
     /// Waits until the former occurrence has run or is a dead letter, and until its saga has ended. A dead letter that
     /// has ended the process holds the schedule, since each occurrence would do so again.
-    async fn wait_for_former(&self, agenda: &Agenda, record: &ScheduleRecord) -> Result<(), Fault> {
-        let journal = agenda.journal();
-        let (saga, send) =
-            (SagaId::new(&record.command, &record.send, None), sends::key(&record.send));
+    async fn wait_for_former(
+        &self,
+        scheduler: &Scheduler,
+        record: &ScheduleRecord,
+    ) -> Result<(), Fault> {
+        let journal = scheduler.journal();
+        let saga = SagaId::new(&record.command, &record.send, None);
+        let send = sends::key(&record.send);
         let watch = journal.watch_records(send.as_str());
         while read::<SendRecord>(journal, &send)
             .await?
@@ -193,13 +203,14 @@ impl CheckedSchedule {
     /// Sends the command of an extra occurrence, or else of the next one.
     fn fire(
         &self,
-        agenda: &Agenda,
+        scheduler: &Scheduler,
         (cron, until): (&Cron, Timestamp),
         record: &mut ScheduleRecord,
         writes: &mut Writes,
     ) -> Result<(), Fault> {
-        let commands = &agenda.commands;
-        let (now, extra) = (Now::of(commands), record.extra_ms.take().map(Timestamp::from_millis));
+        let commands = &scheduler.commands;
+        let now = Now::of(commands);
+        let extra = record.extra_ms.take().map(Timestamp::from_millis);
         let Some(at) = extra.or_else(|| self.advance(commands, (cron, until), record, now)) else {
             return Ok(());
         };

@@ -4,7 +4,7 @@ use serde::Serialize;
 use super::{PREFIX, ScheduleRecord, key};
 use crate::Pausable;
 use crate::command::commit::Writes;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
@@ -23,7 +23,7 @@ pub struct ScheduleStatus {
 }
 
 /// The recorded schedules, for operators.
-pub(crate) struct Schedules<'a>(pub(crate) &'a Agenda);
+pub(crate) struct Schedules<'a>(pub(crate) &'a Scheduler);
 
 impl Schedules<'_> {
     pub(crate) async fn list(&self) -> Result<Vec<ScheduleStatus>, Fault> {
@@ -43,7 +43,8 @@ impl Schedules<'_> {
     }
 
     pub(crate) async fn request_extra(&self, name: &str) -> Result<(), Fault> {
-        let (Agenda { node, commands, .. }, mut conflicts) = (self.0, Conflicts::default());
+        let Scheduler { node, commands, .. } = self.0;
+        let mut conflicts = Conflicts::default();
         loop {
             let journal = node.current_journal().await?;
             let (offset, mut record) = ScheduleRecord::read(journal, &key(name)).await?;

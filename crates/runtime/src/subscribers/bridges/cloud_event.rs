@@ -12,7 +12,8 @@ pub(super) fn envelope(app: &str, name: &str, event: &RecordedEvent) -> BrokerMe
     let meta = &event.meta;
     let (category, key) =
         meta.stream.as_str().split_once('/').unwrap_or((meta.stream.as_str(), ""));
-    let (id, trace) = (event_id(event), meta.trace.map(TraceContext::to_traceparent));
+    let id = event_id(event);
+    let trace = meta.trace.map(TraceContext::to_traceparent);
     let mut message = BrokerMessage::default();
     let mut set = |name: &str, value: &str| {
         // The specification forbids empty attributes.
@@ -41,8 +42,10 @@ pub(super) fn envelope(app: &str, name: &str, event: &RecordedEvent) -> BrokerMe
 /// It excludes the incarnation, so that a restore changes no id. The offset alone is not unique, since a restored
 /// journal reuses the offsets of lost events.
 fn event_id(event: &RecordedEvent) -> String {
-    let (meta, mut hash) = (&event.meta, Xxh3::new());
-    let (offset, command) = (meta.position.offset.0, meta.message_id);
+    let meta = &event.meta;
+    let mut hash = Xxh3::new();
+    let offset = meta.position.offset.0;
+    let command = meta.message_id;
     let numbers =
         [offset, meta.index.into(), meta.at.as_millis(), command.session.0, command.sequence];
     for number in numbers {

@@ -20,7 +20,8 @@ fn failed_messages_round_trip_or_are_rejected() {
         message.body = choices.bytes(100).to_vec().into();
         assert!(context_of(&message).correlation.is_none_or(|text| text.len() <= 256));
 
-        let (attempts, error) = (choices.number() as u32, choices.text(40));
+        let attempts = choices.number() as u32;
+        let error = choices.text(40);
         let retry_from = choices.flip().then(|| choices.number());
         let partition = choices.flip().then(|| PartitionNotice {
             name: choices.text(9),

@@ -11,7 +11,7 @@ use catga_host::BoxFuture;
 
 use super::{EventSet, MapError};
 use crate::base::message_type::MessageType;
-use crate::command::releases::Namesakes;
+use crate::command::releases::NameCollisions;
 use crate::{People, StartFault};
 
 /// Publishes recorded events to a broker, at least once and in order for each stream.
@@ -46,7 +46,7 @@ pub(super) struct EventMapping {
     /// The current and the former names of the event.
     names: &'static [&'static str],
     message: MessageType,
-    declare: fn(&mut Namesakes),
+    declare: fn(&mut NameCollisions),
     pub(super) matches: fn(&RecordedEvent) -> bool,
     pub(super) map: Box<Map>,
 }
@@ -58,7 +58,8 @@ type Mapped = BoxFuture<'static, Result<BrokerMessage, MapError>>;
 impl Outbox {
     /// An outbox without events. The journal stores its cursor under `name`, which no subscriber may have.
     pub fn new(name: &'static str, destination: impl Destination) -> Self {
-        let (destination, app) = (Box::new(destination), "catga".to_owned());
+        let destination = Box::new(destination);
+        let app = "catga".to_owned();
         Self {
             name,
             from: StartFrom::Now,
@@ -103,7 +104,7 @@ impl Outbox {
             name: E::NAME,
             names: E::NAMES,
             message: MessageType::of::<E>(),
-            declare: Namesakes::add_with_stream::<E>,
+            declare: NameCollisions::add_with_stream::<E>,
             matches: RecordedEvent::is::<E>,
             map: Box::new(move |event, message, people| {
                 Ok(Box::pin(map(event.decode()?, message, people.clone())))
@@ -132,8 +133,8 @@ impl Outbox {
         self.mappings.iter().map(|mapping| mapping.message)
     }
 
-    pub(crate) fn declare(&self, namesakes: &mut Namesakes) {
-        self.mappings.iter().for_each(|mapping| (mapping.declare)(namesakes));
+    pub(crate) fn declare(&self, name_collisions: &mut NameCollisions) {
+        self.mappings.iter().for_each(|mapping| (mapping.declare)(name_collisions));
     }
 
     /// Adds the configuration errors to `faults`.

@@ -10,14 +10,16 @@ use crate::{Inbox, Outbox, People};
 
 impl Subscription {
     pub(crate) fn of_outbox(outbox: Outbox, people: People) -> Self {
-        let (name, from, events) = (outbox.name, outbox.from, outbox.event_names());
+        let name = outbox.name;
+        let from = outbox.from;
+        let events = outbox.event_names();
         let target = SubscriptionTarget::Outbox(Box::new(OutboxTarget::new(outbox, people)));
         Self { from, ..Self::of(name, Each::Cluster, events, target) }
     }
 
     pub(crate) fn of_inbox(inbox: Inbox) -> Self {
-        let (name, target) =
-            (inbox.name, SubscriptionTarget::Inbox(Box::new(InboxTarget::new(inbox))));
+        let name = inbox.name;
+        let target = SubscriptionTarget::Inbox(Box::new(InboxTarget::new(inbox)));
         Self { on_failure: OnFailure::Pass, ..Self::of(name, Each::Cluster, &[FAILED], target) }
     }
 }

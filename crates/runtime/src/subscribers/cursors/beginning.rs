@@ -14,7 +14,8 @@ use crate::subscribers::renames::handover::continues_another;
 /// Records a cursor at `now`, unless the subscriber has one or needs none.
 pub(crate) async fn record(owner: &Owner, now: Offset) -> Result<(), Fault> {
     let Owner { subscription, commands, .. } = owner;
-    let (journal, keys) = (&*commands.node.journal, RecordKeys::of(subscription.name));
+    let journal = &*commands.node.journal;
+    let keys = RecordKeys::of(subscription.name);
     if subscription.from != StartFrom::Now
         || subscription.target.inbox().is_some()
         || commands.releases.outdated().is_some()

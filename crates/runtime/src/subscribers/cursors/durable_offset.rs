@@ -60,7 +60,8 @@ pub(crate) async fn ownerless_cursors(
     commands: &Commands,
     own: &[String],
 ) -> Result<Vec<(String, Offset)>, Fault> {
-    let (journal, mut cursors) = (&*commands.node.journal, Vec::new());
+    let journal = &*commands.node.journal;
+    let mut cursors = Vec::new();
     for name in recorded_subscribers(journal).await? {
         if own.contains(&name) || runs_on_balanced_node(commands, &name) {
             continue;

@@ -15,7 +15,8 @@ fn position(choices: &mut Choices<'_>) -> EventPosition {
 }
 
 fn range(choices: &mut Choices<'_>) -> ParkedRange {
-    let (single, last) = (ParkedRange::single(position(choices)), position(choices));
+    let single = ParkedRange::single(position(choices));
+    let last = position(choices);
     if last > single.first { single.extended(last) } else { single }
 }
 

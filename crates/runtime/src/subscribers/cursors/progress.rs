@@ -186,7 +186,8 @@ impl SubscriberProgress {
     /// Replaces the failed event at the position of `event`.
     pub(crate) fn update(&mut self, event: FailedEvent) {
         if let Some(entry) = self.queue.entries.iter().find(|it| it.has_failed(event.position)) {
-            let (stream, parks) = (entry.stream.clone(), entry.parks);
+            let stream = entry.stream.clone();
+            let parks = entry.parks;
             self.change(QueueChange::Failed { stream, parks, event });
         }
     }
@@ -201,7 +202,8 @@ impl SubscriberProgress {
 
     /// Returns the writes that record this state, which then counts as recorded.
     pub(crate) fn take_writes(&mut self, keys: &RecordKeys) -> Writes {
-        let (mut writes, changes) = (Writes::default(), mem::take(&mut self.unrecorded));
+        let mut writes = Writes::default();
+        let changes = mem::take(&mut self.unrecorded);
         let with_changes = self.queue.is_long() || self.queue.has_ranges();
         let mut rewrites =
             mem::take(&mut self.must_rewrite) || (self.allowance.is_some() && !with_changes);
@@ -224,8 +226,9 @@ impl SubscriberProgress {
                 false => writes.put(keys.queue.clone(), value),
             }
         }
-        let (cursor, requests_upto, coverage) =
-            (self.cursor, self.requests_upto, self.coverage.clone());
+        let cursor = self.cursor;
+        let requests_upto = self.requests_upto;
+        let coverage = self.coverage.clone();
         let stored = StoredCursor { cursor, requests_upto, coverage, changes: self.stored_changes };
         writes.put(keys.cursor.clone(), stored.encode());
         writes
@@ -238,7 +241,8 @@ pub(crate) fn read_progress<'a>(
     subscriber: &'a str,
 ) -> BoxFuture<'a, Result<Option<(Offset, SubscriberProgress)>, Fault>> {
     Box::pin(async move {
-        let (keys, mut former) = (RecordKeys::of(subscriber), None);
+        let keys = RecordKeys::of(subscriber);
+        let mut former = None;
         // The owner may rewrite the queue between two reads. It then writes the cursor too.
         'read: while let Some(head) = journal.record(&keys.cursor).await? {
             if former.replace(head.offset) == Some(head.offset) {
@@ -247,7 +251,8 @@ pub(crate) fn read_progress<'a>(
             }
             let StoredCursor { cursor, requests_upto, coverage, changes } =
                 keys.decode_cursor(&head.value)?;
-            let (mut queue, mut allowance) = (DeadLetterQueue::default(), None);
+            let mut queue = DeadLetterQueue::default();
+            let mut allowance = None;
             if let Some(record) = journal.record(&keys.queue).await? {
                 if record.offset > head.offset {
                     continue;

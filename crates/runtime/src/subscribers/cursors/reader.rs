@@ -45,9 +45,11 @@ pub enum Delivered {
 impl EventReader {
     /// The state of an event that it reads; none if the subscriber began later.
     pub fn state(&self, stream: &StreamName, offset: Offset, index: u32) -> Option<Delivered> {
-        let (position, progress) = (EventPosition { offset, index }, &self.progress);
+        let position = EventPosition { offset, index };
+        let progress = &self.progress;
         if let Some(failed) = progress.queue().get(position) {
-            let (attempts, error) = (failed.attempts, failed.last_error.clone());
+            let attempts = failed.attempts;
+            let error = failed.last_error.clone();
             Some(Delivered::Failed { attempts, error, is_dead_letter: !failed.is_deferred })
         } else if progress.queue().contains(stream, position) {
             Some(Delivered::Parked)

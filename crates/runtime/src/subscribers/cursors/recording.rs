@@ -188,8 +188,10 @@ impl<'o> Recorder<'o> {
         let Owner { subscription, commands, work, .. } = self.owner;
         if !failed.is_deferred && next.queue().get(failed.position).is_none_or(|it| it.is_deferred)
         {
-            let (subscriber, position) = (subscription.name, event.meta.position);
-            let (attempts, error) = (failed.attempts, &*failed.last_error);
+            let subscriber = subscription.name;
+            let position = event.meta.position;
+            let attempts = failed.attempts;
+            let error = &*failed.last_error;
             let correlation_id = event.meta.correlation.as_deref();
             tracing::error!(target: LOG_TARGET, subscriber, %position, attempts, error, correlation_id, "delivery gave up: the event is a dead letter");
         }
@@ -211,7 +213,8 @@ impl<'o> Recorder<'o> {
 
     /// Why the queue is full; none if it has room for one more event.
     pub(crate) fn full_reason(&self) -> Option<String> {
-        let (queue, limits) = (self.progress.queue(), &self.owner.commands.node.limits);
+        let queue = self.progress.queue();
+        let limits = &self.owner.commands.node.limits;
         // Further events would form ranges, in which the former release sees only the events of one name.
         if self.past.count() > 0 && queue.parked() >= limits.parked.max(1) {
             let why = "with a `past_name`, only `limits.parked` events can wait behind dead letters; retry or \
@@ -307,7 +310,8 @@ impl<'o> Recorder<'o> {
     fn update_status(&self) {
         *self.owner.subscription.queue.lock() = self.progress.shared_queue();
         let queue = self.progress.queue();
-        let (dead_letters, parked) = (queue.dead_letters(), queue.parked());
+        let dead_letters = queue.dead_letters();
+        let parked = queue.parked();
         let deferred = queue.failed().filter(|event| event.is_deferred);
         let retry_error = queue.failed().rfind(|it| it.is_deferred).map(|it| it.last_error.clone());
         let mut status = self.owner.subscription.status.lock();

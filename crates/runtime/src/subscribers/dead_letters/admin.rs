@@ -115,7 +115,8 @@ impl SubscriberAdmin<'_> {
                 return Ok(Vec::new());
             };
             let is_run = self.subscriptions.is_run(subscriber, self.commands);
-            let (queue, is_outage) = (progress.queue(), progress.queue().is_outage());
+            let queue = progress.queue();
+            let is_outage = progress.queue().is_outage();
             let unhandled = requests_after(journal, subscriber, progress.requests_upto).await?;
             let dead_letters = queue.entries.iter().filter_map(|entry| {
                 let failed = entry.dead_letter.as_ref().filter(|it| !(it.is_deferred && is_run))?;

@@ -54,7 +54,8 @@ impl ParkedRange {
         let owner = recorder.owner;
         // An earlier build has recorded no names.
         let first = self.first.read(owner.journal()).await?;
-        let (mut found, mut after) = (vec![self.first], Cursor::after(self.first).upto);
+        let mut found = vec![self.first];
+        let mut after = Cursor::after(self.first).upto;
         while found.len() == 1 && after < self.last.offset {
             let page = owner.journal().stream_page(stream, after, PAGE).await?;
             let taken = page.events.iter().filter(|it| {
@@ -120,7 +121,8 @@ impl Parked {
     ) -> Result<Self, Fault> {
         let mut kept = Self::default();
         for range in self.iter() {
-            let (mut rest, mut open) = (Some(range), None::<ParkedRange>);
+            let mut rest = Some(range);
+            let mut open = None::<ParkedRange>;
             while let Some(range) = rest {
                 let found;
                 (found, rest) = range.split(recorder, stream).await?;

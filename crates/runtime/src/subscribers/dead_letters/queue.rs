@@ -306,7 +306,8 @@ mod tests {
 
     #[test]
     fn parked_events_are_released_in_order_and_parked_again_after_a_failure() {
-        let (mut queue, a) = (DeadLetterQueue::default(), stream("a"));
+        let mut queue = DeadLetterQueue::default();
+        let a = stream("a");
         queue.fail(&a, true, failed(1));
         assert!(queue.blocks(&a) && !queue.blocks(&stream("b")));
         for offset in [4, 6, 9] {
@@ -326,7 +327,8 @@ mod tests {
 
     #[test]
     fn a_stream_that_does_not_park_can_have_several_dead_letters() {
-        let (mut queue, a) = (DeadLetterQueue::default(), stream("a"));
+        let mut queue = DeadLetterQueue::default();
+        let a = stream("a");
         queue.fail(&a, false, failed(1));
         queue.fail(&a, false, failed(2));
         assert!(!queue.blocks(&a));
@@ -343,8 +345,9 @@ mod tests {
 
     #[test]
     fn an_inherited_dead_letter_parks_the_later_one_of_its_stream() {
-        let (mut former, mut queue, a) =
-            (DeadLetterQueue::default(), DeadLetterQueue::default(), stream("a"));
+        let mut former = DeadLetterQueue::default();
+        let mut queue = DeadLetterQueue::default();
+        let a = stream("a");
         former.fail(&a, true, failed(1));
         former.park(&a, one(2));
         queue.fail(&a, true, failed(5));

@@ -81,7 +81,8 @@ pub(crate) async fn latest_discards(
 impl OwnershipEpoch<'_> {
     /// Handles the new requests, as long as there are dead letters.
     pub(crate) async fn handle_requests(&mut self) -> Result<(), StopReason> {
-        let (journal, name) = (self.owner.journal(), self.owner.subscription.name);
+        let journal = self.owner.journal();
+        let name = self.owner.subscription.name;
         while self.recorder.progress.queue().failed().next().is_some()
             && self.recorder.progress.requests_upto < journal.applied().get()
         {

@@ -50,8 +50,8 @@ type Timed = oneshot::Receiver<(Handled, Duration)>;
 impl Retries {
     /// The next event to attempt, and when it is due.
     pub(crate) fn next(&self, recorder: &Recorder<'_>) -> Option<(Duration, EventPosition)> {
-        let (queue, is_held) =
-            (recorder.progress.queue(), recorder.owner.commands.node.supervisor.is_held());
+        let queue = recorder.progress.queue();
+        let is_held = recorder.owner.commands.node.supervisor.is_held();
         let is_outage = queue.is_outage();
         let due = |event: &FailedEvent| match self.running.get(&event.position) {
             Some((result, _)) => (!result.is_empty()).then_some(Duration::ZERO),
@@ -122,8 +122,10 @@ impl Retries {
         (event, attempt): (&RecordedEvent, u32),
         rerun: Rerun,
     ) -> Result<Option<Handled>, StopReason> {
-        let (host, position) = (owner.host(), EventPosition::of(event));
-        let (running, started) = (self.running.remove(&position), host.now());
+        let host = owner.host();
+        let position = EventPosition::of(event);
+        let running = self.running.remove(&position);
+        let started = host.now();
         if rerun.since.is_some_and(|since| started >= since + IN_LINE) {
             self.running.insert(position, self.spawn(owner, event, attempt, rerun));
             return Ok(None);
@@ -160,8 +162,11 @@ impl Retries {
         attempt: u32,
         rerun: Rerun,
     ) -> (Timed, AbortOnDrop) {
-        let (host, (sender, result)) = (owner.host(), oneshot::channel());
-        let (owner, event, finished) = (owner.clone(), event.clone(), self.finished.clone());
+        let host = owner.host();
+        let (sender, result) = oneshot::channel();
+        let owner = owner.clone();
+        let event = event.clone();
+        let finished = self.finished.clone();
         let run = async move {
             let started = owner.host().now();
             let handled = handle(&owner, &event, attempt, rerun).await;

@@ -30,7 +30,8 @@ impl Subscription {
         }
         if self.is_paused_by_operator(commands) {
             // The interruption ends this wait.
-            let (error, wait) = ("an operator has paused it".to_owned(), Duration::from_secs(1));
+            let error = "an operator has paused it".to_owned();
+            let wait = Duration::from_secs(1);
             return Err(DeliveryError::Postponed { error, wait, has_called: false });
         }
         let tracer = commands.node.tracer.as_deref().filter(|tracer| tracer.is_exporting());

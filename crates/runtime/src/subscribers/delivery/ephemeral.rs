@@ -31,7 +31,8 @@ impl<T: Subscriber> TimeLimited<T> {
 
     #[cold]
     fn timed_out(&self) -> SubscriberError {
-        let (name, limit) = (T::NAME, self.limit);
+        let name = T::NAME;
+        let limit = self.limit;
         SubscriberError::new(format_args!("`{name}` timed out after {limit:?} (`attempt_timeout`)"))
     }
 }

@@ -52,7 +52,8 @@ impl<'o> OwnershipEpoch<'o> {
         follows_fault: bool,
         settled: &Watermark,
     ) -> StopReason {
-        let (subscriber, commands) = (owner.subscription.name, &owner.commands);
+        let subscriber = owner.subscription.name;
+        let commands = &owner.commands;
         owner.work.set_waiting(true);
         let recorder = match Recorder::acquire(owner, now).await {
             Ok(recorder) => recorder,
@@ -185,7 +186,8 @@ impl<'o> OwnershipEpoch<'o> {
     /// Serves the queue until `pause` ends, since its events are before the one that cannot be read.
     async fn paused(&mut self, mut pause: BoxFuture<'_, bool>) -> Result<bool, StopReason> {
         self.recorder.flush().await?;
-        let (owner, mut seen) = (self.owner, Offset::ZERO);
+        let owner = self.owner;
+        let mut seen = Offset::ZERO;
         while self.recorder.progress.queue().failed().next().is_some() {
             let due = self.retries.next(&self.recorder).map(|(at, _)| at);
             let woken = woken(owner, (seen, self.wakes), due, self.retries.finished());
@@ -206,8 +208,10 @@ impl<'o> OwnershipEpoch<'o> {
     /// Delivers the next events, or waits for them.
     async fn deliver_page(&mut self) -> Result<(), StopReason> {
         let owner @ Owner { subscription, commands, .. } = self.owner;
-        let (journal, target) = (&*commands.node.journal, &subscription.target);
-        let (cursor, mut limit) = (self.recorder.progress.cursor, PAGE);
+        let journal = &*commands.node.journal;
+        let target = &subscription.target;
+        let cursor = self.recorder.progress.cursor;
+        let mut limit = PAGE;
         if let Some(publishing) = &mut self.publishing {
             if !Box::pin(publishing.connect_early()).await? {
                 return Ok(());
@@ -313,8 +317,8 @@ impl<'o> OwnershipEpoch<'o> {
             && let Some(event) = Box::pin(probe.position.read(&*commands.node.journal)).await?
         {
             self.retries.forget(probe.position);
-            let (why, next) =
-                ((probe.attempts + 1, &*probe.last_error), self.recorder.progress.clone());
+            let why = (probe.attempts + 1, &*probe.last_error);
+            let next = self.recorder.progress.clone();
             Box::pin(self.recorder.dead_letter(&event, why, next)).await?;
         }
         match woken {

@@ -127,7 +127,8 @@ impl Subscription {
 
     /// Awaits `wait`, after which a dependency may be available. True if an operator skips the event instead.
     pub(crate) async fn postpone(&self, attempts: u32, error: &str, wait: impl Future) -> bool {
-        let (error, skippable) = (error.to_string(), Skippable::new(&self.skip, Skip::Possible));
+        let error = error.to_string();
+        let skippable = Skippable::new(&self.skip, Skip::Possible);
         tracing::debug!(target: LOG_TARGET, subscriber = self.name, error, "delivery postponed");
         self.status.lock().state = SubscriberState::Retrying { attempts, error };
         unless(self.resumed.notified(), wait).await;

@@ -38,7 +38,8 @@ impl OwnershipEpoch<'_> {
         passed: ProcessedRange,
         mut failures: Option<u32>,
     ) -> Result<(), StopReason> {
-        let (stream, Recorder { progress, past, .. }) = (&event.meta.stream, &mut self.recorder);
+        let stream = &event.meta.stream;
+        let Recorder { progress, past, .. } = &mut self.recorder;
         if progress.queue().blocks(stream) {
             // Under a past name, a later event may have failed because it has overtaken this one.
             if past.count() > 0
@@ -117,8 +118,11 @@ impl OwnershipEpoch<'_> {
         failures: Option<u32>,
     ) -> Result<Option<String>, StopReason> {
         let owner @ Owner { subscription, commands, .. } = self.owner;
-        let (host, attempts_max) = (&commands.node.host, commands.node.limits.delivery_attempts);
-        let (mut attempts, mut was_postponed, started) = (failures.unwrap_or(0), false, host.now());
+        let host = &commands.node.host;
+        let attempts_max = commands.node.limits.delivery_attempts;
+        let mut attempts = failures.unwrap_or(0);
+        let mut was_postponed = false;
+        let started = host.now();
         let (error, is_transient) = loop {
             match self.attempt(event, attempts + 1, &next).await? {
                 DeliveryOutcome::Delivered => {
@@ -181,7 +185,8 @@ impl OwnershipEpoch<'_> {
         let attempt = before.attempts.saturating_add(1);
         let failed_ms = before.at.as_millis();
         let waited = || {
-            let (name, now_ms) = (owner.subscription.name, owner.host().wall_ms());
+            let name = owner.subscription.name;
+            let now_ms = owner.host().wall_ms();
             let unpaused = commands.pauses.unpaused_for(Pausable::Subscriber, name, now_ms);
             Duration::from_millis(now_ms.saturating_sub(failed_ms)).min(unpaused)
         };

@@ -71,7 +71,8 @@ impl OwnershipEpoch<'_> {
         } else if let SubscriptionTarget::Inbox(it) = &subscription.target {
             return Box::pin(retry_failed_message(recorder, it, event, next.clone())).await;
         }
-        let (mut rerun, is_outage) = (Rerun::default(), recorder.progress.queue().is_outage());
+        let mut rerun = Rerun::default();
+        let is_outage = recorder.progress.queue().is_outage();
         // An event that has failed before has had its rerun in line.
         let began = (attempt > 1).then(|| commands.node.host.now());
         loop {
@@ -195,7 +196,8 @@ async fn handle_with_tx(
         records.extend(Indexes::records_for(&staged.indexes));
     }
     let context = &event.meta.context();
-    let (has_events, mut cause) = (!staged.events.is_empty(), None);
+    let has_events = !staged.events.is_empty();
+    let mut cause = None;
     if has_events || !staged.sends.is_empty() {
         let delivered = &event.into();
         let found = Cause::of_delivery(owner.journal(), subscription.name, delivered).await;
@@ -203,11 +205,13 @@ async fn handle_with_tx(
     }
     if !staged.sends.is_empty() {
         // Wait instead of failing: a rolling upgrade must not cause dead letters.
-        owner.activated(Feature::Agenda).await.map_err(Unhandled::Stopped)?;
+        owner.activated(Feature::Jobs).await.map_err(Unhandled::Stopped)?;
         let meta = &event.meta;
         let origin = format!("{name}/{}/{}/{}", meta.stream, meta.version, meta.at);
         let replaced = check_replaced(&commands.node, context, &staged.sends, None, false).await;
-        let (id, cause, replaced) = (meta.message_id, cause.as_ref(), Some(&replaced));
+        let id = meta.message_id;
+        let cause = cause.as_ref();
+        let replaced = Some(&replaced);
         let sender = SendOrigin { context, origin, id, is_job: false, cause, replaced };
         records.extend(commands.send_writes(&staged.sends, &sender)?.records);
     }

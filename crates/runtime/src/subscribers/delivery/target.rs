@@ -136,7 +136,8 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
             .map_err(|error| DeliveryError::Unreadable(error.to_string()))?;
         Ok(Box::pin(async move {
             let scope = H::Scope::argument(tx).expect("a subscriber that takes a `Tx` gets one");
-            let (subscriber, layers) = (&self.subscriber, &*self.layers);
+            let subscriber = &self.subscriber;
+            let layers = &*self.layers;
             deliver_recorded(subscriber, layers, &event, delivery, context, scope).await
         }))
     }

@@ -193,7 +193,8 @@ impl Window {
                 slot.state = State::Barred;
                 continue;
             }
-            let ((sender, result), finished) = (oneshot::channel(), epoch.retries.finished.clone());
+            let (sender, result) = oneshot::channel();
+            let finished = epoch.retries.finished.clone();
             let attempts = first_attempts(owner.clone(), slot.event.clone());
             let run = attempts.map(move |attempted| {
                 let _ = sender.send(Box::new(attempted));
@@ -224,7 +225,8 @@ impl Window {
         self.read_upto = page.upto;
         for event in page.events.into_iter().filter(|it| epoch.recorder.is_due(it)) {
             let before = self.slots.iter().rfind(|it| it.event.meta.stream == event.meta.stream);
-            let (is_first, is_ready) = (before.is_none(), before.is_none_or(Slot::lets_next_begin));
+            let is_first = before.is_none();
+            let is_ready = before.is_none_or(Slot::lets_next_begin);
             let state = if is_ready { State::Ready } else { State::Waiting };
             self.slots.push_back(Slot { event, is_first, state });
         }
@@ -246,7 +248,8 @@ impl Window {
         index: usize,
         epoch: &mut OwnershipEpoch<'_>,
     ) -> Result<(), StopReason> {
-        let (gap, mut failures) = (self.gap_around(index), None);
+        let gap = self.gap_around(index);
+        let mut failures = None;
         let slot = &mut self.slots[index];
         if let State::Ended(mut it) = mem::replace(&mut slot.state, State::Barred) {
             if let Err(Unhandled::Failed(DeliveryError::Postponed { wait, .. })) = &mut it.handled {
@@ -308,13 +311,16 @@ impl Slot {
 
 /// Attempts `event` until it has succeeded, or the owner must decide about it.
 async fn first_attempts(owner: Owner, event: RecordedEvent) -> Attempted {
-    let (mut counted, started) = (0, owner.host().now());
-    let (concurrency, at) = (owner.subscription.concurrency.as_ref(), EventPosition::of(&event));
+    let mut counted = 0;
+    let started = owner.host().now();
+    let concurrency = owner.subscription.concurrency.as_ref();
+    let at = EventPosition::of(&event);
     if concurrency.is_some_and(|it| it.unrecorded.lock().contains(&at)) {
         return Attempted { handled: Ok(None), failures: 0, began: started, ended: started };
     }
     loop {
-        let (failures, began) = (counted, owner.host().now());
+        let failures = counted;
+        let began = owner.host().now();
         let handled = handle(&owner, &event, failures + 1, Rerun::default()).await;
         if let Err(Unhandled::Failed(DeliveryError::Failed(error))) = &handled
             && let Some(wait) = in_line_wait(&owner, error, &mut counted, started)

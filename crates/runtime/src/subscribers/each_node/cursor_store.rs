@@ -80,7 +80,8 @@ impl CursorStore {
     pub(super) async fn remember(&self, key: CursorKey, began: Offset) -> Result<(), WriteError> {
         if self.began(key)?.is_none() {
             self.known.create_dir().await?;
-            let (path, content) = (self.known.path(key.subscriber), key.incarnation.to_le_bytes());
+            let path = self.known.path(key.subscriber);
+            let content = key.incarnation.to_le_bytes();
             write_whole(&*self.known.files, &path, FileKind::Cursor, began.0, &content).await?;
         }
         Ok(())
@@ -112,7 +113,8 @@ impl CursorStore {
         names: &FormerNames,
     ) -> Result<(), WriteError> {
         self.former.create_dir().await?;
-        let (path, names) = (self.former.path(key.subscriber), names.encode_to_vec());
+        let path = self.former.path(key.subscriber);
+        let names = names.encode_to_vec();
         write_whole(&*self.former.files, &path, FileKind::Cursor, key.incarnation, &names).await?;
         Ok(())
     }
@@ -137,7 +139,8 @@ impl CursorStore {
         stamp: Option<u64>,
     ) -> Result<CursorFile, WriteError> {
         self.cursors.create_dir().await?;
-        let (path, record) = (self.path(key), encode(cursor, stamp, key));
+        let path = self.path(key);
+        let record = encode(cursor, stamp, key);
         let slots = SlotFile::create(&*self.cursors.files, &path, FileKind::Cursor, &record);
         Ok(CursorFile { key, slots: slots.await?, stamp })
     }

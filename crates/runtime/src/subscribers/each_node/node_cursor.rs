@@ -66,8 +66,11 @@ impl NodeCursor {
         beginning: Cursor,
         moved: Arc<Notify>,
     ) -> Result<Self, SegmentError> {
-        let (subscriber, offset) = (key.subscriber, beginning.upto);
-        let (mut error, mut state, mut is_new) = (None, FileState::default(), true);
+        let subscriber = key.subscriber;
+        let offset = beginning.upto;
+        let mut error = None;
+        let mut state = FileState::default();
+        let mut is_new = true;
         let cursor = match store.open(key).await {
             Ok(Some((file, cursor))) if !has_history(&*journal, cursor.upto, file.stamp).await => {
                 let why = "the journal has lost effects that were delivered, so the cursor would skip others";
@@ -114,7 +117,8 @@ impl NodeCursor {
             former_names: store.former_names(subscriber, key.incarnation)?,
         };
         let began = cursor.filter(|_| is_new).unwrap_or_default().upto;
-        let (current, file) = (Mutex::new(current), AsyncMutex::new(state));
+        let current = Mutex::new(current);
+        let file = AsyncMutex::new(state);
         let this = Self { store, journal, key, is_new, current, file, moved };
         if this.save(true).await
             && let Err(error) = this.store.remember(key, began).await

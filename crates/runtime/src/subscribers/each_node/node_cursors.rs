@@ -40,11 +40,15 @@ impl NodeCursors {
     ) -> Result<Self, Fault> {
         let failure = Arc::new(Mutex::new(None));
         let moved = Arc::<Notify>::default();
-        let (mut opening, mut all) = (Vec::new(), Vec::new());
+        let mut opening = Vec::new();
+        let mut all = Vec::new();
         for subscription in subscriptions {
-            let (subscription, store, moved) = (subscription.clone(), store.clone(), moved.clone());
+            let subscription = subscription.clone();
+            let store = store.clone();
+            let moved = moved.clone();
             let open = {
-                let (subscription, journal) = (subscription.clone(), journal.clone());
+                let subscription = subscription.clone();
+                let journal = journal.clone();
                 let failure = failure.clone();
                 async move {
                     match subscription.open_cursors(&store, (&journal, now), &moved).await {
@@ -128,11 +132,14 @@ impl Subscription {
         (journal, now): (&Arc<dyn Journal>, Offset),
         moved: &Arc<Notify>,
     ) -> Result<Vec<Arc<NodeCursor>>, SegmentError> {
-        let (mut cursors, beginning) = (Vec::new(), self.beginning(now));
+        let mut cursors = Vec::new();
+        let beginning = self.beginning(now);
         for subscriber in self.cursor_names() {
             let key = CursorKey { subscriber, incarnation: journal.incarnation() };
             if subscriber == self.name || !matches!(store.open(key).await, Ok(None)) {
-                let (store, journal, moved) = (store.clone(), journal.clone(), moved.clone());
+                let store = store.clone();
+                let journal = journal.clone();
+                let moved = moved.clone();
                 let cursor = NodeCursor::open(store, journal, key, beginning, moved).await?;
                 cursors.push(Arc::new(cursor));
             }

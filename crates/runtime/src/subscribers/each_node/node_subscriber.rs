@@ -35,7 +35,8 @@ impl<'a> NodeSubscriber<'a> {
 
     async fn deliver_until_stopped(&self, now: Offset) -> Result<Infallible, Stopped> {
         let Self { subscription, commands, work } = self;
-        let (host, journal) = (&*commands.node.host, &*commands.node.journal);
+        let host = &*commands.node.host;
+        let journal = &*commands.node.journal;
         let stored = subscription.node_cursors();
         let mut cursor = self.first_cursor(now).await?;
         let filter = Filter::Names(subscription.events);
@@ -123,7 +124,8 @@ impl<'a> NodeSubscriber<'a> {
     /// resumed or the event is skipped.
     async fn deliver_or_pause(&self, event: &RecordedEvent) -> Result<(), Stopped> {
         let Self { subscription, commands, work } = self;
-        let (host, attempts) = (&*commands.node.host, commands.node.limits.delivery_attempts);
+        let host = &*commands.node.host;
+        let attempts = commands.node.limits.delivery_attempts;
         let past_name = subscription.past_name_of(event);
         let stored = subscription.node_cursor_of(past_name);
         if stored.is_some_and(|it| it.get().is_ok_and(|it| it.is_past(EventPosition::of(event)))) {

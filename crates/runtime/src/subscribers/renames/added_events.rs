@@ -46,8 +46,10 @@ pub(crate) async fn watch(
     node: &NodeContext,
     now: Offset,
 ) -> Infallible {
-    let (keys, names) = (RecordKeys::of(subscription.name), EventNames::default());
-    let (checked, passed) = (Cursor::at(now), VecMap::new());
+    let keys = RecordKeys::of(subscription.name);
+    let names = EventNames::default();
+    let checked = Cursor::at(now);
+    let passed = VecMap::new();
     let mut watcher = Watcher { subscription, node, keys, names, checked, passed };
     loop {
         // Each write of the names is one of the cursor too.
@@ -75,7 +77,8 @@ impl Watcher<'_> {
     }
 
     async fn check(&mut self) -> Result<(), Fault> {
-        let (journal, subscriber) = (&*self.node.journal, self.subscription.name);
+        let journal = &*self.node.journal;
+        let subscriber = self.subscription.name;
         // In this order, so that no move of the cursor counts for an earlier owner.
         let Some(record) = journal.record(&self.keys.cursor).await? else { return Ok(()) };
         let names = EventNames::read(journal, subscriber).await?;
@@ -93,11 +96,13 @@ impl Watcher<'_> {
 
     /// Notes the events that the owner has passed over on its way to `cursor`.
     async fn scan(&mut self, cursor: Cursor) -> Result<(), Fault> {
-        let (journal, filter) = (&*self.node.journal, Filter::Names(self.subscription.events));
+        let journal = &*self.node.journal;
+        let filter = Filter::Names(self.subscription.events);
         while self.checked < cursor && self.checked.upto < journal.applied().get() {
             let page = journal.page(self.checked.upto, &filter, PAGE).await?;
             for event in page.events.iter().filter(|it| !self.names.includes(it)) {
-                let (at, position) = (EventPosition::of(event), event.meta.position);
+                let at = EventPosition::of(event);
+                let position = event.meta.position;
                 if cursor.is_past(at)
                     && !self.checked.is_past(at)
                     && !self.has_past_name(&event.name)

@@ -47,7 +47,8 @@ impl FormerNames {
 
     /// Gives `name` to the events in this range that have none yet.
     pub(crate) fn add(&mut self, name: &str, ProcessedRange { after, end }: ProcessedRange) {
-        let (name, after) = (name.to_owned(), after.0);
+        let name = name.to_owned();
+        let after = after.0;
         self.ranges.push(NamedRange { name, after, upto: end.upto.0, done: end.done });
     }
 

@@ -70,7 +70,8 @@ impl SubscriberAdmin<'_> {
                 self.commands.pauses.check_unpaused(Pausable::Subscriber, name)?;
             }
             // The one cursor would count for the events of all methods.
-            let (names, methods) = (EventNames::read(journal, name).await?, subscription.methods());
+            let names = EventNames::read(journal, name).await?;
+            let methods = subscription.methods();
             if methods.iter().any(|it| {
                 it.past_name.is_some() || (methods.len() > 1 && !names.takes_any(it.events))
             }) {
@@ -146,7 +147,8 @@ async fn check_events(
     former: &Inheritance,
     successor: &Subscription,
 ) -> Result<(), Fault> {
-    let (name, Subscription { name: successor, events, .. }) = (&former.name, successor);
+    let name = &former.name;
+    let Subscription { name: successor, events, .. } = successor;
     if let Some(other) =
         former.progress.queue().failed().find(|it| !events.contains(&&*it.event_name))
     {
@@ -229,7 +231,8 @@ async fn find_predecessor(
 /// Takes over the subscriber that was handed over to that of `recorder`, and takes back what that has handed over.
 pub(crate) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopReason> {
     let owner @ Owner { subscription, commands, .. } = recorder.owner;
-    let (keys, is_new) = (RecordKeys::of(subscription.name), recorder.progress.is_at_beginning());
+    let keys = RecordKeys::of(subscription.name);
+    let is_new = recorder.progress.is_at_beginning();
     for (link, follows) in [(keys.successor, is_new), (keys.predecessor, false)] {
         take_linked(recorder, link, follows).await?;
     }
@@ -258,8 +261,10 @@ async fn take_linked(
     let Owner { subscription, commands, .. } = recorder.owner;
     let journal = &*commands.node.journal;
     let Some(request) = journal.record(&key).await? else { return Ok(()) };
-    let (mut next, mut writes) = (recorder.progress.clone(), Writes::default());
-    let (subscriber, is_new) = (subscription.name, next.is_at_beginning());
+    let mut next = recorder.progress.clone();
+    let mut writes = Writes::default();
+    let subscriber = subscription.name;
+    let is_new = next.is_at_beginning();
     match find_predecessor(journal, (subscriber, &key), follows).await {
         Ok(Some(Predecessor::Removed { at })) => {
             if next.cursor.upto < at {
@@ -326,7 +331,8 @@ async fn removal(
     subscriber: &str,
     cursor_at: Offset,
 ) -> Result<Writes, Fault> {
-    let (keys, mut writes) = (RecordKeys::of(subscriber), Writes::default());
+    let keys = RecordKeys::of(subscriber);
+    let mut writes = Writes::default();
     let cursor =
         journal.record(&keys.cursor).await?.and_then(|it| keys.decode_cursor(&it.value).ok());
     (0..cursor.map_or(0, |it| it.changes)).for_each(|number| writes.delete(keys.changes(number)));

@@ -45,7 +45,8 @@ impl Inheritance {
         let Some(since) = EventNames::recorded_at(journal, successor).await? else {
             return Ok(None);
         };
-        let (after, until) = (self.progress.cursor.upto, self.ran_until(journal, since));
+        let after = self.progress.cursor.upto;
+        let until = self.ran_until(journal, since);
         let is_passed_over = |event: &RecordedEvent| {
             let position = EventPosition::of(event);
             let is_owed = position.offset <= until
@@ -80,7 +81,8 @@ impl Inheritance {
         next: &mut SubscriberProgress,
     ) -> Result<Writes, StopReason> {
         let owner @ Owner { subscription, commands, .. } = recorder.owner;
-        let (journal, successor) = (&*commands.node.journal, subscription.name);
+        let journal = &*commands.node.journal;
+        let successor = subscription.name;
         let since = EventNames::recorded_at(journal, successor).await?.unwrap_or_default();
         let names = EventNames::read(journal, &self.name).await?;
         recorder.names.inherit(&names, self.ran_until(journal, since));
@@ -108,8 +110,9 @@ impl Inheritance {
     /// The failed events of the successor keep its name. What the predecessor may have attempted keeps that one's.
     async fn former_names(&self, recorder: &Recorder<'_>) -> Result<FormerNames, Fault> {
         let Owner { subscription, commands, .. } = recorder.owner;
-        let (journal, successor, own) =
-            (&*commands.node.journal, subscription.name, &recorder.progress);
+        let journal = &*commands.node.journal;
+        let successor = subscription.name;
+        let own = &recorder.progress;
         let mut names = FormerNames::read(journal, successor).await?;
         for end in own.queue().failed().map(|it| Cursor::after(it.position)) {
             names.add(successor, ProcessedRange { after: end.upto, end });

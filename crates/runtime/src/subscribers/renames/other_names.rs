@@ -61,7 +61,8 @@ pub(crate) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason
 /// True if `other` may be the subscriber of `recorder`, and has processed an event that this one would get.
 async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Fault> {
     let Owner { subscription, commands, .. } = recorder.owner;
-    let (journal, own) = (&*commands.node.journal, &recorder.progress);
+    let journal = &*commands.node.journal;
+    let own = &recorder.progress;
     if recorder.names.is_distinct_from(other) {
         return Ok(false);
     }
@@ -105,9 +106,10 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
             let position = EventPosition::of(event);
             own.is_due(position) && range.contains(position) && names.includes(event)
         };
-        let (after, upto) = (range.after.max(own.cursor.upto), range.end.upto.next());
-        let (searched, filter) =
-            ((after, upto.min(journal.applied().get())), Filter::Names(subscription.events));
+        let after = range.after.max(own.cursor.upto);
+        let upto = range.end.upto.next();
+        let searched = (after, upto.min(journal.applied().get()));
+        let filter = Filter::Names(subscription.events);
         if find_event(journal, searched, (&filter, PAGE), &is_repeated).await?.0.is_some() {
             return Ok(true);
         }

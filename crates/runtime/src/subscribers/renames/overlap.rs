@@ -27,7 +27,8 @@ impl Overlap {
         if !names.may_be_renamed(own, (other, &EventNames::read(journal, other).await?)) {
             return Ok(None);
         }
-        let (ours, theirs) = (cursor(journal, own).await?, cursor(journal, other).await?);
+        let ours = cursor(journal, own).await?;
+        let theirs = cursor(journal, other).await?;
         let began = ours.coverage.began.max(theirs.coverage.began).unwrap_or_default();
         let overlaps =
             [ours, theirs].iter().all(|it| (it.cursor.upto, it.cursor.done) > (began, 0));

@@ -46,8 +46,8 @@ pub(crate) struct ForeignCursors {
 
 impl SubscriberAdmin<'_> {
     pub(crate) async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
-        let (journal, subscriptions) =
-            (self.commands.node.current_journal().await?, self.subscriptions);
+        let journal = self.commands.node.current_journal().await?;
+        let subscriptions = self.subscriptions;
         let is_run = |name: &str| {
             subscriptions.is_run(name, self.commands)
                 || subscriptions.recorded_names().any(|it| it == name)
@@ -174,7 +174,8 @@ async fn read_others(
     known: &(dyn Fn(&str) -> bool + Sync),
 ) -> Result<Vec<OwnerlessSubscriber>, Fault> {
     // A journal without journal time reads no ranges of records.
-    let (mut others, mut next) = (Vec::new(), journal.time_ms().map(|_| PREFIX.to_owned()));
+    let mut others = Vec::new();
+    let mut next = journal.time_ms().map(|_| PREFIX.to_owned());
     while let Some(from) = next {
         let page = journal.records(PREFIX, &from, PAGE).await?;
         for (key, _) in page.records {
@@ -182,7 +183,8 @@ async fn read_others(
                 continue;
             };
             let queue = read_queue(journal, &name).await.ok().flatten().unwrap_or_default();
-            let (dead_letters, parked) = (queue.failed().count(), queue.parked());
+            let dead_letters = queue.failed().count();
+            let parked = queue.parked();
             others.push(OwnerlessSubscriber { name, each: Each::Cluster, dead_letters, parked });
         }
         next = page.next;

@@ -40,9 +40,10 @@ impl OwnerlessFiles {
         name: &str,
         successor: Option<Arc<Subscription>>,
     ) -> Result<(), Fault> {
-        let (files, name) = (self.clone(), name.to_owned());
-        let (incarnation, (sender, removed)) =
-            (commands.node.journal.incarnation(), oneshot::channel());
+        let files = self.clone();
+        let name = name.to_owned();
+        let incarnation = commands.node.journal.incarnation();
+        let (sender, removed) = oneshot::channel();
         let remove = async move {
             let removed = files.remove_blocking(&name, incarnation, successor.as_deref()).await;
             let _ = sender.send(removed);

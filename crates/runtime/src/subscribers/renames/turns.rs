@@ -20,7 +20,8 @@ pub(crate) async fn take(
     recorded: &[String],
 ) -> Result<(), StopReason> {
     let Owner { subscription, commands, former_names, .. } = recorder.owner;
-    let (journal, name) = (&*commands.node.journal, subscription.name);
+    let journal = &*commands.node.journal;
+    let name = subscription.name;
     let siblings = subscription.siblings();
     for other in recorded.iter().filter(|it| *it != name && !siblings.contains(it)) {
         if commands.releases.outdated().is_none()
@@ -40,7 +41,9 @@ pub(super) async fn attempted_until(
     (other, progress): (&str, &SubscriberProgress),
 ) -> Result<Option<Offset>, Fault> {
     let Owner { subscription, commands, .. } = recorder.owner;
-    let (journal, name, own) = (&*commands.node.journal, subscription.name, &recorder.progress);
+    let journal = &*commands.node.journal;
+    let name = subscription.name;
+    let own = &recorder.progress;
     if !is_rival(recorder.owner, other).await? {
         return Ok(None);
     }

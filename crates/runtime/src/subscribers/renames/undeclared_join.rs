@@ -49,7 +49,8 @@ async fn differs(
     other: &str,
 ) -> Result<bool, Fault> {
     let owner @ Owner { subscription, commands, .. } = recorder.owner;
-    let (journal, own) = (owner.journal(), &recorder.progress);
+    let journal = owner.journal();
+    let own = &recorder.progress;
     let names = EventNames::read(journal, other).await?;
     let is_gained = |it: &str| names.takes(it) && recorder.names.takes(it) && !stored.takes(it);
     let balance = commands.balancer.balance.as_ref();

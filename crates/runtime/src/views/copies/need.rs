@@ -46,7 +46,8 @@ impl<'a> Need<'a> {
 
     /// Checks the copy in `dir`, within the data directory. A restore point must lead from its journal to this one.
     pub(super) async fn check_restored(&self, dir: &Path) -> Result<(), CopyError> {
-        let (copy, journal) = (self.inspect(dir).await?, &*self.node.journal);
+        let copy = self.inspect(dir).await?;
+        let journal = &*self.node.journal;
         let point = RestorePoint::read(&*self.node.host.files(), dir.parent().unwrap_or(dir));
         let point = point.map_err(|error| CopyError::Unavailable(error.to_string()))?;
         let lineage = Lineage::read(journal).await;
@@ -64,10 +65,12 @@ impl<'a> Need<'a> {
 
     /// Writes the best copy that a member can give into `dir`.
     pub(super) async fn fetch(&self, dir: &Path, wait_until: Duration) -> Result<(), CopyError> {
-        let (node, view) = (self.node, &*self.view);
+        let node = self.node;
+        let view = &*self.view;
         // Not at each start of a view that is known to be incomplete.
         let wait_until = if lacks(self.own.as_ref()) { Duration::ZERO } else { wait_until };
-        let (mut answered, mut offers) = (vec![node.name.clone()], Vec::new());
+        let mut answered = vec![node.name.clone()];
+        let mut offers = Vec::new();
         let mut errors = Vec::new();
         loop {
             let mut silent = Vec::new();
@@ -121,13 +124,15 @@ impl<'a> Need<'a> {
     }
 
     async fn inspect(&self, dir: &Path) -> Result<Contents, CopyError> {
-        let (view, dir) = (self.view.clone(), dir.to_owned());
+        let view = self.view.clone();
+        let dir = dir.to_owned();
         on_thread(&*self.node.host, Box::pin(async move { view.inspect(&dir).await })).await
     }
 
     /// Fails unless `copy` is better than what this node has.
     async fn grade(&self, copy: &Contents) -> Result<Grade, CopyError> {
-        let (node, provenance) = (self.node, self.view.provenance());
+        let node = self.node;
+        let provenance = self.view.provenance();
         let Some(proof) = copy.proof.as_ref().filter(|_| copy.offset > Offset::ZERO) else {
             return Err(unusable("it has stored nothing yet"));
         };

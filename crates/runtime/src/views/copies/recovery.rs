@@ -52,11 +52,14 @@ impl Recovery {
         (tables, backend): (&[Arc<TableState>], Option<&Arc<dyn TableBackend>>),
     ) -> Self {
         let of_projection = |projector: &Projector| {
-            let (node, projector) = (node.clone(), projector.clone());
+            let node = node.clone();
+            let projector = projector.clone();
             Some(Arc::new(ProjectionFiles { node, projector, store: store?.clone() }))
         };
         let of_table = |table: &Arc<TableState>| {
-            let (node, table, backend) = (node.clone(), table.clone(), backend?.clone());
+            let node = node.clone();
+            let table = table.clone();
+            let backend = backend?.clone();
             Some(Arc::new(TableFile { node, table, backend, data_dir: data_dir?.to_owned() }))
         };
         Self {
@@ -87,8 +90,8 @@ impl Recovery {
     pub(crate) fn fetch<'a>(&'a self, tables: &'a mut Vec<TableProjector>) -> Recovered<'a> {
         Box::pin(async {
             let Some(data_dir) = &self.data_dir else { return Ok(()) };
-            let (dir, wait_until) =
-                (data_dir.join(SCRATCH_DIR), self.node.host.now() + MEMBERS_WAIT);
+            let dir = data_dir.join(SCRATCH_DIR);
+            let wait_until = self.node.host.now() + MEMBERS_WAIT;
             remove_copies(&*self.node.host.files(), &dir, "");
             self.recover(Supply::Members { wait_until }, dir, tables).await
         })
@@ -116,7 +119,9 @@ impl Recovery {
             }
             let mut adopted = self.find(file.clone(), own, supply, &dir).await;
             if let Ok(true) = adopted {
-                let (this, projector, from) = (file.clone(), tables.remove(index), dir.clone());
+                let this = file.clone();
+                let projector = tables.remove(index);
+                let from = dir.clone();
                 let adopt = async move { this.adopt(projector, &from).map(|()| true) };
                 adopted = on_thread(host, Box::pin(adopt)).await;
                 tables.insert(index, file.reopen().await?.remove(0));
@@ -132,13 +137,15 @@ impl Recovery {
         supply: Supply,
         dir: &Path,
     ) -> Result<bool, CopyError> {
-        let (host, this) = (&*self.node.host, files.clone());
+        let host = &*self.node.host;
+        let this = files.clone();
         let own = on_thread(host, Box::pin(async move { this.own() })).await?;
         let own = if self.fits(own.as_ref()).await { own } else { None };
         if !self.find(files.clone(), own, supply, dir).await? {
             return Ok(false);
         }
-        let (this, dir) = (files.clone(), dir.to_owned());
+        let this = files.clone();
+        let dir = dir.to_owned();
         on_thread(host, Box::pin(async move { this.adopt(&dir).await.map(|()| true) })).await
     }
 
@@ -149,7 +156,8 @@ impl Recovery {
         supply: Supply,
         dir: &Path,
     ) -> Result<bool, Vec<StartFault>> {
-        let (node, provenance) = (&*self.node, view.provenance());
+        let node = &*self.node;
+        let provenance = view.provenance();
         if let Supply::Members { .. } = supply {
             return Ok(node.peers.is_some()
                 && provenance.needs_forgotten
@@ -220,7 +228,8 @@ impl Recovery {
 }
 
 fn not_adopted(view: &dyn StoredView, dir: &Path, why: &dyn std::fmt::Display) -> Vec<StartFault> {
-    let (view, dir) = (view.provenance(), dir.display());
+    let view = view.provenance();
+    let dir = dir.display();
     let message = format!(
         "cannot adopt the restored {view} in {dir}: {why}; a rebuild may lack forgotten events, so correct that \
          and start again"

@@ -199,9 +199,11 @@ impl Source {
     async fn make(&self) -> Result<(), CopyError> {
         drop(self.take(&|copy| !copy.is_fetched));
         let (host, released) = (&self.node.host, self.state.lock().released);
-        let (began, covers) = (host.now(), self.view.complete_upto().max(released));
+        let began = host.now();
+        let covers = self.view.complete_upto().max(released);
         let files = self.view.copy().await?;
-        let (id, used_at) = (host.random().max(1), host.now());
+        let id = host.random().max(1);
+        let used_at = host.now();
         let protected_until = used_at + (used_at - began) * PACE_FACTOR;
         // A file whose length cannot be read fails the backup itself.
         let bytes: u64 = files.iter().map(|file| file.len().unwrap_or(0)).sum();

@@ -123,7 +123,8 @@ impl Fetch<'_> {
 
     /// Replaces the files in `dir` by those of a copy. They are not durable yet.
     pub(super) async fn download(&self, dir: &Path) -> Result<(), CopyError> {
-        let (files, mut request) = (self.node.host.files(), self.request(String::new()));
+        let files = self.node.host.files();
+        let mut request = self.request(String::new());
         files.create_dir(dir).await.map_err(|error| CopyError::io(dir, &error))?;
         remove_copies(&*files, dir, "");
         for name in self.view.file_names() {
@@ -135,7 +136,8 @@ impl Fetch<'_> {
                 let Response { copy, part, .. } = self.part(&request).await?;
                 request.copy = copy;
                 request.at = (!part.is_empty()).then_some(at + part.len() as u64);
-                let (file, path) = (file.clone(), path.clone());
+                let file = file.clone();
+                let path = path.clone();
                 let write = async move {
                     let mut written = file.write_at(&part, at);
                     if written.is_ok() && at > 0 && at.is_multiple_of(SYNC_BYTES) {
@@ -163,14 +165,15 @@ impl Fetch<'_> {
     }
 
     fn request(&self, file: String) -> Request {
-        let (version, forgotten) =
-            (self.view.provenance().version, self.node.journal.forgotten_upto());
+        let version = self.view.provenance().version;
+        let forgotten = self.node.journal.forgotten_upto();
         Request { file, version, forgotten_upto: forgotten.0, ..Request::default() }
     }
 
     async fn ask(&self, request: &Request, wait: Duration) -> Result<Response, CopyError> {
         let peers = self.node.peers.as_deref().expect("only a node with peers knows members");
-        let (name, body) = (QUESTION.to_owned(), request.encode_to_vec().into());
+        let name = QUESTION.to_owned();
+        let body = request.encode_to_vec().into();
         let question = IncomingQuestion { name, body, bytes_max: 2 * PART_BYTES, wait };
         let answer = question.send(peers, &self.member).await;
         match answer.and_then(|it| Response::decode(it).map_err(|_| Unanswered::Unreadable)) {

@@ -88,7 +88,8 @@ impl Checkpointer {
         journal: Arc<dyn Journal>,
         build: Option<u64>,
     ) -> Result<Self, catga_core::Fault> {
-        let (projection, version) = (provenance.name, provenance.version);
+        let projection = provenance.name;
+        let version = provenance.version;
         let key = CheckpointKey { projection, version, incarnation: journal.incarnation() };
         let stored = Stored::read(&*cell, &store, &key, &*journal)?;
         let (offset, len, is_inherited) =
@@ -179,7 +180,9 @@ impl Checkpointer {
         // Set before the result is known, since a failure does not wake an idle projector.
         self.schedule.lock().set_retry(Some(retry_pause(len)));
         if len >= large_bytes() {
-            let (this, clock, began) = (Arc::clone(self), Arc::clone(host), host.now());
+            let this = Arc::clone(self);
+            let clock = Arc::clone(host);
+            let began = host.now();
             let task = async move {
                 Arc::clone(&this).save_copy(lock).await;
                 if this.failures.lock().is_none() {
@@ -336,7 +339,8 @@ impl Checkpointer {
     /// Replaces the last checkpoint and its proof.
     async fn replace(&self, finished: Finished, mut proof: Proof, is_inherited: bool) {
         let Finished { file, is_lossy, shows_loss } = finished;
-        let (offset, bytes) = (Offset(proof.offset), file.written());
+        let offset = Offset(proof.offset);
+        let bytes = file.written();
         if bytes > PAYLOAD_MAX && self.journal.engine().active < COMPACT_STORAGE {
             return self.note_failure(
                 &"an earlier release cannot read more than 256 MiB: complete the upgrade",

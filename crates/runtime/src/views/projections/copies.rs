@@ -39,10 +39,12 @@ impl ProjectionFiles {
 
     /// Makes the copy in `dir` the checkpoint of this node, before the projection resumes. Blocks.
     pub(crate) async fn adopt(&self, dir: &Path) -> Result<(), CopyError> {
-        let ((mut proof, mut state), key) = (self.read(&self.store_in(dir))?, self.key());
+        let (mut proof, mut state) = self.read(&self.store_in(dir))?;
+        let key = self.key();
         proof.incarnation = key.incarnation;
         let write = async {
-            let (mut file, head) = (self.store.create(&key).await?, state.head());
+            let mut file = self.store.create(&key).await?;
+            let head = state.head();
             // Each `finish` reports the errors of its file.
             let _ = std::io::copy(&mut state, &mut file);
             state.finish()?;
@@ -62,7 +64,8 @@ impl ProjectionFiles {
             found = store.open(&key);
         }
         let state = found?.ok_or_else(missing)?;
-        let (mut proof, head) = (store.read_proof(&key)?.ok_or_else(missing)?, state.head());
+        let mut proof = store.read_proof(&key)?.ok_or_else(missing)?;
+        let head = state.head();
         if proof.offset != head.first {
             // A crash has come between the two files.
             (proof.offset, proof.stamp) = (head.first, Some(head.note).filter(|it| *it != 0));
@@ -87,7 +90,8 @@ impl ProjectionFiles {
     }
 
     fn key(&self) -> CheckpointKey {
-        let (projection, version) = (self.provenance().name, self.provenance().version);
+        let projection = self.provenance().name;
+        let version = self.provenance().version;
         CheckpointKey { projection, version, incarnation: self.node.journal.incarnation() }
     }
 

@@ -70,7 +70,8 @@ impl Projector {
         checkpointer: Arc<Checkpointer>,
         commands: Arc<Commands>,
     ) {
-        let (node, projection) = (&commands.node, self.name());
+        let node = &commands.node;
+        let projection = self.name();
         let work = node.supervisor.work(WorkKind::Task, &format!("refolding {projection}"));
         let mut start_wait = START_WAIT;
         let error = loop {
@@ -109,9 +110,12 @@ impl Projector {
         commands: &Arc<Commands>,
         start_wait: Duration,
     ) -> Result<Replaced, Fault> {
-        let (host, projection) = (&*commands.node.host, self.name());
+        let host = &*commands.node.host;
+        let projection = self.name();
         let (sender, mut receiver) = oneshot::channel();
-        let (this, files, shared) = (self.clone(), checkpointer.clone(), commands.clone());
+        let this = self.clone();
+        let files = checkpointer.clone();
+        let shared = commands.clone();
         let refold = async move {
             let refolded = match this.refold(&files, &shared).await {
                 Ok(None) => this.compare(&files, &shared).await.map(|()| None),
@@ -197,7 +201,8 @@ impl Projector {
             let saved = checkpointer.encode(&*copy).map_err(unreadable)?;
             Ok::<_, Fault>(saved.map(|saved| digest(&saved.state)))
         };
-        let (copy, applied) = (self.cell.empty(), commands.node.journal.applied());
+        let copy = self.cell.empty();
+        let applied = commands.node.journal.applied();
         self.fold_pages(&*copy, (applied.get(), Forgotten::Skip), commands).await?;
         // Without a new checkpoint, no stream that ends after `end` is forgotten.
         let _lock = checkpointer.write_lock.lock().await;
@@ -233,7 +238,8 @@ impl Projector {
         let node = &commands.node;
         let work = node.supervisor.work(WorkKind::Task, &format!("refolding {}", self.name()));
         while copy.offset() < end {
-            let (after, filter) = (copy.offset(), self.provenance.filter());
+            let after = copy.offset();
+            let filter = self.provenance.filter();
             let mut page = commands.releases.page(&*node.journal, after, &filter, PAGE).await?;
             page.events.retain(|event| event.meta.position.offset <= end);
             let upto = page.upto.min(end);

@@ -70,7 +70,9 @@ pub(super) async fn restore(
             return None;
         }
     };
-    let (offset, stamp, len) = (state.offset, state.stamp, state.len);
+    let offset = state.offset;
+    let stamp = state.stamp;
+    let len = state.len;
     let (proof, mut doubt) = match stored.proof {
         // A release that writes stamps writes proofs too.
         Ok(None) if stamp.is_some() => (None, Some(Doubt::NoProof)),

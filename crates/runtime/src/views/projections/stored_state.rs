@@ -37,7 +37,8 @@ impl StoredState {
     ) -> Result<Option<Self>, ReadError> {
         let mut may_stream = true;
         while let Some(file) = store.open(key)? {
-            let (head, len) = (file.head(), file.unread());
+            let head = file.head();
+            let len = file.unread();
             let form = if may_stream && len >= large_bytes() {
                 // A corrupt length could make the program allocate so much that the process ends.
                 store.open(key)?.map_or(Ok(()), PayloadReader::finish)?;

@@ -332,7 +332,8 @@ mod tests {
     /// `GOLDEN_VIEW_FRAMES=DIR` writes such a directory.
     #[tokio::test]
     async fn a_checkpoint_of_several_frames_keeps_its_format() {
-        let (key, state) = (CheckpointKey { projection: "orders", ..ORDERS }, b"a state".repeat(9));
+        let key = CheckpointKey { projection: "orders", ..ORDERS };
+        let state = b"a state".repeat(9);
         let dir = tempfile::tempdir().expect("a directory");
         let new = std::env::var_os("GOLDEN_VIEW_FRAMES").map_or(dir.path().to_owned(), Into::into);
         let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/view-frames");

@@ -8,7 +8,7 @@ use catga_journal::failpoints::Failpoint;
 
 use super::{Doubt, Proof, Provenance, StateDigest};
 use crate::base::misses::Wants;
-use crate::command::releases::Namesakes;
+use crate::command::releases::NameCollisions;
 use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::read::provenance::findings";
@@ -45,8 +45,12 @@ impl Provenance {
     }
 
     /// Notes if one of `events` is in doubt. The node's own finding about it ends at a restart.
-    pub(crate) fn check_names(&self, namesakes: Option<&Namesakes>, events: &[RecordedEvent]) {
-        if namesakes.is_some_and(|it| it.doubts_any(events)) && self.doubt.lock().is_none() {
+    pub(crate) fn check_names(
+        &self,
+        name_collisions: Option<&NameCollisions>,
+        events: &[RecordedEvent],
+    ) {
+        if name_collisions.is_some_and(|it| it.doubts_any(events)) && self.doubt.lock().is_none() {
             self.set_doubt(Doubt::DoubtedEvent.key());
         }
     }
@@ -107,7 +111,8 @@ impl Provenance {
         }
         let differs = self.differs.load(Ordering::Relaxed).then(|| Doubt::OtherState.key());
         let Some(key) = self.doubt.lock().clone().or(differs) else { return };
-        let (why, id) = (Doubt::message(&key), self.id_of(&key));
+        let why = Doubt::message(&key);
+        let id = self.id_of(&key);
         let text = format!(
             "{kind} `{name}` may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute if it is right"
         );

@@ -45,7 +45,8 @@ impl StatementRanges {
         if self.0.len() > RANGES_MAX {
             // Joins the two neighbours that are shortest for their age.
             let share = |at: &usize| {
-                let (from, to) = (self.0[*at].after, self.0[at + 2].after);
+                let from = self.0[*at].after;
+                let to = self.0[at + 2].after;
                 to.abs_diff(from).saturating_mul(1024) / after.0.abs_diff(from).max(1)
             };
             let at = (0..self.0.len() - 2).min_by_key(share).unwrap_or(0);

@@ -72,7 +72,8 @@ impl Audit {
         }
         let (sender, receiver) = oneshot::channel();
         self.verdict = Some(receiver);
-        let (table, commands) = (table.clone(), commands.clone());
+        let table = table.clone();
+        let commands = commands.clone();
         let check = Check { table, commands, stored: self.digest.clone(), upto: self.upto };
         Some(AbortOnDrop(host.spawn_behind("refold", Box::pin(check.run(sender)))))
     }
@@ -89,7 +90,8 @@ impl Audit {
             Some(false) if !self.is_shared => self.build = own,
             _ => {}
         }
-        let (mut digest, mut newest) = (self.digest.clone(), self.upto);
+        let mut digest = self.digest.clone();
+        let mut newest = self.upto;
         for (step, statement) in transaction.steps.iter().zip(&transaction.statements) {
             if step.event.0 > newest {
                 digest.begin(newest);
@@ -130,13 +132,15 @@ impl Check {
 
     /// None if the statements are the same, or cannot be compared.
     async fn difference(&self) -> Result<Option<u64>, Fault> {
-        let (journal, definition) = (&*self.commands.node.journal, &self.table.definition);
+        let journal = &*self.commands.node.journal;
+        let definition = &self.table.definition;
         let discarded = VecSet::from_iter(Request::discarded(journal, definition).await?);
         let Some(made) = self.digest(&discarded, 1).await?.filter(|it| *it != self.stored) else {
             return Ok(None);
         };
         // The rows may have events that the check has skipped: a rebuild stores a discarded one that no longer fails.
-        let (stored, made) = (self.stored.digests(), made.digests());
+        let stored = self.stored.digests();
+        let made = made.digests();
         let mut differing = Vec::new();
         for at in (0..stored.len()).filter(|&at| stored[at] != made[at]) {
             let upto = stored.get(at + 1).map_or(self.upto, |next| Offset(next.after));
@@ -163,10 +167,11 @@ impl Check {
         discarded: &VecSet<Offset>,
         runs: usize,
     ) -> Result<Option<StatementRanges>, Fault> {
-        let (node, definition) = (&self.commands.node, &self.table.definition);
+        let node = &self.commands.node;
+        let definition = &self.table.definition;
         let work = node.supervisor.work(WorkKind::Task, &format!("refolding {}", definition.name));
-        let (mut after, filter) =
-            (Offset(self.stored.whole().after), Filter::Names(definition.events));
+        let mut after = Offset(self.stored.whole().after);
+        let filter = Filter::Names(definition.events);
         let mut digest = self.stored.emptied();
         while after < self.upto {
             let page = self.commands.releases.page(&*node.journal, after, &filter, PAGE).await?;

@@ -51,7 +51,8 @@ impl ConnectionUse {
 /// Names the first function that reads something unknown in a trigger, a default or a view.
 pub(super) fn unknown_in_schema(schema: &str) -> Option<&'static str> {
     let schema = schema.to_ascii_lowercase();
-    let (schema, mut known) = (tokens(&schema), Known::default());
+    let schema = tokens(&schema);
+    let mut known = Known::default();
     schema.split(|it| [";", "begin"].contains(it)).find_map(|statement| {
         if statement.first() == Some(&"create") {
             let trigger = statement.windows(4).find(|it| it[..3] == ["after", "insert", "on"]);

@@ -83,7 +83,8 @@ impl StoredView for TableFile {
 
     fn copy(&self) -> BoxFuture<'_, Result<Vec<Arc<dyn File>>, CopyError>> {
         Box::pin(async {
-            let (files, dir) = (self.node.host.files(), self.data_dir.join(SCRATCH_DIR));
+            let files = self.node.host.files();
+            let dir = self.data_dir.join(SCRATCH_DIR);
             files.create_dir(&dir).await.map_err(|error| CopyError::io(&dir, &error))?;
             let (_, path) = self.copy_in(&dir)?;
             let store = self.table.queries.get().and_then(|queries| queries.store());

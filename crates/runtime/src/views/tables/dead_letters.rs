@@ -143,7 +143,8 @@ fn hash_of(tag: &Tag) -> u64 {
 impl DeadLetters {
     /// Joins the stored parts. A newer base has the effects of the tail.
     pub(super) fn join(base: Part, tail: Part) -> Self {
-        let (base_at, base_len) = (base.changed_at, base.effects.len());
+        let base_at = base.changed_at;
+        let base_len = base.effects.len();
         let changed_at = base_at.max(tail.changed_at);
         let mut joined = Self { changed_at, base_at, base_len, ..Self::default() };
         let tail = tail.effects.into_iter().filter(|_| changed_at > base_at);
@@ -262,7 +263,8 @@ mod tests {
 
     #[test]
     fn stored_parts_have_all_effects_and_are_rarely_long() {
-        let (mut letters, mut parts) = (DeadLetters::default(), <[Part; 2]>::default());
+        let mut letters = DeadLetters::default();
+        let mut parts = <[Part; 2]>::default();
         let mut written = 0;
         for at in 1..=400 {
             let mut change = Change { at, replaces: at == 7, ..Change::default() };

@@ -76,7 +76,8 @@ impl Demand {
 impl ReadTable for DeferredReader {
     fn query(&self, query: TableQuery) -> TableFuture<'_, Result<RowSet, Fault>> {
         Box::pin(async move {
-            let (table, node) = (&self.table, self.node.get()?.commands().node.clone());
+            let table = &self.table;
+            let node = self.node.get()?.commands().node.clone();
             // Only `even_if_stopped` reads a stopped table.
             if table.stopped().is_none() {
                 let caught_up = table.demand.catch_up(&table.folded, node.journal.applied().get());

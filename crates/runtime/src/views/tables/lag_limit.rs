@@ -67,7 +67,8 @@ impl LagLimit {
         self.has_failed = false;
         if folded > self.folded {
             let took = node.host.now().saturating_sub(self.began_at);
-            let (is_transaction, is_full) = (table.stored() > self.stored, folded == self.full_at);
+            let is_transaction = table.stored() > self.stored;
+            let is_full = folded == self.full_at;
             self.pace.measure(took, folded.0 - self.folded.0, is_transaction, is_full);
         }
         self.move_gate(table, folded, node);
@@ -81,8 +82,9 @@ impl LagLimit {
     }
 
     fn move_gate(&mut self, table: &TableState, folded: Offset, node: &NodeContext) {
-        let (now, applied, limit) =
-            (node.host.now(), node.journal.applied().get(), self.effects(node));
+        let now = node.host.now();
+        let applied = node.journal.applied().get();
+        let limit = self.effects(node);
         let lag = applied.0.saturating_sub(folded.0);
         self.has_caught_up |= lag <= limit;
         if !self.has_caught_up {

@@ -33,7 +33,9 @@ pub(crate) async fn open(
         let place = place_of(table, &**host, limits, journal);
         let (opened, result) = oneshot::channel::<OpenResult>();
         let folder = Folder::new(table, supervisor.work(WorkKind::Table, definition.name));
-        let (backend, work, machine) = (backend.clone(), folder.work.clone(), host.clone());
+        let backend = backend.clone();
+        let work = folder.work.clone();
+        let machine = host.clone();
         let open = async move {
             // The first call reads the executable, and no command should wait for that.
             machine.executable_hash();
@@ -50,7 +52,8 @@ pub(crate) async fn open(
         };
         opening.push((table, folder, result, host.spawn_thread("open table", Box::pin(open))));
     }
-    let (mut projectors, mut faults) = (Vec::new(), Vec::new());
+    let mut projectors = Vec::new();
+    let mut faults = Vec::new();
     for (table, folder, result, thread) in opening {
         let opened = result.await;
         let ended = thread.await;

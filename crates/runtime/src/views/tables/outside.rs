@@ -9,7 +9,8 @@ const LOG_TARGET: &str = "catga_runtime::read::tables::outside";
 
 /// Updates the finding of `table`, and logs a new one.
 pub(super) fn check(table: &TableState, store: &dyn TableStore) {
-    let (name, written) = (table.definition.name, store.written_outside());
+    let name = table.definition.name;
+    let written = store.written_outside();
     let is_accepted = |it| format!(" {} ", table.definition.accept).contains(&format!(" {it} "));
     if written.iter().all(is_accepted) {
         return;

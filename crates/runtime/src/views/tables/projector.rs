@@ -94,7 +94,8 @@ impl TableProjector {
     /// Checks where the rows came from, and continues after them. The journal must have applied everything that was
     /// committed when the database was opened.
     pub(crate) async fn resume(&mut self, journal: &dyn Journal) -> Result<(), StartFault> {
-        let (mut notes, provenance) = (std::mem::take(&mut self.opened), &self.table.provenance);
+        let mut notes = std::mem::take(&mut self.opened);
+        let provenance = &self.table.provenance;
         let mut is_proven =
             notes.proof.as_ref().is_some_and(|proof| provenance.has_folds_of(proof));
         match provenance.origin(journal, notes.position, notes.proof.as_ref()).await {
@@ -133,7 +134,8 @@ impl TableProjector {
             return;
         }
         let _audit = self.audit.start(&self.table, &commands);
-        let (journal, mut check_at) = (&*commands.node.journal, Duration::ZERO);
+        let journal = &*commands.node.journal;
+        let mut check_at = Duration::ZERO;
         loop {
             if commands.node.host.now() >= check_at && self.folder.work.outage().is_none() {
                 check_at = commands.node.host.now() + IDLE_POLL_INTERVAL;
@@ -211,7 +213,8 @@ impl TableProjector {
 
     /// Reads the available events, up to one batch.
     async fn next_batch(&self, commands: &Commands, check: &mut MissCheck) -> Result<Batch, Fault> {
-        let (journal, mut batch) = (&*commands.node.journal, Batch::new(self.folded));
+        let journal = &*commands.node.journal;
+        let mut batch = Batch::new(self.folded);
         let effects_max = self.lag_limit.batch_effects(&commands.node);
         // Retention may forget events without rows after the stored position, so they are no miss.
         let wants = |event: &RecordedEvent| self.folder.needs(event);
@@ -220,8 +223,8 @@ impl TableProjector {
                 Ok(page) => {
                     let range = (batch.upto, page.upto);
                     self.table.provenance.check_page(journal, range, &wants).await?;
-                    let namesakes = commands.releases.namesakes.get();
-                    self.table.provenance.check_names(namesakes, &page.events);
+                    let name_collisions = commands.releases.name_collisions.get();
+                    self.table.provenance.check_names(name_collisions, &page.events);
                     let has_forgotten = self.table.provenance.forgotten.any(journal, range, &wants);
                     check.view_page(journal, batch.upto, has_forgotten).await;
                     batch.add(page.events, page.upto);
@@ -245,7 +248,8 @@ impl TableProjector {
         mut batch: Batch,
         commands: &Commands,
     ) -> Result<Option<Offset>, Setback> {
-        let (known, stored) = (self.table.dead_letters(), self.table.stored());
+        let known = self.table.dead_letters();
+        let stored = self.table.stored();
         loop {
             let dead_letters = (&*known, self.store.keeps_notes());
             let marks = (self.last_stored, self.looked_ahead);
@@ -337,7 +341,8 @@ impl TableProjector {
 
     /// Continues after `position`, which was read from the database, if the journal has the effects of its rows.
     async fn follow(&mut self, position: Offset, commands: &Commands) -> Result<(), Setback> {
-        let (host, journal) = (&*commands.node.host, &*commands.node.journal);
+        let host = &*commands.node.host;
+        let journal = &*commands.node.journal;
         let mut notes = Notes::read(&*self.store, position, &self.table.dead_letters()).await?;
         let needed = position.max(Offset(notes.proof.as_ref().map_or(0, |proof| proof.offset)));
         match timeout(host, AHEAD_WAIT, journal.applied().reach(needed)).await {
@@ -358,7 +363,8 @@ impl TableProjector {
         if !Proof::fits(notes.proof.as_ref(), journal, position).await {
             return Err(Setback::Stop(other_journal(position)));
         }
-        let (table, stored) = (self.table.definition.name, self.table.stored());
+        let table = self.table.definition.name;
+        let stored = self.table.stored();
         if let Some(proof) = &mut notes.proof {
             self.audit.follow(proof, &self.table);
             self.table.provenance.check_writer(journal, (stored, position), proof).await?;
@@ -393,7 +399,8 @@ impl TableProjector {
     }
 
     fn stop(&self, reason: String, journal: &dyn Journal) {
-        let (incarnation, offset) = (journal.incarnation(), self.folded.next());
+        let incarnation = journal.incarnation();
+        let offset = self.folded.next();
         let position = Position { incarnation, partition: 0, offset };
         let why = Quarantined { projection: self.table.definition.name, position, reason };
         self.table.stopped.set(why, &self.table.folded);

@@ -39,7 +39,8 @@ impl Request {
     /// little-endian.
     pub(super) fn decode(event: &RecordedEvent, table: &TableDefinition) -> Option<Self> {
         let mut payload = &*event.payload;
-        let (version, offset) = (payload.try_get_u32_le().ok()?, payload.try_get_u64_le().ok()?);
+        let version = payload.try_get_u32_le().ok()?;
+        let offset = payload.try_get_u64_le().ok()?;
         let is_own =
             version == table.version && event.meta.stream == StreamName::new(CATEGORY, table.name);
         is_own.then(|| Self { effect: Offset(offset), is_discard: *event.name == *DISCARD })
@@ -125,7 +126,8 @@ impl TableRequests<'_> {
         request: DeadLetterRequest,
         expected: Option<Expected>,
     ) -> Result<(), Fault> {
-        let (commands, table) = (self.commands, &self.table.definition);
+        let commands = self.commands;
+        let table = &self.table.definition;
         let is_discard = request == DeadLetterRequest::Discard;
         let event = Request { effect: position.offset, is_discard }.event(table);
         for checks in 1.. {

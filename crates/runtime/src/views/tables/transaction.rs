@@ -91,7 +91,8 @@ impl<'a> Transaction<'a> {
         at: Offset,
         can_keep: bool,
     ) -> Result<(), Fault> {
-        let (journal, table) = (&*self.commands.node.journal, &self.folder.table.definition);
+        let journal = &*self.commands.node.journal;
+        let table = &self.folder.table.definition;
         while at <= self.upto {
             let failure = if events.iter().any(|event| self.is_held(event.meta.stream.as_str())) {
                 None
@@ -177,7 +178,8 @@ impl<'a> Transaction<'a> {
         self.held().iter().for_each(|held| all.extend_from_slice(held.effects()));
         self.check_held(request, at).await?;
         self.change = Change { at: at.0, replaces: true, ..Change::default() };
-        let (mut listed, mut streams) = (all.iter().cloned().peekable(), BTreeSet::new());
+        let mut listed = all.iter().cloned().peekable();
+        let mut streams = BTreeSet::new();
         while let Some(effect) = listed.next_if(|it| request.is_none() && !it.resumes_release) {
             self.change.added.push(effect);
         }
@@ -187,7 +189,8 @@ impl<'a> Transaction<'a> {
         }
         // From here on, only the history has all held effects.
         let mut after = listed.peek().map_or(at, |it| Offset(it.offset.saturating_sub(1)));
-        let (commands, filter) = (self.commands, self.folder.table.provenance.filter());
+        let commands = self.commands;
+        let filter = self.folder.table.provenance.filter();
         let is_forgotten = |it: &HeldEffect| it.offset <= commands.node.journal.forgotten_upto().0;
         while after < at {
             let mut page =
@@ -284,7 +287,8 @@ impl<'a> Transaction<'a> {
     }
 
     fn hold(&mut self, effect: HeldEffect, at: Offset) {
-        let (held, is_full) = (self.held(), self.counts().1 >= self.commands.node.limits.parked);
+        let held = self.held();
+        let is_full = self.counts().1 >= self.commands.node.limits.parked;
         let listed = if is_full && effect.follows(&held) {
             effect.beyond_limit(&held)
         } else {

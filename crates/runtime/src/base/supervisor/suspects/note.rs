@@ -33,7 +33,9 @@ impl Note {
     pub(super) fn decode_all(bytes: &[u8]) -> impl Iterator<Item = Self> {
         bytes.chunks_exact(Self::LEN).filter_map(|slot| {
             let mut rest = slot;
-            let (item, crashes, starts) = (rest.get_u64_le(), rest.get_u16_le(), rest.get_u16_le());
+            let item = rest.get_u64_le();
+            let crashes = rest.get_u16_le();
+            let starts = rest.get_u16_le();
             Some(Self { item, crashes, starts }).filter(|note| note.encode() == slot)
         })
     }

@@ -31,7 +31,8 @@ impl Attempt<'_, '_> {
         tx: Tx,
         sends: &Sends,
     ) -> Result<Option<(Proposal, Option<EffectDecision>)>, Unanswered> {
-        let (path, commands) = (self.run.path, &*self.run.path.commands);
+        let path = self.run.path;
+        let commands = &*self.run.path.commands;
         let Some(recorded) = self.recorded_answer(answer)? else { return Ok(None) };
         let mut staged = tx.finish_in_place()?;
         let requires_tag = self.apply_guard(&mut staged, answer.is_ok())?;
@@ -53,8 +54,10 @@ impl Attempt<'_, '_> {
         // New keys are recorded even for a rejection, which may contain personal data.
         let (added, records) = people_added(&staged.people);
         staged.events.extend(added);
-        let (call, context) = (&self.run.call, self.run.context);
-        let (events, conditions) = (take(&mut staged.events), take(&mut staged.conditions));
+        let call = &self.run.call;
+        let context = self.run.context;
+        let events = take(&mut staged.events);
+        let conditions = take(&mut staged.conditions);
         let mut effect = commands.committer.effect(call, context, recorded, events, conditions);
         effect.records = records;
         if !staged.indexes.is_empty() && answer.is_ok() {
@@ -103,8 +106,10 @@ impl Attempt<'_, '_> {
 
     /// Fits the conditions to the views that the handler has read. True if one of them is on a tag.
     fn apply_guard(&mut self, staged: &mut Staged, is_reply: bool) -> Result<bool, Fault> {
-        let (path, read) = (self.run.path, self.scope.views());
-        let (node, guarded) = (&*path.commands.node, &*path.views.guarded);
+        let path = self.run.path;
+        let read = self.scope.views();
+        let node = &*path.commands.node;
+        let guarded = &*path.views.guarded;
         let requires_tag = guarded.finish((self.guard, read), &mut staged.conditions)?;
         let decider = Decider::command(path.name, self.run.call.id, self.run.context.causation);
         if requires_tag {
@@ -138,7 +143,8 @@ impl Attempt<'_, '_> {
 
     /// Adds what a retry needs. `code` is that of a rejection.
     fn answer_caller(&self, code: Option<&'static str>, effect: &mut Effect) {
-        let (path, call) = (self.run.path, &self.run.call);
+        let path = self.run.path;
+        let call = &self.run.call;
         if let Some(code) = code {
             effect.records.push(RecordedOutcome::code_write(code));
         }

@@ -25,10 +25,12 @@ impl Sends {
         is_reply: bool,
     ) -> Result<Self, Fault> {
         let Run { path, context, ref call, .. } = *attempt.run;
-        let (node, journal) = (&*path.commands.node, &*path.commands.node.journal);
+        let node = &*path.commands.node;
+        let journal = &*path.commands.node.journal;
         let mut replaced = None;
         if is_reply && tx.has_named_sends() {
-            let (sends, ran_ahead) = (tx.staged_sends(), attempt.reader.ran_ahead());
+            let sends = tx.staged_sends();
+            let ran_ahead = attempt.reader.ran_ahead();
             let check = Box::pin(check_replaced(node, context, &sends, Some(path.name), ran_ahead));
             replaced = Some(Box::new(check.await));
         }
@@ -52,13 +54,16 @@ impl Sends {
         sends: &[StagedSend],
         effect: &mut Effect,
     ) -> Result<(), Fault> {
-        let (commands, context, call) = (&*run.path.commands, run.context, &run.call);
+        let commands = &*run.path.commands;
+        let context = run.context;
+        let call = &run.call;
         if !sends.is_empty() {
             let origin = match call.joined {
                 Some(job) => job.origin.to_owned(),
                 None => format!("{}/{}", commands.node.journal.incarnation(), call.id),
             };
-            let (is_job, replaced) = (call.joined.is_some(), self.replaced.as_deref());
+            let is_job = call.joined.is_some();
+            let replaced = self.replaced.as_deref();
             let cause = call.joined.map_or(self.cause.as_deref(), |job| job.cause);
             let sender = SendOrigin { context, origin, id: call.id, is_job, cause, replaced };
             commands.send_writes(sends, &sender)?.join(effect);

@@ -19,7 +19,8 @@ pub(super) fn has_added_field<F: Format>(
     // A schema that has the field fails at this value, or reads another one.
     let misfit = Value::Array(vec![Value::Map(vec![("misfit".into(), Value::Nil)]), true.into()]);
     let is_skipped = |index: usize| {
-        let (mut fields, mut changed) = (fields.clone(), Vec::new());
+        let mut fields = fields.clone();
+        let mut changed = Vec::new();
         fields[index].1 = misfit.clone();
         F::encode(&Value::Map(fields), &mut changed).is_ok()
             && reading(Some(version), &changed) == Some(as_past)

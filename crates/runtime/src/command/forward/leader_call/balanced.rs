@@ -34,7 +34,8 @@ impl<'a> LeaderCall<'a> {
     /// Delays resolving the call from a locally applied effect until the leader has applied it too. If the call would
     /// fail meanwhile, the effect still resolves it.
     pub(crate) fn behind_leader(mut self, balancer: &'a Balancer) -> Self {
-        let (applied, counted_at) = (self.applied, Arc::new(OnceLock::new()));
+        let applied = self.applied;
+        let counted_at = Arc::new(OnceLock::new());
         self.counted_at = Some(Arc::clone(&counted_at));
         self.applied = Either::Right(Box::pin(async move {
             let offset = applied.await;

@@ -9,7 +9,8 @@ use crate::base::named_files::damage::{damage, read_damaged};
 fn a_damaged_snapshot_of_an_aggregate_is_not_used() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("000.snapshot");
-    let (stream, type_name) = ("account/1".to_owned(), "Account".to_owned());
+    let stream = "account/1".to_owned();
+    let type_name = "Account".to_owned();
     let file = SnapshotFile {
         build: 3,
         incarnation: 7,

@@ -60,8 +60,9 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
             service: self.service.clone(),
             layers: self.handlers.clone(),
         });
-        let (edge, views) = (self.edge.clone(), self.views.clone());
-        self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
+        let edge = self.edge.clone();
+        let views = self.views.clone();
+        self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
         self.assembly.catalog.add_durable::<M>();
         self.assembly.durable.push(Box::new(move |registry, remote, joined, commands, metrics| {
             let path = CommandPath::new(CommandVersions::of::<M>(), views, commands, metrics);
@@ -83,7 +84,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
             if const { matches!(M::Kind::WORD.as_bytes(), b"command") } {
                 let handler = PlainDispatch::new(self.service.clone(), self.handlers.clone());
                 let handler = TimedDispatch { handler, profiler: self.assembly.profiler.clone() };
-                self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
+                self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
                 self.assembly.catalog.add_plain::<M>(handler, self.views.clone());
             }
         }
@@ -98,18 +99,20 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         if !self.claim::<M>("saga") {
             return;
         }
-        self.assembly.wiring.namesakes.ambiguous.add_command::<M>();
+        self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
         self.assembly.outlines.push(SagaOutline { command: M::NAME, service: S::NAME, json: None });
         self.assembly.catalog.add_saga::<M, F, S>(self.service.clone(), self.views.clone());
-        let (layers, views) = (self.layers.clone(), self.views.clone());
-        self.assembly.sagas.push(Box::new(move |registry, agenda, metrics| {
-            let (agenda, metrics) = (agenda.clone(), metrics.handler(M::NAME).of_saga());
+        let layers = self.layers.clone();
+        let views = self.views.clone();
+        self.assembly.sagas.push(Box::new(move |registry, scheduler, metrics| {
+            let scheduler = scheduler.clone();
+            let metrics = metrics.handler(M::NAME).of_saga();
             if const { size_of::<H>() == 0 } {
-                registry.insert::<M>(SagaDispatch { agenda, layers, views, metrics });
+                registry.insert::<M>(SagaDispatch { scheduler, layers, views, metrics });
             } else {
                 // No layer at all wraps the saga of a send or of a parent.
                 let layers = Arc::new(UnlessPassedJob(layers));
-                registry.insert::<M>(SagaDispatch { agenda, layers, views, metrics });
+                registry.insert::<M>(SagaDispatch { scheduler, layers, views, metrics });
             }
         }));
     }
@@ -122,7 +125,8 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
 
     fn subscriber<T: Subscriber>(&mut self, make: fn(Arc<S>) -> T) {
         let subscriber = make(self.service.clone());
-        let (layers, views) = (self.handlers.clone(), self.views.clone());
+        let layers = self.handlers.clone();
+        let views = self.views.clone();
         self.assembly.add_subscriber(subscriber, layers, views, self.foreign);
     }
 }

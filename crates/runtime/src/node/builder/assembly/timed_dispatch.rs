@@ -44,7 +44,8 @@ impl<D> TimedDispatch<D> {
         D: Dispatch<M>,
     {
         slot.start(cx, || async move {
-            let (mut call, mut slot) = (Some((message, envelope)), pin!(Slot::new()));
+            let mut call = Some((message, envelope));
+            let mut slot = pin!(Slot::new());
             let answer = poll_fn(|cx| match call.take() {
                 Some((message, envelope)) => {
                     self.handler.start(message, envelope, slot.as_mut(), cx)

@@ -6,7 +6,7 @@ use crate::base::context::NodeContext;
 use crate::sagas::records::event::StepKind;
 use crate::sagas::records::instance::{Instance, STEPS_MAX};
 use crate::sagas::records::run_history::RunHistory;
-use crate::scheduler::Agenda;
+use crate::scheduler::Scheduler;
 
 /// The trials that a run of any length gets after one start of its function. Each is a replay.
 const TRIALS_MIN: usize = 8;
@@ -52,9 +52,15 @@ impl Budget {
 
 impl Function {
     /// False if the function of `saga` asks for all of `steps` without the result of `wait`.
-    pub(crate) fn needs_result(agenda: &Agenda, saga: &Instance, wait: u32, steps: &[u32]) -> bool {
-        let (catalog, history) = (&agenda.catalog, &saga.history);
-        let build = agenda.node.host.build_id();
+    pub(crate) fn needs_result(
+        scheduler: &Scheduler,
+        saga: &Instance,
+        wait: u32,
+        steps: &[u32],
+    ) -> bool {
+        let catalog = &scheduler.catalog;
+        let history = &saga.history;
+        let build = scheduler.node.host.build_id();
         let Ok(mut trial) = Self::new(catalog, saga.id.stream(), history, build) else {
             return true;
         };

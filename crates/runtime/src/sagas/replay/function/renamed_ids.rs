@@ -20,7 +20,8 @@ impl Function {
     /// The first step with an id that the function has replaced by another, and a description.
     pub(super) fn renamed_id(&self, history: &RunHistory) -> Option<(u32, String)> {
         history.steps.iter().zip(0..).find_map(|(step, number)| {
-            let (name, label) = (self.ids.in_place_of(&step.plan.ids)?, step.plan.label());
+            let name = self.ids.in_place_of(&step.plan.ids)?;
+let label = step.plan.label();
             let warning = format!(
                 "the function calls `saga.id` with the new name `{name}` and omits a name recorded at step `{label}`; \
                  if the name was changed, external systems get another key; restore the former name"

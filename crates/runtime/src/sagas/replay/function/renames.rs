@@ -68,7 +68,8 @@ impl Function {
         }
         let unasked = self.unclaimed.all();
         let is_midway = unasked.iter().any(|step| history.step(*step).is_open());
-        let (mut asked_later, mut trials) = (std::mem::take(&mut self.asked_later), 0);
+        let mut asked_later = std::mem::take(&mut self.asked_later);
+        let mut trials = 0;
         // An operator has answered a changed input of these commands with `skip`.
         let skipped = unasked.iter().map(|step| history.step(*step));
         let skipped = skipped.filter(|step| step.is_skipped && step.plan.name.is_none());
@@ -179,7 +180,8 @@ impl Function {
         history: &RunHistory,
     ) -> bool {
         let step = history.step(number);
-        let (plan, is_same_kind) = (&step.plan, has_same_kind(request, &step.plan));
+        let plan = &step.plan;
+        let is_same_kind = has_same_kind(request, &step.plan);
         let precedes = |result| step.completion.as_ref().is_some_and(|it| Some(it.order) < result);
         let is_passed = !is_midway && precedes(self.latest_result);
         !step.is_skipped
@@ -231,10 +233,12 @@ impl Function {
         if let Some(Err(_)) = trial.driver.poll() {
             return None;
         }
-        let (mut has_later_steps, fired) = (false, StepResult::Reply(Default::default()));
+        let mut has_later_steps = false;
+        let fired = StepResult::Reply(Default::default());
         // An event is no reply, so the steps that follow it get the most common one.
         let is_event = matches!(result, StepResult::Event(_));
-        let (reply, mut waits) = (if is_event { unit_reply() } else { result.clone() }, Vec::new());
+        let reply = if is_event { unit_reply() } else { result.clone() };
+        let mut waits = Vec::new();
         for _ in 0..TRIAL_STEPS_MAX {
             if !matches!(trial.deliver_results(history), Ok(None)) {
                 break;
@@ -300,7 +304,8 @@ pub(super) fn check_message(
     let Some(name) = request.name.as_ref().filter(|_| has_other_message(request, step)) else {
         return Ok(());
     };
-    let (recorded, asked) = (&step.plan.operation, request.operation);
+    let recorded = &step.plan.operation;
+    let asked = request.operation;
     let Blocker { reason, .. } = Blocker::by_code(match &request.action {
         Action::Event(matcher) if step.plan.target != matcher.stream.as_str() => format!(
             "step `{name}` is recorded with another stream; give each wait its former name, or run `sagas accept` to \

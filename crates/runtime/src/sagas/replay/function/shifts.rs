@@ -112,7 +112,8 @@ impl Function {
             plan.label()
         );
         // With `asked` and no digest, `accept` is refused: the recorded step cannot serve both names.
-        let (name, asked) = (plan.name.clone(), Some(Box::default()));
+        let name = plan.name.clone();
+        let asked = Some(Box::default());
         Err(Blocker { name, asked, ..Blocker::by_code(reason).at(number) })
     }
 }

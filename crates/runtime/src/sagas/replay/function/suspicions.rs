@@ -15,10 +15,12 @@ impl Function {
             step.plan.has_effect() && step.has_succeeded() && !step.is_skipped
         };
         for number in self.unclaimed.all().into_iter().filter(|it| has_run(history.step(*it))) {
-            let (former, mut lowest) = (&history.step(number).plan, u32::MAX);
+            let former = &history.step(number).plan;
+            let mut lowest = u32::MAX;
             let repeats = self.numbers.values().rev().find(|later| {
                 lowest = lowest.min(**later);
-                let (step, is_inserted) = (history.step(**later), lowest < **later);
+                let step = history.step(**later);
+                let is_inserted = lowest < **later;
                 let is_similar =
                     step.plan.operation == former.operation && step.after != Some(number);
                 **later > number && has_run(step) && (is_inserted || is_similar)

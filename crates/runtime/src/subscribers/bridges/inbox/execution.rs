@@ -35,7 +35,8 @@ impl MessageEffect<'_> {
         let Self { handlers, context, origin, key, writes, .. } = self;
         let writes = |answer| {
             if let StepResult::Rejection(error) = answer {
-                let (command, rejection) = (&*command.name, (entry.rejection)(&error));
+                let command = &*command.name;
+                let rejection = (entry.rejection)(&error);
                 let correlation_id = context.correlation.as_deref();
                 tracing::info!(target: LOG_TARGET,
                     origin,
@@ -77,7 +78,8 @@ impl MessageEffect<'_> {
                 concurrency: None,
             }];
             check_unused(&*commands.node.journal, context, origin, &sends).await?;
-            let (id, origin) = (call.id, origin.to_owned());
+            let id = call.id;
+            let origin = origin.to_owned();
             let sender =
                 SendOrigin { context, id, origin, is_job: false, cause: None, replaced: None };
             writes.append(commands.send_writes(&sends, &sender)?);

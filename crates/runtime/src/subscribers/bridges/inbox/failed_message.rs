@@ -95,7 +95,8 @@ impl FailedMessage {
         else {
             return Ok(Writes::default());
         };
-        let (high, low) = (commands.node.host.random(), commands.node.host.random());
+        let high = commands.node.host.random();
+        let low = commands.node.host.random();
         let id = person_id(&format!("{OF_FAILED_MESSAGE}{high:016x}{low:016x}"));
         let failed = |error| Fault::internal(format!("cannot encrypt a failed message: {error}"));
         let key = cipher.create_key(&id).map_err(failed)?;

@@ -107,7 +107,8 @@ impl MessageKey {
     }
 
     pub(super) async fn look_up(&mut self, journal: &dyn Journal) -> Result<Seen, Fault> {
-        let (id, key) = (MessageId::default(), &self.key);
+        let id = MessageId::default();
+        let key = &self.key;
         let is_same = match journal.lookup_key(key, self.body)? {
             Lookup::New | Lookup::Expired => return Ok(Seen::Never),
             Lookup::Known { .. } => {
@@ -213,7 +214,8 @@ mod tests {
         };
         let directive = Some(Directive::OpenSession { node: "node".to_owned(), nonce: 1 });
         journal.commit(Effect { directive, ..effect(0, 1) }).await.expect("a session");
-        let (session, key) = (journal.applied().get().0, key_of("in".to_owned(), "", "id"));
+        let session = journal.applied().get().0;
+        let key = key_of("in".to_owned(), "", "id");
         let of_letter =
             IdempotencyKey { key: derived_key(&format!("{}/2", key.key)), ..key.clone() };
         for (payload_hash, key) in [(1, Some(key.clone())), (2, Some(of_letter))] {

@@ -112,8 +112,11 @@ impl Intake<'_> {
         received: &BrokerMessage,
         origin: MessageOrigin<'_>,
     ) -> Result<MessageOutcome, Interruption> {
-        let (inbox, commands, work) = (&self.target.inbox, &self.handlers.commands, origin.work);
-        let (journal, limits) = (&*commands.node.journal, &commands.node.limits);
+        let inbox = &self.target.inbox;
+        let commands = &self.handlers.commands;
+        let work = origin.work;
+        let journal = &*commands.node.journal;
+        let limits = &commands.node.limits;
         let binary = received.to_binary_mode().map_or(Cow::Borrowed(received), Cow::Owned);
         let completed = binary.with_attributes_of_other_bindings();
         let message = completed.as_ref().unwrap_or(&binary);
@@ -138,7 +141,9 @@ impl Intake<'_> {
         if let Some(tracer) = &commands.node.tracer {
             context.trace = context.trace.map(|trace| tracer.admit(trace));
         }
-        let (handlers, context, saga_key) = (self.handlers, &context, inbox.saga_key_of(message));
+        let handlers = self.handlers;
+        let context = &context;
+        let saga_key = inbox.saga_key_of(message);
         let unique = match (&key, origin.fence) {
             (Some(key), _) => format!("{OF_MESSAGE}{}/{}", inbox.name, key.as_str()),
             (None, Some(_)) => match origin.halts {
@@ -147,7 +152,10 @@ impl Intake<'_> {
             },
             (None, None) => format!("{OF_MESSAGE}{}/{:x}", inbox.name, self.host().random()),
         };
-        let (mut attempts, mut outage_since, mut retried, mut watched) = (0, None, None, None);
+        let mut attempts = 0;
+        let mut outage_since = None;
+        let mut retried = None;
+        let mut watched = None;
         loop {
             while (self.is_paused)() {
                 self.sleep(PAUSE_INTERVAL).await?;
@@ -169,7 +177,8 @@ impl Intake<'_> {
                     Seen::Never => {}
                 }
             }
-            let (key, writes) = (key.as_ref().map(MessageKey::for_effect), origin.writes.clone());
+            let key = key.as_ref().map(MessageKey::for_effect);
+            let writes = origin.writes.clone();
             let effect =
                 MessageEffect { handlers, context, origin: &unique, key, saga_key, writes };
             let executed = match &command {
@@ -212,8 +221,9 @@ impl Intake<'_> {
                     }
                 }
                 Err(AttemptError::Failed(error)) if attempts + 1 < limits.delivery_attempts => {
-                    let (bridge, name, wait) =
-                        (inbox.name, &origin.name, BACKOFF.delay(attempts, self.host().random()));
+                    let bridge = inbox.name;
+                    let name = &origin.name;
+                    let wait = BACKOFF.delay(attempts, self.host().random());
                     attempts += 1;
                     let correlation_id = context.correlation.as_deref();
                     tracing::warn!(target: LOG_TARGET,
@@ -274,7 +284,8 @@ impl Intake<'_> {
         (name, attempts, error): (&str, u32, &str),
         mut effect: MessageEffect<'_>,
     ) -> Result<Offset, Fault> {
-        let (commands, message) = (&self.handlers.commands, Some(message.clone()));
+        let commands = &self.handlers.commands;
+        let message = Some(message.clone());
         let origin = (error != OTHER_CONTENT).then(|| effect.origin.to_owned());
         let mut failed = FailedMessage { message, attempts, origin, ..FailedMessage::default() };
         let watch = commands.node.error_texts.watch();

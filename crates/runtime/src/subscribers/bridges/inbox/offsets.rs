@@ -58,7 +58,8 @@ impl Inbox {
         if self.topic().is_none_or(|own| topic.is_some_and(|it| it.name != own.name)) {
             return Ok(OffsetsAhead::default());
         }
-        let (all_own, mut writes) = (partitions(journal, self.name).await?, Writes::default());
+        let all_own = partitions(journal, self.name).await?;
+        let mut writes = Writes::default();
         for (partition, (written, mut record)) in partitions(journal, other).await? {
             let own = all_own.get(&partition);
             // Offsets from before and after a halt cannot be compared.
@@ -87,7 +88,8 @@ async fn partitions(
     journal: &dyn Journal,
     inbox: &str,
 ) -> Result<VecMap<String, (Offset, PartitionRecord)>, Fault> {
-    let (prefix, mut all) = (prefix(inbox), VecMap::new());
+    let prefix = prefix(inbox);
+    let mut all = VecMap::new();
     let mut next = Some(prefix.clone());
     while let Some(from) = next {
         let page = journal.records(&prefix, &from, PAGE).await?;

@@ -91,7 +91,8 @@ impl<'a> PartitionIntake<'a> {
     async fn read(&mut self) -> Result<Infallible, Interruption> {
         self.load().await?;
         self.return_to_former().await?;
-        let (topic, host) = (self.topic, self.intake.host());
+        let topic = self.topic;
+        let host = self.intake.host();
         let mut readings =
             self.connection.open(topic.resume(&self.partition, self.bookmark)).await?;
         loop {
@@ -175,11 +176,14 @@ impl<'a> PartitionIntake<'a> {
     }
 
     async fn take(&mut self, entry: &Entry, after: Bookmark) -> Result<(), Interruption> {
-        let (lane, host) = (self.connection.lane.clone(), self.intake.host());
+        let lane = self.connection.lane.clone();
+        let host = self.intake.host();
         lane.set_behind(entry.behind.saturating_add(1));
         let name = name_of_message(&self.partition, entry.offset);
-        let (fence, writes) = (Some((&self.key, self.written)), self.writes(after, false));
-        let (work, halts) = (&lane.work, self.halts);
+        let fence = Some((&self.key, self.written));
+        let writes = self.writes(after, false);
+        let work = &lane.work;
+        let halts = self.halts;
         let origin =
             MessageOrigin { work, name, halts, fence, writes, is_looping: false, limit: None };
         let Err(outcome) =
@@ -228,7 +232,8 @@ impl<'a> PartitionIntake<'a> {
     /// Goes on at `first`. The loss is a dead letter unless the last one is still open, so that a topic that always
     /// drops messages does not pause the inbox.
     async fn report_removed(&mut self, first: u64) -> Result<(), Interruption> {
-        let (from, last) = (self.bookmark.offset, first.saturating_sub(1));
+        let from = self.bookmark.offset;
+        let last = first.saturating_sub(1);
         let error = format!(
             "the broker has removed the offsets {from} to {last} of `{}` before the inbox read them; recover those \
              that were meant for it elsewhere, and discard this",
@@ -297,7 +302,8 @@ impl<'a> PartitionIntake<'a> {
     }
 
     fn writes(&self, next: Bookmark, is_halted: bool) -> Writes {
-        let (Bookmark { offset, proof }, halts) = (next, self.halts);
+        let Bookmark { offset, proof } = next;
+        let halts = self.halts;
         let record = PartitionRecord { offset, proof, is_halted, halts, ..self.former.to_stored() };
         record_writes(self.key.clone(), self.written, &record)
     }

@@ -22,7 +22,8 @@ struct Unacknowledged {
 impl Intake<'_> {
     /// Takes one message at a time, and acknowledges it once its effect is recorded.
     pub(super) async fn take_queue(&self, queue: &dyn Queue) {
-        let (mut connection, mut last) = (Connection::new(self, None), Unacknowledged::default());
+        let mut connection = Connection::new(self, None);
+        let mut last = Unacknowledged::default();
         while let Err(Interruption::Failed(error)) =
             self.consume(queue, &mut connection, &mut last).await
             && connection.failed(&error).await.is_ok()
@@ -48,7 +49,8 @@ impl Intake<'_> {
             if last.body != message.body {
                 *last = Unacknowledged { body: message.body.clone(), effects: 0 };
             }
-            let (is_looping, writes) = (last.effects >= EFFECTS_MAX, Writes::default());
+            let is_looping = last.effects >= EFFECTS_MAX;
+            let writes = Writes::default();
             let origin = MessageOrigin {
                 work,
                 name,

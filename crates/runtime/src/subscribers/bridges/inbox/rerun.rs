@@ -22,7 +22,8 @@ impl MessageEffect<'_> {
         command: &EncodedCommand,
     ) -> Result<Offset, JoinedError> {
         if let Some(origin) = origin {
-            let (Self { handlers, context, saga_key, .. }, writes) = (&self, self.writes.clone());
+            let Self { handlers, context, saga_key, .. } = &self;
+            let writes = self.writes.clone();
             let first =
                 MessageEffect { handlers, context, origin, key: None, saga_key: *saga_key, writes };
             match first.run(command).await {

@@ -80,7 +80,8 @@ pub(crate) async fn retry_failed_message(
     mut next: SubscriberProgress,
 ) -> Result<DeliveryOutcome, StopReason> {
     let owner @ Owner { commands, work, .. } = recorder.owner;
-    let (inbox, meta) = (&target.inbox, &event.meta);
+    let inbox = &target.inbox;
+    let meta = &event.meta;
     let handlers = race(owner.stopped(), target.handlers.wait()).await?;
     let mut writes = recorder.writes(&mut next);
     writes.records.extend(FailedMessage::erasure(event));
@@ -94,8 +95,8 @@ pub(crate) async fn retry_failed_message(
                 // An earlier release has kept it without these attributes.
                 let message = message.with_attributes_of_other_bindings().unwrap_or(message);
                 if let Some(command) = inbox.command_of(&commands.node, &message)? {
-                    let (context, saga_key) =
-                        (&inbox.context_of(&message), inbox.saga_key_of(&message));
+                    let context = &inbox.context_of(&message);
+                    let saga_key = inbox.saga_key_of(&message);
                     let effect =
                         MessageEffect { handlers, context, origin, key: None, saga_key, writes };
                     let mut first = failed.origin;
@@ -156,7 +157,8 @@ pub(crate) async fn forget_settled(
     recorder: &mut Recorder<'_>,
     stream: &StreamName,
 ) -> Result<(), StopReason> {
-    let (commands, progress) = (&recorder.owner.commands, &recorder.progress);
+    let commands = &recorder.owner.commands;
+    let progress = &recorder.progress;
     if progress.queue().entries.iter().any(|it| it.stream == *stream) {
         return Ok(());
     }
@@ -191,13 +193,15 @@ async fn settlement(
 
 /// The writes that discard all failed messages of `inbox`, which no node runs. Empty for another subscriber.
 pub(crate) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writes, Fault> {
-    let (journal, own) = (&*commands.node.journal, Inbox::stream_of(inbox));
+    let journal = &*commands.node.journal;
+    let own = Inbox::stream_of(inbox);
     let progress = match read_progress(journal, inbox).await {
         // A subscriber whose records are unreadable can be removed too.
         Err(fault) if fault.code() == FaultCode::Unreadable => SubscriberProgress::default(),
         read => read?.unwrap_or_default().1,
     };
-    let (mut writes, mut streams) = (Writes::default(), vec![own]);
+    let mut writes = Writes::default();
+    let mut streams = vec![own];
     let failed = progress.queue().failed().filter(|it| it.event_name == FAILED);
     let positions: Vec<_> = failed.map(|it| it.position).collect();
     for position in positions {
@@ -237,8 +241,10 @@ async fn failed_after(
     inbox: &str,
     cursor: Cursor,
 ) -> Result<Vec<RecordedEvent>, Fault> {
-    let (stream, mut failed) = (Inbox::stream_of(inbox), Vec::new());
-    let (mut after, head) = (cursor.upto, journal.applied().get());
+    let stream = Inbox::stream_of(inbox);
+    let mut failed = Vec::new();
+    let mut after = cursor.upto;
+    let head = journal.applied().get();
     while after < head {
         let mut page = journal.stream_page(&stream, after, PAGE).await?;
         page.events.retain(|it| &*it.name == FAILED && !cursor.is_past(EventPosition::of(it)));

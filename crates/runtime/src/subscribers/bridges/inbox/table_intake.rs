@@ -83,7 +83,9 @@ impl TableIntake<'_> {
         connection: &Connection<'_>,
         mut rows: CommandRows,
     ) -> Result<Infallible, Interruption> {
-        let (lane, limit, mut held) = (&connection.lane, AttemptLimit::new(), 0);
+        let lane = &connection.lane;
+        let limit = AttemptLimit::new();
+        let mut held = 0;
         let mut running = FuturesUnordered::new();
         // The rows behind the running one of each key. The table limits their number.
         let mut waiting = HashMap::<String, VecDeque<CommandRow>>::new();
@@ -169,8 +171,8 @@ impl TableIntake<'_> {
     }
 
     async fn keep_clean(&self, consumer: &Consumer) -> Infallible {
-        let (node, work) =
-            (&self.intake.handlers.commands.node, self.intake.lane(Some("cleaning")).work);
+        let node = &self.intake.handlers.commands.node;
+        let work = self.intake.lane(Some("cleaning")).work;
         let clean = || async {
             let open_for = (self.open_for)(node).await.map_err(Unavailable::new)?;
             self.table.clean(consumer, open_for).await

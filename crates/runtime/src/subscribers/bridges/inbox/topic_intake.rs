@@ -69,7 +69,8 @@ impl Intake<'_> {
     async fn partitions(&self, topic: &dyn Topic) -> Result<Vec<String>, Unavailable> {
         let partitions = with_call_timeout(self.host(), topic.partitions()).await?;
         let Some(starts) = topic.starts() else { return Ok(partitions) };
-        let (commands, inbox) = (&self.handlers.commands, &self.target.inbox);
+        let commands = &self.handlers.commands;
+        let inbox = &self.target.inbox;
         for partition in &partitions {
             let key = inbox.partition_key(partition);
             let record = read::<PartitionRecord>(&*commands.node.journal, &key).await;

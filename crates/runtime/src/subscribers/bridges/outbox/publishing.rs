@@ -77,7 +77,8 @@ impl<'o> Publishing<'o> {
         recorder: &mut Recorder<'_>,
         events: &[RecordedEvent],
     ) -> Result<bool, StopReason> {
-        let (mut window, watch) = (Window::new(), self.owner.commands.node.error_texts.watch());
+        let mut window = Window::new();
+        let watch = self.owner.commands.node.error_texts.watch();
         for event in events {
             if recorder.progress.cursor.is_past(EventPosition::of(event)) {
                 continue;
@@ -133,7 +134,8 @@ impl<'o> Publishing<'o> {
             if recorder.full_reason().is_some() {
                 return Ok(false);
             }
-            let (position, stream) = (EventPosition::of(event), &event.meta.stream);
+            let position = EventPosition::of(event);
+            let stream = &event.meta.stream;
             let is_blocked = recorder.progress.queue().blocks(stream);
             match state {
                 PublishState::Confirmed => recorder.advance(recorder.progress.after(position)),
@@ -163,7 +165,9 @@ impl<'o> Publishing<'o> {
 
     /// The indexes of the unconfirmed events that are the first of both their stream and their key.
     fn next_round(recorder: &Recorder<'_>, window: &Window<'_>) -> Vec<usize> {
-        let (mut streams, mut keys, mut round) = (VecSet::new(), VecSet::new(), Vec::new());
+        let mut streams = VecSet::new();
+        let mut keys = VecSet::new();
+        let mut round = Vec::new();
         for (index, (event, state)) in window.iter().take(WINDOW).enumerate() {
             let stream = &event.meta.stream;
             let is_first = !matches!(state, PublishState::Confirmed) && streams.insert(stream);
@@ -217,9 +221,11 @@ impl<'o> Publishing<'o> {
         if let Err(why) = self.owner.subscription.check_taken(event) {
             return Ok(PublishState::Failed(why));
         }
-        let (work, host) = (self.work(), self.owner.host());
+        let work = self.work();
+        let host = self.owner.host();
         let period = self.owner.commands.node.limits.retry_period;
-        let (mut give_up_at, mut retried) = (host.now().saturating_add(period), None);
+        let mut give_up_at = host.now().saturating_add(period);
+        let mut retried = None;
         loop {
             match race(self.owner.stopped(), self.outbox.message(&work, event)).await? {
                 Ok(Some(message)) => return Ok(PublishState::Unconfirmed(Box::new(message))),

@@ -45,7 +45,8 @@ impl Checkpointer {
 
     /// Folds the events of the journal up to `upto` into `copy`. Returns false if one of them is forgotten or unreadable.
     async fn fold(&self, copy: &dyn ErasedProjection, upto: Offset) -> Result<bool, String> {
-        let (journal, filter) = (&*self.journal, self.provenance.filter());
+        let journal = &*self.journal;
+        let filter = self.provenance.filter();
         while copy.offset() < upto {
             let after = copy.offset();
             let Ok(page) = journal.page(after, &filter, PAGE).await else { return Ok(false) };
