@@ -2,5 +2,6 @@
 
 pub use catga_core::{
     DebugDigest, DebugOf, DeclaredContract, KeyKind, KindOf, NotAKey, NotDebug, RequestVisitor,
-    Streaming, check_command_shapes, check_folded_names, check_shapes, count_names, join_names,
+    ReturnedError, Streaming, check_command_shapes, check_folded_names, check_shapes, count_names,
+    join_names,
 };

@@ -1,6 +1,7 @@
 //! The errors of the framework. It owns their codes, and what each says about a retry.
 
 mod cause;
+mod chain;
 mod for_callers;
 pub(crate) mod quote;
 
@@ -8,6 +9,8 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+pub use self::chain::ErrorChain;
 
 /// An error of the framework, not of the domain.
 ///
@@ -17,18 +20,32 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq)]
 pub struct Fault(Box<Inner>);
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Eq)]
 struct Inner {
     code: FaultCode,
     outcome: Outcome,
     message: String,
     fields: Vec<FieldFault>,
     retry_after: Option<Duration>,
-    calls: EndedCalls,
+    /// How many calls have ended with this fault.
+    ended_calls: u32,
     reason: Option<FaultReason>,
+    /// The fault that [`Fault::from_error`] has found among the causes of its error.
+    wrapped: Option<Fault>,
 }
 
-/// Tells a fault from others with its code. It is neither stored nor sent.
+/// Compares only what a program can read, so that a fault that is passed on stays equal to itself.
+impl PartialEq for Inner {
+    fn eq(&self, other: &Self) -> bool {
+        self.code == other.code
+            && self.outcome == other.outcome
+            && self.message == other.message
+            && self.fields == other.fields
+            && self.retry_after == other.retry_after
+    }
+}
+
+/// Tells a fault from others with its code. A fault that is stored or sent loses it.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -37,16 +54,10 @@ pub enum FaultReason {
     Io,
     /// A single node was given the data directory of a member of a cluster.
     DataOfCluster,
-}
-
-/// How many calls have ended with a fault. A fault that is passed on stays equal to itself.
-#[derive(Clone, Copy, Eq)]
-struct EndedCalls(u32);
-
-impl PartialEq for EndedCalls {
-    fn eq(&self, _other: &Self) -> bool {
-        true
-    }
+    /// A guard is at its limit of rate or concurrency, so the call must wait for its turn.
+    Queued,
+    /// The handler of another application is still running.
+    CalleeAtWork,
 }
 
 /// Whether a failed call was executed. This does not cover earlier calls with the same id or key.
@@ -214,8 +225,9 @@ impl Fault {
             message: message.into(),
             fields: Vec::new(),
             retry_after: None,
-            calls: EndedCalls(0),
+            ended_calls: 0,
             reason: None,
+            wrapped: None,
         }))
     }
 
@@ -315,14 +327,15 @@ impl Fault {
     /// How many calls have ended with this fault: more than one if a handler has passed on that of a nested call.
     #[doc(hidden)]
     pub fn ended_calls(&self) -> u32 {
-        self.0.calls.0
+        self.0.ended_calls
     }
 
     /// Adds to the [`ended_calls`](Self::ended_calls); called by the runtime.
     #[doc(hidden)]
-    #[inline]
     pub fn add_ended_calls(&mut self, calls: u32) {
-        self.0.calls.0 = self.0.calls.0.saturating_add(calls);
+        self.0.ended_calls = self.0.ended_calls.saturating_add(calls);
+        // A call that another node has answered has no wrapped fault. Retries must not depend on which node leads.
+        self.0.wrapped = None;
     }
 
     /// Makes this the fault of a call, such as one about a saga or a send. It may quote a name that the program has made,
@@ -369,11 +382,12 @@ impl Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.report_to_chain();
         write!(f, "{}: {}", self.0.code.as_str(), self.0.message)?;
         if self.0.outcome == Outcome::Unknown && self.0.code.outcome() == Outcome::NotExecuted {
             f.write_str(" (it may have been executed)")?;
         }
-        // The code and this wait are a format, which `error_marks` of the runtime reads from the errors of a program.
+        // The code and this wait are a format, which earlier builds and `RetryHints::from_text` of the runtime read.
         self.0
             .retry_after
             .map_or(Ok(()), |time| write!(f, " (retry after {} ms)", time.as_millis()))

@@ -56,6 +56,8 @@ pub use event::{
     Boundary, EventFile, EventIdentity, EventMeta, EventSample, EventShape, EventVisitor,
     FoldError, IMPORTED_TAG, RecordedEvent, StreamPlace,
 };
+#[doc(hidden)]
+pub use fault::ErrorChain;
 pub use fault::{Fault, FaultCode, FaultKind, FaultReason, FieldFault, Outcome};
 pub use format::{
     AlikeVariants, CONVERTED_ONE_WAY, DebugDigest, DebugOf, DecodeError, EncodeError, Format,
@@ -82,6 +84,8 @@ pub use projection::{
     Checkpointed, Projection, Quarantined, StreamFormat, Streaming, View, ViewCell,
 };
 pub use retry::Retry;
+#[doc(hidden)]
+pub use service::ReturnedError;
 pub use service::{
     Call, Class, Contract, ContractList, DeclaredContract, Delivery, Each, Identity, Layer, Offers,
     OnFailure, Registrar, RequestVisitor, Service, Settled, Stack, StartFrom, Subscriber,

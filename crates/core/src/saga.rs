@@ -23,6 +23,8 @@ pub use self::driver::{Driver, FunctionEnd};
 use self::link::Link;
 pub use self::link::SagaInfo;
 pub use self::request::{Action, EventMatcher, RequestId, StepRequest};
+#[doc(hidden)]
+pub use self::result::FailedAttempt;
 pub use self::result::{AttemptError, StepResult};
 pub use self::step::Step;
 #[doc(hidden)]
@@ -62,7 +64,8 @@ impl<F: Format> Saga<F> {
         name: &(impl StreamKey + ?Sized),
         mut call: impl FnMut() -> C + Send + 's,
     ) -> Step<'s, Answer<T, E>> {
-        let call = ExternalCall::new(move || Box::pin(StepResult::attempt::<F, T, E>(call())));
+        let call =
+            ExternalCall::new(move || Box::pin(StepResult::attempt_with_fault::<F, T, E>(call())));
         let mut request = StepRequest::new(Action::Call, "run", 0);
         request.reread = Some(Reread::of::<F, T>);
         Step::new(&self.link, Ok(request), StepResult::answer::<F, T, E>).calling(call).named(name)

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 pub use self::contract::{Contract, ContractList, DeclaredContract, Offers, RequestVisitor};
 pub use self::layer::{Call, Class, Identity, Layer, Settled, Stack};
-pub use self::subscriber::{Delivery, Each, OnFailure, StartFrom, Subscriber, SubscriberError};
+pub use self::subscriber::error::{ReturnedError, SubscriberError};
+pub use self::subscriber::{Delivery, Each, OnFailure, StartFrom, Subscriber};
 use crate::{Durable, Format, Handle, Journalled, Plain, Request};
 
 /// A set of handlers and subscribers that share state.

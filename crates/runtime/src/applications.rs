@@ -11,6 +11,7 @@ pub(crate) mod exports;
 pub(crate) mod imports;
 mod metrics;
 pub(crate) mod module_move;
+mod part;
 pub(crate) mod shards;
 
 use std::any::TypeId;
@@ -73,10 +74,10 @@ pub(crate) fn start_tasks(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<Task>> {
         for import in &node.applications.imports {
             tasks.push(host.spawn(
                 "import",
-                Box::pin(imports::watch::run(import.clone(), node.scheduler.clone())),
+                Box::pin(imports::watch::run(import.clone(), node.jobs.calls.clone())),
             ));
             if let Some(copy) = import.copy.clone() {
-                tasks.push(host.spawn("copy", Box::pin(copy.run(node.scheduler.clone()))));
+                tasks.push(host.spawn("copy", Box::pin(copy.run(node.jobs.calls.clone()))));
             }
         }
         if let Some(server) = &node.applications.server {

@@ -26,6 +26,7 @@ mod span;
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
+use catga_journal::Journal;
 
 pub(crate) use self::counts::CallCounts;
 pub(crate) use self::import_record::{HandOverRecord, ImportRecord};
@@ -33,8 +34,35 @@ pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob, pause_before_timeout};
 pub(crate) use self::link::{Link, Repeat};
 pub(crate) use self::shard_link::ShardLink;
 pub(crate) use self::span::CallSpan;
+use crate::base::context::NodeContext;
 use crate::command::Commands;
+use crate::command::catalog::Catalog;
 use crate::scheduler::Scheduler;
+
+/// What a node needs in order to call other applications.
+pub(crate) struct Calls {
+    pub(crate) node: Arc<NodeContext>,
+    pub(crate) commands: Arc<Commands>,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) scheduler: Arc<Scheduler>,
+    pub(crate) links: Links,
+}
+
+impl Calls {
+    pub(crate) fn new(scheduler: Arc<Scheduler>, links: Links) -> Arc<Self> {
+        Arc::new(Self {
+            node: scheduler.node.clone(),
+            commands: scheduler.commands.clone(),
+            catalog: scheduler.catalog.clone(),
+            scheduler,
+            links,
+        })
+    }
+
+    pub(crate) fn journal(&self) -> &dyn Journal {
+        &*self.node.journal
+    }
+}
 
 /// The links of a node, one for each import.
 #[derive(Debug, Default)]

@@ -1,5 +1,25 @@
-//! The history.
+//! The history: all events that the journal has recorded and not forgotten, and the ways to read and move them.
+//!
+//! - [`events`]: a program reads selected events in pages or live, or the state that an aggregate had at some point.
+//! - [`event_lines`]: exports events as JSON lines, and imports such lines, for example from another system.
+//! - [`search`]: finds the first event that matters to a view or a subscriber, such as one that it has not read yet.
+//!
+//! Only an import records anything. This file defines which failed reads of the history every reader retries.
+//! `docs/reference/history-rules.md` has the rules that programs can rely on.
 
 pub(crate) mod event_lines;
 pub(crate) mod events;
 pub(crate) mod search;
+
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode};
+
+/// The wait before a failed read of the history [is retried](is_retried_read).
+pub(crate) const HISTORY_RETRY_WAIT: Duration = Duration::from_millis(100);
+
+/// True if every reader retries a read of the history that has failed with `fault`. That is the case while a damaged
+/// segment is being repaired from another node, or while too many files are open.
+pub(crate) fn is_retried_read(fault: &Fault) -> bool {
+    matches!(fault.code(), FaultCode::HistoryDamaged | FaultCode::Overloaded)
+}

@@ -1,11 +1,34 @@
-//! Leases. It owns what this process holds and waits for. A name goes in; a [`Lease`] comes out once it is recorded.
+//! Leases: named locks that one process of the cluster holds at a time, and the singleton tasks that run under them.
 //!
-//! The [`holder`] makes the journal agree with the [`table`]. Each node runs the [`expiry`] of silent holders.
-//! `docs/internals/leases.md` has the rules.
+//! The journal has a record for each lease that is held, and a *holder record* for each process that holds leases. A
+//! process renews all of its leases at once, by rewriting its holder record. If it stops doing so for
+//! `limits.lease_time`, any node deletes its records, and other processes can acquire the leases.
+//!
+//! For example, `node.lease("printer").acquire()` adds a waiter to the table of this process. The holder task sees the
+//! waiter, writes the record of `printer` once no other process has it, and gives the waiter a [`Lease`].
+//!
+//! What a program uses:
+//! - [`request`]: the request for a lease.
+//! - [`lease`]: a lease that this process holds, and its states.
+//! - [`singleton`]: runs a task of the program under a lease.
+//! - [`status`]: lists the leases of the whole cluster.
+//!
+//! How leases are kept:
+//! - [`table`]: the leases that this process holds or waits for, in memory.
+//! - [`holder_record`]: the record by which a process renews its leases.
+//! - [`holder`]: the task that acquires, renews and releases leases, so that the journal agrees with the table.
+//! - [`tokens`]: makes fencing tokens rise, also after a restore.
+//! - [`turns`]: keeps one process from winning a contended lease every time.
+//! - [`expiry`]: the task that ends the leases of processes that no longer renew them.
+//!
+//! The record of a lease is defined in [`crate::command::leases`], since commands check it. `docs/internals/leases.md`
+//! gives the reasons for the design.
 
 mod expiry;
 mod holder;
+mod holder_record;
 mod lease;
+mod part;
 pub(crate) mod request;
 pub(crate) mod singleton;
 mod status;
@@ -24,7 +47,7 @@ use futures_util::future::join;
 pub use self::lease::Lease;
 pub use self::status::LeaseStatus;
 pub(crate) use self::status::list;
-use self::table::Table;
+use self::table::{LeaseTable, Patience};
 use crate::base::lifecycle::shutting_down;
 use crate::base::race::unless;
 use crate::command::leases::checked_name;
@@ -33,27 +56,31 @@ use crate::scheduler::Scheduler;
 /// How long a stopping node waits for the effect that releases its leases.
 const RELEASE_WAIT: Duration = Duration::from_secs(2);
 
-/// How long it waits for the program to drop its leases. Those with a longer margin expire.
+/// The longest time that a stopping node waits for the program to drop its leases. If the
+/// [margin](LeaseTable::margin) is longer, the node may stop before a lease is released, and that lease expires later.
 const STOP_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// The leases of one node.
+/// A handle to the leases of one node. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Leases {
     scheduler: Arc<Scheduler>,
-    table: Arc<Table>,
+    table: Arc<LeaseTable>,
 }
 
-/// Ends all leases and waits when the task that renews them is dropped.
-struct CloseOnDrop(Arc<Table>);
+/// Ends all leases of the table, and fails all of its waiters, when the task that renews the leases is dropped.
+struct CloseOnDrop(Arc<LeaseTable>);
 
 impl Leases {
     pub(crate) fn new(scheduler: Arc<Scheduler>) -> Self {
-        let table = Arc::new(Table::new(&scheduler.node));
+        let table = Arc::new(LeaseTable::new(&scheduler.node));
         Self { scheduler, table }
     }
 
-    /// Renews the leases of this process, and ends those of silent ones.
+    /// Returns the background work of leases, which runs until it is dropped. It acquires, renews and releases the
+    /// leases of this process, and ends the leases of processes that no longer renew theirs.
     pub(crate) fn run(self) -> impl Future<Output = ()> + Send {
+        // Both are created outside of the future. The guard must act even if the future is never polled, and the offset
+        // must be read before this process can hold a lease.
         let guard = CloseOnDrop(self.table);
         let started_at = self.scheduler.node.journal.applied().get();
         async move {
@@ -62,43 +89,46 @@ impl Leases {
         }
     }
 
-    /// Waits for the lease `name`. Unless `is_patient`, it returns none if the lease is held.
-    pub(crate) async fn acquire(
-        &self,
-        name: &str,
-        is_patient: bool,
-    ) -> Result<Option<Lease>, Fault> {
+    /// Waits until this process holds the lease `name`. An impatient caller gets `None` if the lease is already held.
+    async fn acquire(&self, name: &str, patience: Patience) -> Result<Option<Lease>, Fault> {
         let name = checked_name(name)?;
         let node = &self.scheduler.node;
         node.lifecycle.check_call()?;
-        if !is_patient {
+        if patience == Patience::Impatient {
+            // A node that lags could refuse the caller because of a lease that has already been released.
             node.confirmed_head(node.limits.deadline).await?;
         }
-        let answer = self.table.wait(name, is_patient)?;
-        let answer = unless(self.scheduler.callers_released(), answer).await;
-        answer.and_then(Result::ok).unwrap_or_else(|| Err(shutting_down()))
+
+        let answer = self.table.add_waiter(name, patience)?;
+        match unless(self.scheduler.callers_released(), answer).await {
+            Some(Ok(answer)) => answer,
+            // The shutdown has ended the wait, or has closed the table, which drops all waiters.
+            None | Some(Err(_)) => Err(shutting_down()),
+        }
     }
 
-    /// Ends all leases, and waits a bounded time until they are released.
+    /// Revokes all leases of this process, and waits a bounded time until the journal has recorded their release.
     pub(crate) async fn close(&self) {
         let grants = self.table.close();
-        let released = async {
+        let all_released = async {
             for grant in &grants {
                 grant.released().await;
             }
         };
         let wait = self.table.margin().min(STOP_WAIT_MAX) + RELEASE_WAIT;
-        let _ = timeout(&*self.table.host, wait, released).await;
+        let _ = timeout(&*self.table.host, wait, all_released).await;
     }
 
+    /// The number of leases that this process holds or waits for, and its limit.
     pub(crate) fn held(&self) -> FillLevel {
-        self.table.held()
+        self.table.fill_level()
     }
 }
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.0.close();
-        self.0.forget_grants();
+        let Self(table) = self;
+        table.close();
+        table.remove_all_grants();
     }
 }

@@ -4,8 +4,12 @@
 //! [`Builder`] assembles a [`Node`] from services and a [`Backend`], which opens the
 //! [`Journal`](catga_journal::Journal). This crate depends on no backend and no HTTP.
 //!
-//! The crate has six layers, and each imports only those before it: `base`, `command`, `read`, `jobs`, `upkeep` and
-//! `node`. `docs/internals/runtime.md` says what each owns.
+//! Each feature has a folder, and `ARCHITECTURE.md` lists them in the order in which they may import each other.
+//!
+//! A file that logs declares a `LOG_TARGET`. Operators name these targets in `RUST_LOG`, so a target never changes and
+//! need not be the path of its file.
+
+#![warn(clippy::too_many_lines)]
 
 mod applications;
 mod base;
@@ -63,6 +67,7 @@ pub use leases::singleton::SingletonResult;
 pub use leases::{Lease, LeaseStatus};
 #[doc(hidden)]
 pub use maintenance::database_checkpoint::port::{CheckpointDatabase, DatabaseCheckpoint};
+pub use maintenance::rehearsal::Rehearsal;
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use node::OwnNode;
 pub use node::backend::{Backend, Memory, OpenListener, Parts};
@@ -103,8 +108,8 @@ pub use sagas::{
     SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair, SagaScope, SagasSeen,
 };
 pub use sagas::{
-    CompensationState, LostStep, Rehearsal, SagaAnswer, SagaHandle, SagaState, SagaStatus,
-    SagaSummary, Sagas, StepState, StepStatus,
+    CompensationState, LostStep, SagaAnswer, SagaHandle, SagaState, SagaStatus, SagaSummary, Sagas,
+    StepState, StepStatus,
 };
 pub use scheduler::listing::Listing;
 pub use sends::schedules::{Missed, Schedule, ScheduleStatus};

@@ -8,11 +8,15 @@ pub(crate) mod causation;
 pub(crate) mod cluster_changes;
 pub(crate) mod cluster_view;
 mod features;
+#[cfg(test)]
+mod fuzz;
 mod handle;
 pub(crate) mod health;
 pub(crate) mod inventory;
+mod jobs;
 pub(crate) mod metrics;
 pub(crate) mod modules;
+mod parts;
 pub(crate) mod pass_records;
 pub(crate) mod pauses;
 pub(crate) mod peer_requests;
@@ -21,6 +25,7 @@ pub(crate) mod questions;
 pub(crate) mod remote_dispatch;
 pub(crate) mod route_keys;
 mod shutdown;
+mod start;
 mod subscribers;
 
 use std::any::{Any, TypeId};
@@ -44,6 +49,7 @@ use parking_lot::Mutex;
 pub use self::handle::NodeHandle;
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use self::handle::OwnNode;
+use self::jobs::Jobs;
 use self::metrics::Gauges;
 use self::route_keys::RouteRecords;
 use crate::applications::{self, shards};
@@ -62,7 +68,6 @@ use crate::node::health::checks::Checks;
 use crate::node::modules::ModuleParts;
 use crate::outside::Dependencies;
 use crate::sagas::operators::outlines;
-use crate::scheduler::Scheduler;
 use crate::subscribers::Subscriptions;
 use crate::views::copies::ViewCopies;
 use crate::views::projections::Projections;
@@ -77,47 +82,74 @@ use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending};
 #[derive(Clone)]
 pub struct Node(pub(crate) Arc<NodeInner>);
 
+/// What all clones of a [`Node`] share.
 pub(crate) struct NodeInner {
     pub(crate) context: Arc<NodeContext>,
+    pub(crate) program: Program,
+
+    // The path of a message.
+    /// The handler of each message type.
     pub(crate) registry: Registry,
-    /// Runs the commands that peers forward.
-    pub(crate) remote_handlers: RemoteHandlers,
-    /// The commands whose handlers are on other nodes.
-    pub(crate) remote_commands: Vec<&'static str>,
     /// The views that the service of each message reads.
     pub(crate) views: HashMap<TypeId, Views>,
     pub(crate) commands: Arc<Commands>,
+    /// Runs the commands that peers forward.
+    pub(crate) remote_handlers: RemoteHandlers,
     pub(crate) peer_effects: PeerEffects,
+
+    // The readers of the journal.
     pub(crate) projections: Projections,
     pub(crate) tables: Tables,
     pub(crate) table_watch: Arc<TableWatch>,
+    pub(crate) view_copies: Arc<ViewCopies>,
+    pub(crate) subscriptions: Subscriptions,
+
+    // The other features.
+    pub(crate) jobs: Jobs,
     pub(crate) dependencies: Dependencies,
+    pub(crate) leases: Leases,
+    pub(crate) applications: applications::Applications,
+    pub(crate) backups: Arc<BackupMaker>,
+
+    // The process.
+    pub(crate) monitoring: Monitoring,
+    pub(crate) serving: Serving,
+    /// The background tasks, which end with the node.
+    pub(crate) tasks: Mutex<Vec<Task>>,
+    /// Set by the start of the node, if it has a data directory.
+    pub(crate) data_dir: OnceLock<PathBuf>,
+}
+
+/// What the program has declared to its builder, and the node only looks up.
+pub(crate) struct Program {
     pub(crate) inventory: inventory::Inventory,
+    /// The commands whose handlers are on other nodes.
+    pub(crate) remote_commands: Vec<&'static str>,
+    /// The events that can be imported and exported as JSON lines.
     pub(crate) portable: Option<event_lines::PortableEvents>,
     pub(crate) modules: Vec<ModuleParts>,
     pub(crate) outlines: Vec<outlines::SagaOutline>,
     /// The settings of the configuration, if the node has one.
     pub(crate) settings: Option<Arc<Settings>>,
-    pub(crate) subscriptions: Subscriptions,
-    pub(crate) scheduler: Arc<Scheduler>,
-    pub(crate) leases: Leases,
-    pub(crate) applications: applications::Applications,
-    pub(crate) backups: Arc<BackupMaker>,
-    pub(crate) view_copies: Arc<ViewCopies>,
+}
+
+/// The metrics of a node, and what its health remembers.
+pub(crate) struct Monitoring {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) gauges: Gauges,
     pub(crate) checks: Checks,
-    pub(crate) responder: questions::ResponderSlot,
-    pub(crate) routes: RouteRecords,
-    pub(crate) tasks: Mutex<Vec<Task>>,
-    /// Set by the server of the node.
-    pub(crate) endpoint: OnceLock<String>,
-    /// Set by the start of the node, if it has a data directory.
-    pub(crate) data_dir: OnceLock<PathBuf>,
+}
+
+/// What a node and its server pass to each other.
+pub(crate) struct Serving {
     /// Open since the start of the node; closes with it, unless it is taken.
     pub(crate) listener: Option<Arc<dyn OpenListener>>,
     /// The signal handler that was used during the start of the node.
     pub(crate) signals: Mutex<Option<StopSignals>>,
+    /// Set by the server of the node.
+    pub(crate) endpoint: OnceLock<String>,
+    pub(crate) responder: questions::ResponderSlot,
+    pub(crate) routes: RouteRecords,
 }
 
 impl Node {
@@ -201,12 +233,12 @@ impl Node {
 
     /// The URL of the node, such as `http://localhost:5001`, if it serves HTTP.
     pub fn endpoint(&self) -> Option<&str> {
-        self.0.endpoint.get().map(String::as_str)
+        self.0.serving.endpoint.get().map(String::as_str)
     }
 
     /// Sets the URL of the node. Later calls are ignored.
     pub fn set_endpoint(&self, endpoint: impl Into<String>) {
-        let endpoint = self.0.endpoint.get_or_init(|| endpoint.into());
+        let endpoint = self.0.serving.endpoint.get_or_init(|| endpoint.into());
         if let Some(balance) = &self.0.commands.balancer.balance {
             balance.directory.set_endpoint(endpoint);
         }
@@ -225,11 +257,11 @@ impl Node {
 
     /// Takes over the signal handler of the start, if there is one. No signal gets lost.
     pub fn take_signals(&self) -> Option<StopSignals> {
-        self.0.signals.lock().take()
+        self.0.serving.signals.lock().take()
     }
 
     pub(crate) fn keep_signals(&self, signals: StopSignals) {
-        *self.0.signals.lock() = Some(signals);
+        *self.0.serving.signals.lock() = Some(signals);
     }
 
     /// The rolling hash of everything that is applied, with its position. Nodes with equal positions have equal
@@ -277,7 +309,7 @@ impl Node {
 
     /// The address of the listener that was opened at startup, unless it is only for peers.
     pub fn listening_at(&self) -> Option<SocketAddr> {
-        self.0.listener.as_ref().filter(|it| it.is_for_clients()).map(|it| it.local_addr())
+        self.0.serving.listener.as_ref().filter(|it| it.is_for_clients()).map(|it| it.local_addr())
     }
 
     /// Takes over the listener that was opened while the node started. None if there is none, it was taken
@@ -286,7 +318,7 @@ impl Node {
     /// # Cancel safety
     /// Dropping the future may close the listener.
     pub async fn take_listener(&self) -> Option<Listener> {
-        match &self.0.listener {
+        match &self.0.serving.listener {
             Some(listener) => listener.take().await,
             None => None,
         }
@@ -295,7 +327,7 @@ impl Node {
     /// The settings of the node's configuration; none without a configuration.
     #[doc(hidden)]
     pub fn configured_settings(&self) -> Option<&Arc<Settings>> {
-        self.0.settings.as_ref()
+        self.0.program.settings.as_ref()
     }
 
     /// True if the node accepts the connections of peers.

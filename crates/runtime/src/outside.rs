@@ -1,11 +1,23 @@
-//! Guards calls to external systems. It owns the breaker, the rate and the retries of each system. Calls of the program
-//! go in; their results, or the time until the next attempt, come out.
+//! Guards the program's calls to external systems with a timeout, retries, a circuit breaker and limits.
+//!
+//! A service gets a guard by name, as in `n.outside("bank")`, and wraps each call to the bank in [`Outside::call`].
+//! When the bank is down, the guard stops calling it, and the node postpones the work that needs it.
+//!
+//! This file has the guard and its settings. The other modules, in reading order:
+//! - [`call`] takes one call through all protections.
+//! - [`dependency`] has the state of one external system, which all guards with its name share.
+//! - [`breaker`] is the state machine of the circuit breaker.
+//! - [`rate`] is the rate limit.
+//! - [`error`] has the error of a call.
+//! - [`registry`] has all external systems of a node.
+//! - [`metrics`] has their counters and gauges.
 
 mod breaker;
 mod call;
 mod dependency;
 mod error;
 mod metrics;
+mod part;
 mod rate;
 mod registry;
 
@@ -17,13 +29,13 @@ use std::time::Duration;
 use catga_core::Retry;
 
 pub use self::breaker::Breaker;
-use self::dependency::Dependency;
+use self::dependency::{Concurrency, Dependency};
 pub use self::error::OutsideError;
 pub use self::rate::Rate;
 pub(crate) use self::registry::Dependencies;
 
 /// The default timeout of one attempt.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Guards calls to an external system, whose errors have the type `E`.
 ///
@@ -54,13 +66,24 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// # async fn download(_: &str) -> std::io::Result<String> { Ok(String::new()) }
 /// ```
 pub struct Outside<E = Infallible> {
+    /// The state that this guard shares with the other guards of its name. The remaining fields are not shared.
     dependency: Arc<Dependency>,
+    /// The timeout of each attempt.
     timeout: Duration,
-    retry: Option<(Retry, Predicate<E>)>,
+    /// None if this guard does not retry.
+    retry: Option<RetryPolicy<E>>,
+    /// Says which errors count as failures for the circuit breaker. None if this guard does not use the breaker.
     is_outage: Option<Predicate<E>>,
 }
 
+/// A function of the program that classifies the errors of the external system.
 type Predicate<E> = Arc<dyn Fn(&E) -> bool + Send + Sync>;
+
+/// How often a guard retries a call, and after which errors.
+struct RetryPolicy<E> {
+    settings: Retry,
+    is_transient: Predicate<E>,
+}
 
 impl<E> Outside<E> {
     /// Creates a guard without a node, for a test that builds a service by hand. It uses the clock of the tokio
@@ -69,9 +92,10 @@ impl<E> Outside<E> {
         Self::named(&mut Dependencies::default(), name)
     }
 
+    /// Creates a guard with the default settings for the system `name` in `dependencies`.
     pub(crate) fn named(dependencies: &mut Dependencies, name: &'static str) -> Self {
         let dependency = dependencies.named(name);
-        Self { dependency, timeout: TIMEOUT, retry: None, is_outage: None }
+        Self { dependency, timeout: DEFAULT_TIMEOUT, retry: None, is_outage: None }
     }
 
     /// Sets the timeout of each attempt, by default 10 s.
@@ -88,7 +112,7 @@ impl<E> Outside<E> {
     /// Retries a call after a timeout, and after an error for which `is_transient` is true: 3 attempts, with delays
     /// starting at 2 s. The call must be safe to repeat.
     ///
-    /// A delivery, a send and a step make one attempt, since the node retries them.
+    /// Within a delivery, a send or a step of a saga, the guard makes only one attempt, since the node retries those.
     #[must_use]
     pub fn retry(self, is_transient: impl Fn(&E) -> bool + Send + Sync + 'static) -> Self {
         self.retry_with(Retry::default(), is_transient)
@@ -101,7 +125,8 @@ impl<E> Outside<E> {
         retry: Retry,
         is_transient: impl Fn(&E) -> bool + Send + Sync + 'static,
     ) -> Self {
-        Self { retry: Some((retry, Arc::new(is_transient))), ..self }
+        let policy = RetryPolicy { settings: retry, is_transient: Arc::new(is_transient) };
+        Self { retry: Some(policy), ..self }
     }
 
     /// Stops calling for 60 s after 5 failures in a row, and then lets one call probe the system. A failure is a
@@ -136,7 +161,8 @@ impl<E> Outside<E> {
         self
     }
 
-    /// Sets how many attempts run at once on this node, by default 100, and how many wait for them, by default 1,000.
+    /// Sets how many attempts may run at once on this node, by default 100, and how many more may wait in a queue, by
+    /// default 1,000.
     ///
     /// # Panics
     /// If `running` is zero.
@@ -144,11 +170,12 @@ impl<E> Outside<E> {
     #[track_caller]
     pub fn concurrency(self, running: u32, waiting: u32) -> Self {
         assert!(running > 0, "the concurrency of `{}` must be above zero", self.dependency.name);
-        self.dependency.set_concurrency(running, waiting);
+        self.dependency.set_concurrency(Concurrency { running, waiting });
         self
     }
 }
 
+// `Clone` is not derived, since that would require `E: Clone`.
 impl<E> Clone for Outside<E> {
     fn clone(&self) -> Self {
         Self {
@@ -157,6 +184,12 @@ impl<E> Clone for Outside<E> {
             retry: self.retry.clone(),
             is_outage: self.is_outage.clone(),
         }
+    }
+}
+
+impl<E> Clone for RetryPolicy<E> {
+    fn clone(&self) -> Self {
+        Self { settings: self.settings, is_transient: self.is_transient.clone() }
     }
 }
 

@@ -5,22 +5,25 @@
 //! executes its decisions. [`dispatch`] begins a saga for a caller, and [`handle`] serves operators.
 
 pub(crate) mod hook;
+mod job;
 mod machine;
 pub(crate) mod module_move;
 pub(crate) mod operators;
 pub(crate) mod records;
 pub(crate) mod replay;
 mod resting;
+mod runtime;
+pub(crate) mod send_port;
 pub(crate) mod start;
 pub(crate) mod waits;
 mod worker;
 
+pub(crate) use self::job::SagaJob;
 pub use self::operators::causation::OpenSaga;
 pub(crate) use self::operators::causation::result_in;
 pub use self::operators::decoding::{DecodedSagaEvent, PlannedStep};
 pub use self::operators::filter::{SagaFilter, SagaScope};
 pub use self::operators::handle::{SagaHandle, Sagas};
-pub(crate) use self::operators::repair::retry_blocked_by_code;
 pub(crate) use self::operators::run_export::replay_run;
 pub use self::operators::search::{FoundSaga, FoundSagas, SagaCount, SagaGroup, SagaGroups};
 pub use self::operators::seen::SagasSeen;
@@ -34,18 +37,10 @@ pub use self::records::remote_step::LostStep;
 pub(crate) use self::records::remote_step::lost_steps;
 pub use self::records::run_details::{Callee, FailedAttempts, SagaRepair};
 pub use self::records::run_history::CompensationState;
-pub(crate) use self::replay::guard::CrashedReplays;
-pub use self::replay::rehearsal::Rehearsal;
-pub(crate) use self::replay::rehearsal::{rehearse, rehearse_again, rehearse_at_start};
-pub(crate) use self::resting::RestingSagas;
-pub(crate) use self::start::by_send::{begin_by_send, check_key_of_send};
+pub(crate) use self::runtime::SagaRuntime;
 pub(crate) use self::start::dispatch::{SagaDispatch, call_saga};
-pub(crate) use self::start::local_start::Handovers;
 pub(crate) use self::start::of_job::SagaOfJob;
 pub use self::start::recorded_call::RecordedCall;
-pub(crate) use self::waits::dropped_children::LongChecks;
 pub(crate) use self::waits::event_waits::EventWaits;
 pub(crate) use self::waits::receipts::receipts_before;
-pub(crate) use self::waits::stranded::wake_stranded;
 pub(crate) use self::waits::unread_events::saga_needing;
-pub(crate) use self::worker::run;

@@ -4,17 +4,23 @@
 //! letter comes out.
 
 pub(crate) mod concurrency;
+mod for_sagas;
 mod handle;
+mod job;
 pub(crate) mod module_move;
 pub(crate) mod of_shard;
+mod part;
 mod record;
 mod remote;
+mod runtime;
+mod saga_start;
 pub(crate) mod schedules;
 mod staging;
 pub(crate) mod stored;
 mod worker;
 
 pub use self::handle::{SendStatus, Sends};
+pub(crate) use self::job::SendJob;
 pub(crate) use self::record::{PREFIX, SendRecord, key};
-pub(crate) use self::staging::{check_size, stage, to_stored};
-pub(crate) use self::worker::run;
+pub(crate) use self::runtime::SendRuntime;
+pub(crate) use self::staging::stage;

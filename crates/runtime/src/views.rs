@@ -1,7 +1,26 @@
-//! The views.
+//! Views: the read models that a node builds from the events of its journal.
+//!
+//! To *fold* an event is to apply it to a view. There are two kinds of view: a projection keeps its state in memory,
+//! and a table keeps rows in a database. For example, the projection `sales` adds up the pieces of all `Taken` events,
+//! and a query reads the sum without reading any event.
+//!
+//! A node can normally rebuild a view by folding all events again. That ends once retention has *forgotten* (deleted)
+//! some of the view's events, because the stored view is then their only trace. Much of the code here exists so that a
+//! node neither loses such a view nor serves a wrong one without reporting it.
+//!
+//! The modules, in reading order:
+//! - [`projections`] folds events into states in memory, and saves those states in checkpoints.
+//! - [`tables`] folds events into the rows of a database, and runs the queries on them.
+//! - [`provenance`] records which journal and which code a view came from, and which events the view lacks.
+//! - [`stored_view`] is the common interface to the files of a projection and of a table.
+//! - [`copies`] copies those files into backups and to other members, if a rebuild would lack forgotten events.
+//! - [`panics`] catches the panics of the program's code that a view runs.
+//!
+//! `docs/reference/view-rules.md` has the rules that users rely on.
 
 pub(crate) mod copies;
 pub(crate) mod panics;
+mod part;
 pub(crate) mod projections;
 pub(crate) mod provenance;
 pub(crate) mod stored_view;

@@ -1,6 +1,7 @@
 //! Checks that each layer of a crate imports only the layers before it.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use proc_macro2::{TokenStream, TokenTree};
 
@@ -11,10 +12,31 @@ use super::{
 };
 
 const RUNTIME: &str = "crates/runtime/src/";
-const RUNTIME_LAYERS: &[&str] = &["base", "command", "read", "jobs", "upkeep", "node"];
+const RUNTIME_LAYERS: &[&str] = &[
+    "base",
+    "command",
+    "history",
+    "views",
+    "subscribers",
+    "scheduler",
+    "outside",
+    "calls",
+    "leases",
+    "sagas",
+    "sends",
+    "maintenance",
+    "applications",
+    "node",
+];
 
-/// Layers that do not import an earlier one either, so that each can change without the other.
-const INDEPENDENT: &[(&str, &str)] = &[("jobs", "read")];
+/// The features that run jobs import none of [`READERS`], so that each group can change without the other.
+const JOBS: &[&str] = &["scheduler", "outside", "calls", "leases", "sagas", "sends"];
+const READERS: &[&str] = &["history", "views", "subscribers"];
+
+/// The modules of the runtime that may import `node`, because they use a whole node as a program does. For example,
+/// an export sends the commands of another application to its node, and a singleton is given a `Node`.
+const USERS_OF_NODE: &[&str] =
+    &["applications", "history/event_lines", "leases/singleton", "views/tables/watch"];
 
 const HTTP: &str = "crates/http/src/";
 const HTTP_LAYERS: &[&str] = &[
@@ -45,15 +67,22 @@ fn check_crate(rust: &[RustFile<'_>], source: &str, order: &[&str]) -> Vec<Findi
     let mut findings = Vec::new();
     for rust in rust.iter().filter(|rust| !rust.file.is_test()) {
         let path = &rust.file.path;
-        let Some(below) = path.strip_prefix(source).filter(|it| *it != "lib.rs") else { continue };
-        let folder = below.trim_end_matches(".rs").split('/').next();
+        let Some(below) = path.strip_prefix(source).filter(|below| *below != "lib.rs") else {
+            continue;
+        };
+        let module = below.trim_end_matches(".rs");
+        let folder = module.split('/').next();
         let Some(own) = order.iter().position(|layer| Some(*layer) == folder) else {
             let remedy = format!("move it to one of {}", order.join(", "));
             findings.push(Finding::error(path, 1, "the file belongs to no layer", remedy));
             continue;
         };
-        let is_barred =
-            |layer: usize| layer > own || INDEPENDENT.contains(&(order[own], order[layer]));
+        let is_barred = |layer: usize| {
+            if order[layer] == "node" && is_user_of_node(module) {
+                return false;
+            }
+            layer > own || (JOBS.contains(&order[own]) && READERS.contains(&order[layer]))
+        };
         let code = items(rust.tokens.clone()).into_iter().filter(|item| !item.is_test_module());
         for name in names_in_root(code.flat_map(|item| item.tokens).collect()) {
             if let Some(&layer) = layers.get(&name.to_string()).filter(|layer| is_barred(**layer)) {
@@ -64,6 +93,10 @@ fn check_crate(rust: &[RustFile<'_>], source: &str, order: &[&str]) -> Vec<Findi
         }
     }
     findings
+}
+
+fn is_user_of_node(module: &str) -> bool {
+    USERS_OF_NODE.iter().any(|user| Path::new(module).starts_with(user))
 }
 
 /// The layer of each name in the root of the crate: of the layers themselves, and of what the root re-exports.
@@ -83,7 +116,8 @@ fn layers_of_names(root: &RustFile<'_>, order: &[&str]) -> BTreeMap<String, usiz
 
 /// The names that follow `crate::`, alone or in braces.
 fn names_in_root(tokens: TokenStream) -> Vec<TokenTree> {
-    let (trees, mut names) = (Vec::from_iter(tokens), Vec::new());
+    let trees = Vec::from_iter(tokens);
+    let mut names = Vec::new();
     for index in 0..trees.len() {
         match &trees[index..] {
             [root, colon, _, next, ..] if is_ident(root, "crate") && is_punct(colon, ':') => {
@@ -116,20 +150,33 @@ mod tests {
 
     #[test]
     fn a_later_layer_is_found_by_its_path_and_by_its_public_names() {
-        assert_eq!(errors("read/a.rs", "use crate::jobs::Agenda;"), 1);
-        assert_eq!(errors("read.rs", "use crate::{Limits, Node, upkeep::a};"), 2);
-        assert_eq!(errors("jobs/a/b.rs", "fn f() { g(crate::NodeHandle::new()) }"), 1);
+        assert_eq!(errors("views/a.rs", "use crate::scheduler::Scheduler;"), 1);
+        assert_eq!(errors("views.rs", "use crate::{Limits, Node, maintenance::a};"), 2);
+        assert_eq!(errors("sagas/a/b.rs", "fn f() { g(crate::NodeHandle::new()) }"), 1);
     }
 
     #[test]
-    fn jobs_do_not_import_read() {
-        assert_eq!(errors("jobs/a.rs", "use crate::{command::a, read::b};"), 1);
-        assert_eq!(errors("upkeep/a.rs", "use crate::{jobs::a, read::b};"), 0);
+    fn the_scheduler_imports_no_kind_of_job() {
+        assert_eq!(errors("scheduler/a.rs", "use crate::{calls::a, sagas::b, sends::c};"), 3);
+    }
+
+    #[test]
+    fn jobs_import_no_readers() {
+        assert_eq!(errors("sagas/a.rs", "use crate::{command::a, views::b};"), 1);
+        assert_eq!(errors("maintenance/a.rs", "use crate::{sagas::a, views::b};"), 0);
+    }
+
+    #[test]
+    fn only_the_listed_modules_import_the_node() {
+        assert_eq!(errors("leases/singleton.rs", "use crate::Node;"), 0);
+        assert_eq!(errors("applications/exports/a.rs", "use crate::node::NodeInner;"), 0);
+        assert_eq!(errors("leases/singletons.rs", "use crate::Node;"), 1);
+        assert_eq!(errors("leases/singleton.rs", "use crate::sagas::a;"), 1);
     }
 
     #[test]
     fn earlier_layers_comments_and_tests_are_allowed() {
-        assert_eq!(errors("read/a.rs", "use crate::{Limits, command::a, read::b};"), 0);
+        assert_eq!(errors("views/a.rs", "use crate::{Limits, command::a, views::b};"), 0);
         assert_eq!(errors("base/a.rs", "/// [`Node`](crate::Node)\npub(crate) fn f() {}"), 0);
         assert_eq!(errors("base/a.rs", "#[cfg(test)] mod tests { use crate::Node; }"), 0);
     }

@@ -25,7 +25,7 @@ pub(super) fn check(rust: &[RustFile<'_>]) -> Vec<Finding> {
         let is_child =
             |it: &Item| it.keyword() == "mod" && it.body().is_none() && !it.is_test_module();
         if items.iter().any(is_child) && !rust.file.text.starts_with("//!") {
-            let remedy = "begin it with `//!`: what it owns, and what goes in and out";
+            let remedy = "begin it with `//!`: what it does, and which child does what";
             findings.push(Finding::warning(path, 1, "a parent module has no summary", remedy));
         }
     }

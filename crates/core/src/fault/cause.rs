@@ -1,31 +1,51 @@
-//! Turns an error of any library into a fault.
+//! Turns an error of any library into an `internal` fault, which keeps a fault that the error has wrapped.
+//!
+//! A caller sees only the `internal` fault, since the text of the error is private. Background work goes by the wrapped
+//! fault, so that `.context("billing").map_err(Fault::from_error)` does not change how a step is retried.
 
 use std::error::Error;
-use std::iter;
 
-use crate::Fault;
-
-/// Ends a chain whose errors name each other as their source.
-const CAUSES_MAX: usize = 32;
+use super::ErrorChain;
+use crate::{Fault, Outcome};
 
 impl Fault {
     /// An [internal](Self::internal) fault with the text of any error and its causes: `.map_err(Fault::from_error)?`.
     ///
-    /// A step, a send or a delivery that fails with it is retried. A caller over HTTP does not get its message.
+    /// A step, a send or a delivery that fails with it is retried. If one of the causes is a fault itself, that fault
+    /// decides whether and when. A caller over HTTP does not get the message.
     #[cold]
     pub fn from_error<'e>(error: impl Into<Box<dyn Error + Send + Sync + 'e>>) -> Self {
-        Self::internal(with_causes(&*error.into()))
+        Self::from_chain(ErrorChain::of_error(&*error.into()))
     }
-}
 
-fn with_causes(error: &dyn Error) -> String {
-    let mut message = error.to_string();
-    for cause in iter::successors(error.source(), |&cause| cause.source()).take(CAUSES_MAX) {
-        let cause = cause.to_string();
-        // Many errors, such as those of sqlx, print their source too.
-        if !message.contains(&cause) {
-            message = format!("{message}: {cause}");
-        }
+    /// As [`from_error`](Self::from_error), for an error that has been read.
+    #[doc(hidden)]
+    #[cold]
+    pub fn from_chain(chain: ErrorChain) -> Self {
+        let wrapped = chain.fault.map(|found| {
+            let printed = found.to_string();
+            let mut wrapped = found.unwrapped();
+            // The fault prints its code and its wait around the message, so the message must not repeat them.
+            wrapped.0.message = chain.text.replacen(&printed, wrapped.message(), 1);
+            wrapped
+        });
+        let mut fault = Self::internal(chain.text);
+        fault.0.wrapped = wrapped;
+        fault
     }
-    message
+
+    /// This fault as background work treats it. If [`from_error`](Self::from_error) has found a fault among the causes,
+    /// the result is that fault, with the text of all causes as its message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unwrapped(mut self) -> Self {
+        let Some(wrapped) = self.0.wrapped.take() else { return self };
+        let mut wrapped = match self.outcome() {
+            Outcome::Unknown => wrapped.with_outcome(Outcome::Unknown),
+            Outcome::NotExecuted => wrapped,
+        };
+        // The program may have called `with_retry_after` after `from_error`.
+        wrapped.0.retry_after = self.retry_after().or(wrapped.retry_after());
+        wrapped
+    }
 }

@@ -3,10 +3,10 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
 use super::link::Link;
-use super::{AttemptError, RequestId, StepResult};
+use super::{FailedAttempt, RequestId, StepResult};
 
 type AttemptFuture<'s> =
-    Pin<Box<dyn Future<Output = Result<StepResult, AttemptError>> + Send + 's>>;
+    Pin<Box<dyn Future<Output = Result<StepResult, FailedAttempt>> + Send + 's>>;
 
 /// The closure of [`Saga::run`](super::Saga::run). It borrows from the function, so its attempts run within its step.
 pub(super) struct ExternalCall<'s> {

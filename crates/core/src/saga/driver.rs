@@ -4,7 +4,7 @@ use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
 use super::link::{Link, LinkState, OpenStep};
-use super::{AttemptError, RequestId, Saga, SagaInfo, StepRequest, StepResult};
+use super::{AttemptError, FailedAttempt, RequestId, Saga, SagaInfo, StepRequest, StepResult};
 use crate::fault::quote::quoting;
 use crate::{CatchPanic, CurrentCall, JobHandle, StreamName, Timestamp};
 
@@ -121,6 +121,15 @@ impl Driver {
 
     /// Takes the oldest finished attempt at a call. The function has not seen its result.
     pub fn take_ended_call(&mut self) -> Option<(RequestId, Result<StepResult, AttemptError>)> {
+        let (id, result) = self.take_ended_call_with_fault()?;
+        Some((id, result.map_err(|failed| failed.error)))
+    }
+
+    /// As [`take_ended_call`](Self::take_ended_call), and keeps the fault of an error; called by the runtime.
+    #[doc(hidden)]
+    pub fn take_ended_call_with_fault(
+        &mut self,
+    ) -> Option<(RequestId, Result<StepResult, FailedAttempt>)> {
         self.link.lock().ended_calls.pop_front()
     }
 

@@ -4,7 +4,7 @@ use std::task::{Wake, Waker};
 
 use foldhash::fast::FixedState;
 
-use super::{Action, AttemptError, RequestId, StepRequest, StepResult};
+use super::{Action, FailedAttempt, RequestId, StepRequest, StepResult};
 use crate::{Context, JobHandle, StreamName, Timestamp};
 
 /// The most ids that are noted between two results.
@@ -47,7 +47,7 @@ pub(super) struct LinkState {
     pub(super) dropped: Vec<RequestId>,
     /// The requests that the next `keep` covers.
     pub(super) succeeded: Vec<RequestId>,
-    pub(super) ended_calls: VecDeque<(RequestId, Result<StepResult, AttemptError>)>,
+    pub(super) ended_calls: VecDeque<(RequestId, Result<StepResult, FailedAttempt>)>,
     /// The steps to poll.
     pub(super) woken: Vec<RequestId>,
     /// The waker of the task that owns the driver.

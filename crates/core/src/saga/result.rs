@@ -1,10 +1,12 @@
+//! The result of a step, and why an attempt at a step or a send has none.
+
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::{
-    Answer, CallSite, DomainError, EncodedRejection, Event, Failure, Fault, Format, ReadBackError,
-    RecordedEvent, Wire, read_back,
+    Answer, CallSite, DomainError, EncodedRejection, ErrorChain, Event, Failure, Fault, Format,
+    ReadBackError, RecordedEvent, Wire, read_back,
 };
 
 /// The encoded result of a step, or the encoded answer of a saga.
@@ -36,6 +38,31 @@ pub enum AttemptError {
     Permanent(String),
 }
 
+/// An [`AttemptError`] with the fault that it comes from. The runtime plans the next attempt by that fault.
+#[derive(Clone, Debug)]
+pub struct FailedAttempt {
+    /// The kind and the text of the error.
+    pub error: AttemptError,
+    /// None if the error is only a text.
+    pub fault: Option<Fault>,
+}
+
+impl FailedAttempt {
+    fn transient(error: &dyn std::error::Error) -> Self {
+        let ErrorChain { text, fault } = ErrorChain::of_error(error);
+        Self { error: AttemptError::Transient(text), fault }
+    }
+
+    /// Makes a transient error a postponed one.
+    fn postponed(self, wait: Duration) -> Self {
+        let error = match self.error {
+            AttemptError::Transient(error) => AttemptError::Postponed { error, wait },
+            other => other,
+        };
+        Self { error, fault: self.fault }
+    }
+}
+
 impl StepResult {
     /// Encodes an answer in the format `F`.
     ///
@@ -62,11 +89,17 @@ impl StepResult {
     pub async fn attempt<F: Format, T: Wire, E: DomainError>(
         answer: impl Future<Output = Answer<T, E>>,
     ) -> Result<Self, AttemptError> {
+        Self::attempt_with_fault::<F, T, E>(answer).await.map_err(|failed| failed.error)
+    }
+
+    /// As [`attempt`](Self::attempt), and keeps the fault of an error; called by the runtime.
+    #[doc(hidden)]
+    pub async fn attempt_with_fault<F: Format, T: Wire, E: DomainError>(
+        answer: impl Future<Output = Answer<T, E>>,
+    ) -> Result<Self, FailedAttempt> {
         let (answer, postponed) = CallSite::Attempt.scope(answer).await;
-        match (Self::of_attempt::<F, T, E>(answer), postponed) {
-            (Err(AttemptError::Transient(error)), Some(wait)) => {
-                Err(AttemptError::Postponed { error, wait })
-            }
+        match (Self::of_attempt_with_fault::<F, T, E>(answer), postponed) {
+            (Err(failed), Some(wait)) => Err(failed.postponed(wait)),
             (result, _) => result,
         }
     }
@@ -78,13 +111,30 @@ impl StepResult {
     pub fn of_attempt<F: Format, T: Wire, E: DomainError>(
         answer: Answer<T, E>,
     ) -> Result<Self, AttemptError> {
+        Self::of_attempt_with_fault::<F, T, E>(answer).map_err(|failed| failed.error)
+    }
+
+    fn of_attempt_with_fault<F: Format, T: Wire, E: DomainError>(
+        answer: Answer<T, E>,
+    ) -> Result<Self, FailedAttempt> {
         match answer {
-            Err(Failure::Fault(fault)) if fault.is_permanent() => Ok(Self::Fault(fault)),
-            Err(failure) if failure.rejection().is_none_or(E::is_transient) => {
-                Err(AttemptError::Transient(failure.to_string()))
+            Err(Failure::Fault(fault)) => Self::of_failed_attempt(fault),
+            Err(Failure::Domain(rejection)) if rejection.is_transient() => {
+                Err(FailedAttempt::transient(&rejection))
             }
-            answer => Self::of::<F, T, E>(answer).map_err(AttemptError::Permanent),
+            answer => Self::of::<F, T, E>(answer)
+                .map_err(|why| FailedAttempt { error: AttemptError::Permanent(why), fault: None }),
         }
+    }
+
+    /// A permanent fault is the result of its step. Any other fault is retried.
+    #[cold]
+    fn of_failed_attempt(fault: Fault) -> Result<Self, FailedAttempt> {
+        let fault = fault.unwrapped();
+        if fault.is_permanent() {
+            return Ok(Self::Fault(fault));
+        }
+        Err(FailedAttempt::transient(&fault))
     }
 
     /// Decodes an answer from the format `F`.

@@ -1,7 +1,10 @@
-use std::fmt;
+//! The trait of subscribers, its options, and the delivery of one event. [`error`] has the error of a subscriber.
+
+pub(super) mod error;
+
 use std::time::Duration;
 
-use crate::{Event, EventMeta, Position, Scope};
+use crate::{Event, EventMeta, Position, Scope, SubscriberError};
 
 /// Processes the events of one type after they are recorded or published.
 ///
@@ -151,24 +154,3 @@ impl Delivery {
         }
     }
 }
-
-/// The error of a subscriber.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SubscriberError(String);
-
-impl SubscriberError {
-    /// An error with this message.
-    #[cold]
-    pub fn new(reason: impl fmt::Display) -> Self {
-        Self(reason.to_string())
-    }
-
-    /// The message.
-    pub fn reason(&self) -> &str {
-        &self.0
-    }
-}
-
-crate::format_by!(Display for SubscriberError, |it, f| f.write_str(&it.0));
-
-impl std::error::Error for SubscriberError {}

@@ -238,7 +238,10 @@ impl Subscriber {
         };
         // The spans make the compiler point at the method if its future is not `Send`, and at an invalid return type.
         let future = relocated(future, method);
-        let outcome = relocated(quote!(outcome.map_err(#root::SubscriberError::new)), &self.output);
+        let outcome = quote! {
+            outcome.map_err(|error| #root::__private::ReturnedError::of(&error).to_subscriber_error())
+        };
+        let outcome = relocated(outcome, &self.output);
         quote! {
             fn deliver<'a>(
                 &'a self,

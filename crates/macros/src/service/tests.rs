@@ -106,7 +106,7 @@ fn a_subscriber_gets_its_own_type() {
                 > + ::core::marker::Send + 'a {
                     async move {
                         let outcome = <Orders<C> >::confirm(&self.0, event).await;
-                        outcome.map_err(::catga::SubscriberError::new)
+                        outcome.map_err(|error| ::catga::__private::ReturnedError::of(&error).to_subscriber_error())
                     }
                 }
             }

@@ -14,14 +14,13 @@ use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
 use self::jobs::{Job, Jobs};
-use crate::calls::{HandOverRecord, ImportRecord, Link, origin, request};
+use crate::calls::{Calls, HandOverRecord, ImportRecord, Link, origin, request};
 use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handler};
 use crate::command::commit::Writes;
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::maintenance::backups::BackupMaker;
-use crate::sagas::rehearse_again;
-use crate::scheduler::Scheduler;
+use crate::maintenance::rehearsal::rehearse_again;
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::restore::{HANDED_OVER, Move};
 use crate::{Backup, BackupError, Backups};
@@ -48,12 +47,12 @@ pub struct HandedOver {
 /// Hands the jobs that this application can neither run nor call to the callee of `link`, and the sends whose names begin
 /// with one of `send_prefixes`. After a failure it can be repeated.
 pub(crate) fn hand_over<'a>(
-    (scheduler, link): (&'a Scheduler, &'a Link),
+    (calls, link): (&'a Calls, &'a Link),
     (backups, into): (&'a Arc<BackupMaker>, Backups),
     send_prefixes: &'a [&'a str],
 ) -> BoxFuture<'a, Result<HandedOver, BackupError>> {
     Box::pin(async move {
-        let commands = &*scheduler.commands;
+        let commands = &*calls.commands;
         let application = &link.application;
         if link.shard.is_some() {
             let why = "a module moves into one application, and not into shards";
@@ -62,7 +61,7 @@ pub(crate) fn hand_over<'a>(
         let journal = commands.node.current_journal().await?;
         let (offset, mut record) = ImportRecord::of(link, commands).await?;
         if let Some(number) = record.hand_over.as_ref().and_then(|it| it.backup) {
-            end_marked(scheduler, application).await?;
+            end_marked(calls, application).await?;
             let backup = backup_name(number);
             return Err(refused(format!(
                 "the module was handed over to `{application}` before, in {backup}"
@@ -73,12 +72,13 @@ pub(crate) fn hand_over<'a>(
                 "`{application}` has already answered, so it has a journal of its own"
             )));
         }
-        check_members(scheduler).await?;
-        check_other_imports(scheduler, link).await?;
-        let jobs = Jobs::read(scheduler).await?;
-        let is_moved = |job: &Job| job.is_foreign(scheduler) || job.has_name_in(send_prefixes);
-        jobs.check_children(scheduler).await?;
-        jobs.change(scheduler, &is_moved, Move::Mark(HANDED_OVER, application)).await?;
+        check_members(calls).await?;
+        check_other_imports(calls, link).await?;
+        let jobs = Jobs::read(&calls.scheduler).await?;
+        let is_moved =
+            |job: &Job| job.is_foreign(&calls.scheduler) || job.has_name_in(send_prefixes);
+        jobs.check_children(&calls.scheduler).await?;
+        jobs.change(&calls.scheduler, &is_moved, Move::Mark(HANDED_OVER, application)).await?;
 
         let incarnation = journal.incarnation();
         let marked_at = journal.applied().get().0;
@@ -87,7 +87,7 @@ pub(crate) fn hand_over<'a>(
             marked_at,
             ..HandOverRecord::default()
         });
-        for (name, handler) in scheduler.catalog.handlers() {
+        for (name, handler) in calls.catalog.handlers() {
             match handler {
                 Handler::Imported(it) if it.application == *application => {
                     hand_over.commands_moved.push(name.to_owned())
@@ -107,29 +107,29 @@ pub(crate) fn hand_over<'a>(
         hand_over.backup = Some(backup.number);
         commands.request_writes(record.writes(link, Some(offset))).await?;
 
-        let jobs = Jobs::read(scheduler).await?;
+        let jobs = Jobs::read(&calls.scheduler).await?;
         let (sagas, sends) =
-            jobs.change(scheduler, &Job::is_handed_over, Move::End(application)).await?;
-        rehearse_again(scheduler).await;
+            jobs.change(&calls.scheduler, &Job::is_handed_over, Move::End(application)).await?;
+        rehearse_again(&calls.scheduler).await;
         tracing::info!(target: LOG_TARGET, application, sagas, sends, backup = backup.number, "handed a module over");
         Ok(HandedOver {
             backup,
             sagas,
             sends,
-            named_sends_left: jobs.named_sends_to(scheduler, application),
+            named_sends_left: jobs.named_sends_to(&calls.scheduler, application),
         })
     })
 }
 
 /// Fails if named sends to the module would stay here, and the operator has named no prefix or a mistyped one.
 pub(crate) async fn check_named_sends(
-    scheduler: &Scheduler,
+    calls: &Calls,
     link: &Link,
     prefixes: &[&str],
 ) -> Result<(), BackupError> {
-    let (_, record) = ImportRecord::of(link, &scheduler.commands).await?;
-    let jobs = Jobs::read(scheduler).await?;
-    let left = jobs.named_sends_to(scheduler, &link.application);
+    let (_, record) = ImportRecord::of(link, &calls.commands).await?;
+    let jobs = Jobs::read(&calls.scheduler).await?;
+    let left = jobs.named_sends_to(&calls.scheduler, &link.application);
     let are_known = !prefixes.is_empty() && prefixes.iter().all(|it| jobs.has_name_with(it));
     if are_known || left.is_empty() || record.hand_over.is_some() || record.incarnation.is_some() {
         return Ok(());
@@ -142,21 +142,21 @@ pub(crate) async fn check_named_sends(
 }
 
 /// Ends the jobs of a hand-over that this journal has not seen to its end, once the new application has answered.
-pub(crate) async fn finish_answered(scheduler: &Scheduler, link: &Link) -> Result<(), Fault> {
-    for other in &scheduler.links.0 {
+pub(crate) async fn finish_answered(calls: &Calls, link: &Link) -> Result<(), Fault> {
+    for other in &calls.links.0 {
         // The jobs of another module may be marked for its hand-over.
-        if ImportRecord::has_never_answered(scheduler.journal(), &other.application).await? {
+        if ImportRecord::has_never_answered(calls.journal(), &other.application).await? {
             return Ok(());
         }
     }
-    end_marked(scheduler, &link.application).await
+    end_marked(calls, &link.application).await
 }
 
 /// Ends the jobs that an interrupted hand-over has left.
-async fn end_marked(scheduler: &Scheduler, application: &str) -> Result<(), Fault> {
-    let jobs = Jobs::read(scheduler).await?;
-    jobs.change(scheduler, &Job::is_handed_over, Move::End(application)).await?;
-    rehearse_again(scheduler).await;
+async fn end_marked(calls: &Calls, application: &str) -> Result<(), Fault> {
+    let jobs = Jobs::read(&calls.scheduler).await?;
+    jobs.change(&calls.scheduler, &Job::is_handed_over, Move::End(application)).await?;
+    rehearse_again(&calls.scheduler).await;
     Ok(())
 }
 
@@ -169,47 +169,47 @@ fn backup_name(number: u64) -> String {
 
 /// Runs before `resume`. If this journal is the backup of a hand-over, it keeps only the jobs that were handed over. A
 /// program that has the module and the rest again takes them back.
-pub(crate) fn adopt(scheduler: &Scheduler) -> BoxFuture<'_, Result<(), Fault>> {
+pub(crate) fn adopt(calls: &Calls) -> BoxFuture<'_, Result<(), Fault>> {
     Box::pin(async move {
         let mut conflicts = Conflicts::default();
-        while conflicts.must_repeat(try_adopt(scheduler).await)? {}
+        while conflicts.must_repeat(try_adopt(calls).await)? {}
         Ok(())
     })
 }
 
-async fn try_adopt(scheduler: &Scheduler) -> Result<(), Fault> {
-    let commands = &*scheduler.commands;
+async fn try_adopt(calls: &Calls) -> Result<(), Fault> {
+    let commands = &*calls.commands;
     let journal = commands.node.current_journal().await?;
     let all = ImportRecord::all(journal).await?;
     let is_under_way =
         all.iter().any(|(.., it)| it.hand_over.as_ref().is_some_and(|it| it.backup.is_none()));
     for (application, offset, record) in all {
         let Some(hand_over) = record.hand_over else { continue };
-        if scheduler.links.get(&application).is_ok() {
+        if calls.links.get(&application).is_ok() {
             // The jobs of another module may be marked for a hand-over that is under way.
             if hand_over.backup.is_some() && !is_under_way {
-                end_marked(scheduler, &application).await?;
+                end_marked(calls, &application).await?;
             }
             continue;
         }
-        let Some(is_monolith) = is_monolith(scheduler, &application, &hand_over)? else { continue };
+        let Some(is_monolith) = is_monolith(calls, &application, &hand_over)? else { continue };
         if !is_monolith && origin::taken_back(journal).await? == Some(hand_over.incarnation) {
             let message = "the former program has run on this journal since its restore, so work would be \
                            repeated; restore the backup of the hand-over again";
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
-        let jobs = Jobs::read(scheduler).await?;
+        let jobs = Jobs::read(&calls.scheduler).await?;
         let own = journal.incarnation();
         if !is_monolith && !Failpoint::JobOnBothSides.is_active() {
             let has_stayed = |job: &Job| ![HANDED_OVER, own].contains(&job.incarnation);
-            jobs.change(scheduler, &has_stayed, Move::End("the former application")).await?;
+            jobs.change(&calls.scheduler, &has_stayed, Move::End("the former application")).await?;
         }
-        jobs.change(scheduler, &Job::is_handed_over, Move::Mark(own, &application)).await?;
+        jobs.change(&calls.scheduler, &Job::is_handed_over, Move::Mark(own, &application)).await?;
         let mut writes = ImportRecord::removal(&application, offset);
         if is_monolith && hand_over.incarnation != own {
             origin::take_back(&hand_over, &mut writes);
         }
-        for link in scheduler.links.0.iter().filter(|_| !is_monolith) {
+        for link in calls.links.0.iter().filter(|_| !is_monolith) {
             // Each restore of this backup must give a job the same key.
             let (offset, mut import) = ImportRecord::of(link, commands).await?;
             if import.incarnation.is_none() {
@@ -218,7 +218,7 @@ async fn try_adopt(scheduler: &Scheduler) -> Result<(), Fault> {
             }
         }
         commands.request_writes(writes).await?;
-        rehearse_again(scheduler).await;
+        rehearse_again(&calls.scheduler).await;
     }
     Ok(())
 }
@@ -292,13 +292,13 @@ fn handles(catalog: &Catalog, command: &str) -> bool {
 /// Whether this program is the monolith with the module again, or the new application; none if the hand-over is over.
 /// Both may have a few commands in common.
 fn is_monolith(
-    scheduler: &Scheduler,
+    calls: &Calls,
     application: &str,
     hand_over: &HandOverRecord,
 ) -> Result<Option<bool>, Fault> {
     let left = hand_over.commands_left.len();
-    let own_left = commands_left_in(&scheduler.catalog, hand_over);
-    let is_restored = hand_over.incarnation != scheduler.node.journal.incarnation();
+    let own_left = commands_left_in(&calls.catalog, hand_over);
+    let is_restored = hand_over.incarnation != calls.node.journal.incarnation();
     let is_new = is_restored && 2 * own_left <= left;
     let message = match hand_over.backup {
         Some(_) => return Ok(None),
@@ -313,16 +313,16 @@ fn is_monolith(
 }
 
 /// Fails if another import may have replaced a module too. The jobs of the two modules could not be told apart.
-async fn check_other_imports(scheduler: &Scheduler, link: &Link) -> Result<(), BackupError> {
-    for (application, _, record) in ImportRecord::of_former_imports(scheduler).await? {
+async fn check_other_imports(calls: &Calls, link: &Link) -> Result<(), BackupError> {
+    for (application, _, record) in ImportRecord::of_former_imports(calls).await? {
         if let Some(number) = record.awaited_hand_over().and_then(|it| it.backup) {
             return Err(refused(format!(
                 "a module was handed over to `{application}` in backup {number}; start it from there, under any name"
             )));
         }
     }
-    for other in scheduler.links.0.iter().filter(|it| it.application != link.application) {
-        let (_, record) = ImportRecord::of(other, &scheduler.commands).await?;
+    for other in calls.links.0.iter().filter(|it| it.application != link.application) {
+        let (_, record) = ImportRecord::of(other, &calls.commands).await?;
         if record.incarnation.is_none() && record.hand_over.is_none() {
             return Err(refused(format!(
                 "`{}` has never answered either, so some jobs may be its own; start it, or move one module in each release",
@@ -334,9 +334,9 @@ async fn check_other_imports(scheduler: &Scheduler, link: &Link) -> Result<(), B
 }
 
 /// Fails unless each member has the commands of this node. One that has the module would go on recording its events.
-async fn check_members(scheduler: &Scheduler) -> Result<(), BackupError> {
-    let node = &scheduler.node;
-    let own = &scheduler.commands.releases.own;
+async fn check_members(calls: &Calls) -> Result<(), BackupError> {
+    let node = &calls.node;
+    let own = &calls.commands.releases.own;
     let Some(peers) = &node.peers else { return Ok(()) };
     for member in peers.members().into_iter().filter(|it| it.name != node.name) {
         let why = match release_of(&**peers, &member.name).await {

@@ -1,4 +1,7 @@
-//! What each part of a node needs: its host, journal, limits and peers, and the questions that only these answer.
+//! [`NodeContext`], the state that all parts of a node share: the host, the journal, the limits and the peers.
+//!
+//! The file also has small reads of the journal that many parts need, such as "does this node lead?" and "what is the
+//! confirmed head?". The child module [`engine`] says which features the active engine version allows.
 
 mod engine;
 
@@ -29,33 +32,43 @@ use crate::{Backups, Limits, PeerCalls};
 /// The backoff between two requests for the confirmed head: short, so that a read continues soon after a failover.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
 
-/// The parts of a node that exist before its first command.
+/// The shared parts of a node. All of them exist before the node runs its first command.
 #[derive(Debug)]
 pub(crate) struct NodeContext {
     pub(crate) name: NodeName,
     pub(crate) host: Arc<dyn Host>,
     pub(crate) journal: Arc<dyn Journal>,
     pub(crate) limits: Limits,
+    /// Puts time limits on futures, with one timer for all of them.
     pub(crate) deadlines: Arc<Deadlines>,
-    /// None for a single process.
+    /// Sends requests to the other nodes of the cluster. None if the node is a single process.
     pub(crate) peers: Option<Arc<dyn PeerCalls>>,
-    /// Gives backups whose directory is a URL their store.
+    /// Connects [`Backups`] to the right store if their directory is a URL. The backend provides this function.
     pub(crate) locate: fn(Backups) -> Backups,
+    /// Whether the node runs, drains or has stopped.
     pub(crate) lifecycle: Lifecycle,
+    /// Runs the program's code in the background.
     pub(crate) supervisor: Arc<Supervisor>,
+    /// Counts how often readers have missed events that retention had already forgotten.
     pub(crate) misses: Misses,
+    /// The streams that belong to other applications or other shards.
     pub(crate) copied: CopiedStreams,
+    /// The health warnings that the node remembers.
     pub(crate) findings: FindingStore,
+    /// Detects events that lack a tag on which a handler relies.
     pub(crate) guarded_tags: GuardedTags,
+    /// Wakes the live readers of single streams.
     pub(crate) followers: Followers,
+    /// Prepares the texts of errors, which may quote personal data, for records and logs.
     pub(crate) error_texts: ErrorTexts,
+    /// The recent slow and failed commands and the most contended streams, for operators.
     pub(crate) recorder: Recorder,
-    /// None without telemetry.
+    /// Creates spans. None if the program has not started telemetry.
     pub(crate) tracer: Option<Arc<NodeTracer>>,
 }
 
 impl NodeContext {
-    /// True if this node runs commands: it leads or has no peers.
+    /// True if commands run on this node, because the node leads or has no peers.
     pub(crate) fn runs_here(&self) -> bool {
         self.peers.is_none() || self.leads()
     }
@@ -65,7 +78,8 @@ impl NodeContext {
         self.journal.leadership().role == Role::Leader
     }
 
-    /// Waits a bounded time until this node has applied the effect at `offset`; false if it has not.
+    /// Waits until this node has applied the effect at `offset`, for at most `limits.visible_wait`. Returns false if
+    /// the time runs out or the journal closes first.
     pub(crate) async fn wait_applied(&self, offset: Offset) -> bool {
         let applied = self.journal.applied();
         if applied.get() >= offset {
@@ -75,6 +89,7 @@ impl NodeContext {
         self.deadlines.by(until, applied.reach(offset)).await == Ok(true)
     }
 
+    /// The position of `offset` in the current incarnation of the journal.
     pub(crate) fn position(&self, offset: Offset) -> Position {
         Position { incarnation: self.journal.incarnation(), partition: 0, offset }
     }
@@ -82,13 +97,15 @@ impl NodeContext {
     /// Reads the answer of the command that is recorded at `offset`.
     ///
     /// # Errors
-    /// When it cannot be read. The outcome is never `NotExecuted` then, since the command is recorded.
+    /// When the answer cannot be read. The fault has the outcome `Unknown`: the command is recorded, so its caller
+    /// must not be told `NotExecuted`.
     pub(crate) async fn outcome(&self, offset: Offset) -> Result<RecordedOutcome, Fault> {
         let outcome = self.journal.outcome(offset).await;
         outcome.map_err(|fault| fault.with_outcome(Outcome::Unknown))
     }
 
-    /// Returns the head of the journal once a leader has confirmed it and this node has applied it.
+    /// Returns the head of the journal once a leader has confirmed that position and this node has applied everything
+    /// up to it. Fails if this takes longer than `limit`.
     pub(crate) async fn confirmed_head(&self, limit: Duration) -> Result<Position, Fault> {
         let head = timeout(&*self.host, limit, self.linearizable_head()).await;
         head.map_err(|_| not_reached("a confirmed head of the journal"))?
@@ -102,34 +119,42 @@ impl NodeContext {
         }
     }
 
-    /// Asks again after each change of the leader, while that may still succeed.
+    /// Requests the confirmed head in a cluster, and repeats the request until it succeeds or can no longer succeed.
     async fn head_of_any_leader(&self) -> Result<Position, Fault> {
         for repeated in 0.. {
+            // An unavailable journal confirms nothing, so the caller learns the reason instead of waiting.
             if let Some(why) = self.journal.unavailable() {
                 return Err(Fault::new(FaultCode::LogUnavailable, why));
             }
+
+            // Read before the request, so that an election during the request ends the wait below at once.
             let changes = self.journal.leadership_changes().get();
             match self.journal.head(ReadLevel::Linearizable).await {
                 Ok(head) => return Ok(head),
+                // Another request would fail too: the fault is permanent, or the journal has stopped.
                 Err(fault) if !fault.is_retryable() || self.journal.failure().is_some() => {
                     return Err(fault);
                 }
                 Err(_) => {}
             }
+
+            // Ask again after the backoff, or sooner if the leadership changes.
             let until = self.host.now().saturating_add(BACKOFF.delay(repeated, 0));
             let _ = self.deadlines.by(until, leadership_changed(&*self.journal, changes)).await;
         }
         unreachable!("it retries without an end")
     }
 
-    /// Returns the journal once this node has applied everything that was acknowledged.
+    /// Returns the journal once this node has applied everything that was acknowledged before this call, so that a
+    /// read of the journal is not stale.
     pub(crate) async fn current_journal(&self) -> Result<&dyn Journal, Fault> {
         self.lifecycle.check_call()?;
         self.confirmed_head(self.limits.deadline).await.map(|_| &*self.journal)
     }
 }
 
-/// Ready once leadership has changed more than `changes` times.
+/// Ready once the leadership has changed more than `changes` times. The caller reads `changes` from
+/// [`Journal::leadership_changes`] beforehand.
 pub(crate) async fn leadership_changed(journal: &dyn Journal, changes: Offset) {
     if !journal.leadership_changes().reach(changes.next()).await {
         // The journal is closed: there will be no change.
@@ -137,17 +162,19 @@ pub(crate) async fn leadership_changed(journal: &dyn Journal, changes: Offset) {
     }
 }
 
-/// Reads the newest event of `stream`, however large its effect is.
+/// Reads the newest event of `stream`. This also works if the event is one of very many in its effect.
 pub(crate) async fn last_event(
     journal: &dyn Journal,
     stream: &StreamName,
 ) -> Result<Option<RecordedEvent>, Fault> {
     let mut scan = EventScan::default();
-    (scan.stream, scan.is_back, scan.at) = (Some(stream.clone()), true, Offset(u64::MAX));
+    scan.stream = Some(stream.clone());
+    scan.is_back = true;
+    scan.at = Offset(u64::MAX);
     Ok(journal.scan(&mut scan, 1).await?.into_iter().next())
 }
 
-/// The condition that `stream` has no further event.
+/// Returns a condition for an effect, which holds as long as no further event is appended to `stream`.
 pub(crate) async fn unchanged(
     journal: &dyn Journal,
     stream: StreamName,
@@ -158,7 +185,8 @@ pub(crate) async fn unchanged(
     })
 }
 
-/// Rejects a position of another incarnation of the journal.
+/// Fails if the position that a caller has `seen` belongs to another incarnation of the journal. A journal gets a new
+/// incarnation when it is restored from a backup, for example.
 pub(crate) fn check_incarnation(journal: &dyn Journal, seen: Position) -> Result<(), Fault> {
     if seen.incarnation == journal.incarnation() && seen.partition == 0 {
         return Ok(());
@@ -172,6 +200,7 @@ pub(crate) fn check_incarnation(journal: &dyn Journal, seen: Position) -> Result
     ))
 }
 
+/// The fault of a wait that has timed out before this node reached `what`, such as a position.
 pub(crate) fn not_reached(what: &str) -> Fault {
     Fault::new(
         FaultCode::PositionNotReached,

@@ -1,41 +1,52 @@
-//! The streams that belong to other applications: their copies, and those of other shards.
+//! Keeps a node from loading or appending to streams that its application does not own.
+//!
+//! There are two kinds of such streams. A *copy* holds events that the node copies from another application into its
+//! own journal. And if the program is sharded, each stream belongs to exactly one shard.
 
 use catga_core::{Fault, StreamName};
 
-/// The category of the cursors of copies. Each effect of a copy has an event in one.
+/// The category of the streams that record how far the events of each other application are copied. Every effect that
+/// copies events also appends an event to one of these streams.
 pub(crate) const CURSOR_CATEGORY: &str = "catga.import";
 
+/// A function that fails for a stream of another shard.
 type CheckStream = dyn Fn(&StreamName) -> Result<(), Fault> + Send + Sync;
 
+/// Says which streams are copies, and which belong to other shards.
 #[derive(Default)]
 pub(crate) struct CopiedStreams {
-    /// Each category as it is stored, with its application.
+    /// The copied categories. Each pair is a category as it is stored in this journal, and the application that owns
+    /// the category.
     pub(crate) categories: Vec<(String, String)>,
-    /// On a shard, it fails for the streams of the others.
+    /// Rejects the streams of other shards. None if the application is not a shard.
     pub(crate) of_shard: Option<Box<CheckStream>>,
 }
 
 impl CopiedStreams {
+    /// True if any stream is a copy or belongs to another shard.
     #[inline]
     pub(crate) fn has_any(&self) -> bool {
         !self.categories.is_empty() || self.of_shard.is_some()
     }
 
+    /// The application from which the streams of `category` are copied; none if they are not copies.
     pub(crate) fn source_of(&self, category: &str) -> Option<&str> {
         self.categories
             .iter()
-            .find(|(it, _)| it == category)
+            .find(|(copied, _)| copied == category)
             .map(|(_, application)| application.as_str())
     }
 
-    /// Fails if `stream` is of another shard, or a copy. That may lag and lack events, so no decision may rest on it.
+    /// Fails if `stream` is a copy or belongs to another shard. A copy may lag and lack events, so a handler must not
+    /// base a decision on a copy.
     #[inline]
     pub(crate) fn check_own(&self, stream: &StreamName) -> Result<(), Fault> {
-        let source = self.has_any().then(|| self.source_of(stream.category())).flatten();
-        match source {
-            Some(source) => Err(is_copy(stream.category(), source)),
-            None => self.check_shard(stream),
+        if self.has_any()
+            && let Some(source) = self.source_of(stream.category())
+        {
+            return Err(copied_stream_fault(stream.category(), source));
         }
+        self.check_shard(stream)
     }
 
     /// Fails if `stream` belongs to another shard.
@@ -46,11 +57,11 @@ impl CopiedStreams {
 }
 
 #[cold]
-fn is_copy(category: &str, source: &str) -> Fault {
+fn copied_stream_fault(category: &str, source: &str) -> Fault {
     Fault::internal(format!(
         "the streams `{category}` belong to `{source}`, so this application can neither load them nor append to them; \
          read a view of their events, or send a command with `tx.send`"
     ))
 }
 
-catga_core::debug_struct!(CopiedStreams, |it| categories: it.categories);
+catga_core::debug_struct!(CopiedStreams, |streams| categories: streams.categories);

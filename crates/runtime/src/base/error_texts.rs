@@ -20,7 +20,7 @@ use catga_telemetry::FaultTexts;
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 
-use super::error_marks;
+use super::stored_texts;
 
 /// The person to whom all error texts belong. Each erasure writes its record. No program has this id, since its `%`
 /// would be escaped.
@@ -103,7 +103,7 @@ impl ErrorTexts {
         // An error may quote earlier ones, and must not outlive them.
         let (error, oldest) = self.decrypt_all(&error);
         tracing::trace!(target: "catga_runtime::error_texts", error, "encrypting an error");
-        error_marks::keeping_code_and_wait(&error, |text| {
+        stored_texts::keeping_code_and_wait(&error, |text| {
             self.encrypt(&**cipher, since.0.min(oldest), text)
                 .unwrap_or_else(|| UNREADABLE.to_owned())
         })
@@ -114,15 +114,21 @@ impl ErrorTexts {
         match self.clean(since, fault.message()) {
             message if message == fault.message() => fault,
             message => {
-                let cleaned = Fault::new(fault.code(), message).with_outcome(fault.outcome());
-                fault.retry_after().into_iter().fold(cleaned, Fault::with_retry_after)
+                let mut cleaned = Fault::new(fault.code(), message).with_outcome(fault.outcome());
+                if let Some(wait) = fault.retry_after() {
+                    cleaned = cleaned.with_retry_after(wait);
+                }
+                if let Some(reason) = fault.reason() {
+                    cleaned = cleaned.with_reason(reason);
+                }
+                cleaned
             }
         }
     }
 
     /// The first `bytes` of a stored error. They are encrypted if it was, and the same erasures withhold them.
     pub(crate) fn abridged(&self, text: &str, bytes: usize) -> String {
-        let (text, oldest) = self.decrypt_all(&error_marks::without_wait(text));
+        let (text, oldest) = self.decrypt_all(&stored_texts::without_wait(text));
         let start = &text[..text.floor_char_boundary(bytes)];
         match oldest {
             Offset(u64::MAX) => start.to_owned(),
@@ -200,7 +206,7 @@ fn split_at_encrypted(text: &str) -> Option<(&str, &str, &str)> {
 /// An error as a record keeps it. An encrypted error within it does not count.
 pub(crate) fn shortened(text: &str) -> String {
     let encrypted = split_at_encrypted(text).map(|(_, it, _)| MARK.len() + it.len() + 1);
-    error_marks::keeping_wait(text, |text| match encrypted {
+    stored_texts::keeping_wait(text, |text| match encrypted {
         Some(encrypted) => text.chars().take(ERROR_CHARS_MAX + encrypted).collect(),
         None => without_middle(text, ERROR_CHARS_MAX),
     })

@@ -1,5 +1,12 @@
-//! Owns the table of all findings, and the store of those that a node must remember. A finding that follows from the
-//! current state needs no store: the health asks its component each time.
+//! Declares the findings that Catga reports, and remembers the findings that a node has raised.
+//!
+//! A [`Finding`](crate::Finding) is one reason why a node is not healthy. Only some findings are stored. A finding that
+//! follows from the current state, such as a paused subscriber, is computed again for each health report.
+//!
+//! - [`table`] declares each finding: its code, its parameters, its lifetime and its texts.
+//! - [`code`] has the macro that turns the table into [`FindingCode`], and the methods of that enum.
+//! - [`store`] remembers the findings that cannot be computed from the current state.
+//! - `generated` has the tests that generate the manual, the alert rules and the dashboard's list from the table.
 
 mod code;
 #[cfg(test)]

@@ -1,106 +1,146 @@
-//! Tells the live readers of single streams when their streams change.
+//! Wakes a live reader of a single stream when that stream gets new events.
 //!
-//! One task reads the new events for all of them. If each did, an event would cost as much as there are readers.
+//! Each such reader holds a [`Follower`], which has nothing to do with a follower in Raft. One task of the node reads
+//! all new events, and wakes only the readers of the streams that have changed. If each reader watched the journal
+//! itself, the cost of every event would grow with the number of readers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::{Offset, StreamName};
+use catga_core::{Fault, Offset, StreamName};
 use catga_host::AbortOnDrop;
-use catga_journal::{Filter, Journal, Watermark};
+use catga_journal::{Filter, Journal, Page, Watermark};
 use parking_lot::Mutex;
 
 use super::context::NodeContext;
 use super::race::{unless, yield_now};
 
-/// The number of events in one read.
+/// The number of events that the task reads at once.
 const PAGE: usize = 1024;
 
-/// The number of effects after which all readers are woken, since they look for forgotten events only near their cursors.
+/// All readers are woken each time the journal has grown by this many effects, even if their streams are unchanged.
+/// A reader checks for forgotten events only near its cursor, so the cursor must not fall far behind.
 const QUIET_MAX: u64 = 8192;
 
-/// The followed streams of one node.
+/// The followed streams of one node. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Followers(Arc<Mutex<Followed>>);
 
+/// The state that the followers and the task share.
 #[derive(Debug, Default)]
 struct Followed {
-    /// The number of followers of each stream, and the last offset at which it may have changed.
-    /// A tree, since tens of thousands may come and go.
-    streams: BTreeMap<StreamName, (usize, Arc<Watermark>)>,
-    /// How far the task has read. That may be ahead of the applied watermark.
+    /// A tree and not a sorted vector, since tens of thousands of streams may come and go.
+    streams: BTreeMap<StreamName, FollowedStream>,
+    /// The offset up to which the task has read. It may be ahead of the journal's `applied` watermark.
     upto: Offset,
-    /// Runs while there are streams.
+    /// The task that reads new events. It runs only while a stream is followed.
     task: Option<AbortOnDrop>,
 }
 
-/// Follows one stream until it is dropped.
+/// A stream with at least one follower.
+#[derive(Debug, Default)]
+struct FollowedStream {
+    follower_count: usize,
+    /// The last offset at which the stream may have changed. The followers wait on this watermark.
+    changed: Arc<Watermark>,
+}
+
+/// The registration of one reader for one stream. Dropping it ends the registration.
 pub(crate) struct Follower {
-    all: Followers,
+    followers: Followers,
     stream: StreamName,
+    /// The last offset at which the stream may have changed.
     changed: Arc<Watermark>,
 }
 
 impl Followers {
+    /// Reads all events after the offset `after` and wakes the readers of their streams, until the journal closes.
     async fn run(self, journal: Arc<dyn Journal>, mut after: Offset) {
         while journal.applied().reach(after.next()).await {
             let page = journal.page(after, &Filter::All, PAGE).await;
             let upto = page.as_ref().map_or(journal.applied().get(), |page| page.upto);
-            let mut changed = Vec::new();
-            {
-                let mut followed = self.0.lock();
-                followed.upto = followed.upto.max(upto);
-                match page {
-                    Ok(page) if after.0 / QUIET_MAX == upto.0 / QUIET_MAX => {
-                        for event in &page.events {
-                            changed.extend(followed.streams.get(&event.meta.stream).cloned());
-                        }
-                    }
-                    // After a fault, each reader finds out whether its stream is affected.
-                    _ => changed.extend(followed.streams.values().cloned()),
-                }
-            }
-            for (_, changed) in &changed {
+
+            // The watermarks are collected first, so that no reader is woken while the lock is held.
+            let watermarks = self.0.lock().advance(page, after, upto);
+            for changed in &watermarks {
                 changed.advance(upto);
             }
+
             after = upto;
+            // With a backlog, the awaits above may always be ready, and this loop would occupy its thread.
             yield_now().await;
         }
     }
 }
 
+impl Followed {
+    /// Notes that the task has read `page`, which covers the offsets `(after, upto]`. Returns the watermarks of the
+    /// streams whose readers must be woken.
+    fn advance(
+        &mut self,
+        page: Result<Page, Fault>,
+        after: Offset,
+        upto: Offset,
+    ) -> Vec<Arc<Watermark>> {
+        self.upto = self.upto.max(upto);
+
+        let is_time_to_wake_all = after.0 / QUIET_MAX != upto.0 / QUIET_MAX;
+        let watermark = |stream: &FollowedStream| Arc::clone(&stream.changed);
+        match page {
+            Ok(page) if !is_time_to_wake_all => {
+                let changed =
+                    page.events.iter().filter_map(|event| self.streams.get(&event.meta.stream));
+                changed.map(watermark).collect()
+            }
+            // A failed read also wakes all readers. Each then finds out for itself whether its stream is affected.
+            _ => self.streams.values().map(watermark).collect(),
+        }
+    }
+}
+
 impl Follower {
+    /// Begins to follow `stream`. The first follower of a node starts the task.
     pub(crate) fn new(node: &NodeContext, stream: StreamName) -> Self {
-        let (all, mut followed) = (node.followers.clone(), node.followers.0.lock());
-        // Read under the lock, so that the task reports each later event.
+        let followers = node.followers.clone();
+        let mut followed = node.followers.0.lock();
+
+        // The offset is read under the lock, so the task cannot pass a later event before the stream is registered.
         let applied = node.journal.applied().get().max(followed.upto);
         followed.task.get_or_insert_with(|| {
-            let run = all.clone().run(node.journal.clone(), applied);
+            let run = followers.clone().run(node.journal.clone(), applied);
             AbortOnDrop(node.host.spawn("followers", Box::pin(run)))
         });
-        let (count, changed) = followed.streams.entry(stream.clone()).or_default();
-        if *count == 0 {
-            changed.advance(applied);
+
+        let entry = followed.streams.entry(stream.clone()).or_default();
+        if entry.follower_count == 0 {
+            // The task has not watched this stream so far, so the stream may have changed at any earlier offset.
+            entry.changed.advance(applied);
         }
-        *count += 1;
-        Self { all, stream, changed: Arc::clone(changed) }
+        entry.follower_count += 1;
+        Self { followers, stream, changed: Arc::clone(&entry.changed) }
     }
 
-    /// Waits until the stream may have an event at `offset` or later. False if the journal closes before that offset.
+    /// Waits until the stream may have an event at `offset` or later. Returns false if the journal closes before it has
+    /// applied `offset`.
     pub(crate) async fn reach(&self, journal: &dyn Journal, offset: Offset) -> bool {
+        // No journal reaches the highest offset, so the first future is ready only when the journal closes.
         unless(journal.applied().reach(Offset(u64::MAX)), self.changed.reach(offset)).await;
+        // The task may have read ahead of the `applied` watermark.
         journal.applied().reach(offset).await
     }
 }
 
 impl Drop for Follower {
     fn drop(&mut self) {
-        let mut followed = self.all.0.lock();
+        let mut followed = self.followers.0.lock();
         match followed.streams.get_mut(&self.stream) {
-            Some((count, _)) if *count > 1 => *count -= 1,
-            _ => _ = followed.streams.remove(&self.stream),
+            Some(entry) if entry.follower_count > 1 => entry.follower_count -= 1,
+            _ => {
+                followed.streams.remove(&self.stream);
+            }
         }
         if followed.streams.is_empty() {
+            // Dropping the handle aborts the task.
             followed.task = None;
         }
     }

@@ -1,5 +1,11 @@
-//! Reports an event that lacks a tag, and was recorded after a handler began to rely on that tag. The node may learn
-//! of either first.
+//! Warns when a guard on a tag may have missed an event, because another release recorded the event without the tag.
+//!
+//! A guard is a handler's condition that no event with a certain tag is recorded after a certain offset. Suppose that a
+//! new release adds the tag `email` to an event and guards it. During the upgrade, an old node may record that event
+//! without the tag, and the guard does not notice it.
+//!
+//! The node may learn of the guard first, or of the untagged event first. So it remembers both for each tag, and
+//! compares their offsets whenever either changes.
 
 use catga_core::Offset;
 use catga_core::sorted::VecMap;
@@ -8,41 +14,61 @@ use parking_lot::Mutex;
 use crate::FindingCode;
 use crate::base::context::NodeContext;
 
-/// The most names that are kept, since a program may compute them.
+/// The most tag names that are tracked. A program may compute the names, so their number needs a limit.
 const NAMES_MAX: usize = 1024;
 
-/// By the name of the tag.
+/// What the node knows about each tag, by the name of the tag.
 #[derive(Debug, Default)]
-pub(crate) struct GuardedTags(Mutex<VecMap<String, Uses>>);
+pub(crate) struct GuardedTags(Mutex<VecMap<String, TagUses>>);
 
+/// The guards on one tag, and the events that lack the tag.
 #[derive(Debug, Default)]
-struct Uses {
-    /// Where the earliest guard begins.
-    guarded: Option<Offset>,
-    /// The last event without the tag that is not reported yet, and its name.
-    untagged: Option<(Offset, &'static str)>,
+struct TagUses {
+    /// The lowest offset after which a guard has watched for the tag.
+    guarded_after: Option<Offset>,
+    /// The newest event that lacks the tag and is not reported yet.
+    untagged: Option<UntaggedEvent>,
 }
 
-/// Notes a guard that counts the events `after` an offset.
+/// An event that was recorded without a tag. Of two such events, the later one compares as greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct UntaggedEvent {
+    offset: Offset,
+    name: &'static str,
+}
+
+/// Notes a guard that watches for events with `tag` after the offset `after`.
 pub(crate) fn note_guard(node: &NodeContext, tag: &str, after: Offset) {
-    note(node, tag, &|it| it.guarded = Some(it.guarded.unwrap_or(after).min(after)));
+    update_and_check(node, tag, &|uses| {
+        let earliest = uses.guarded_after.unwrap_or(after).min(after);
+        uses.guarded_after = Some(earliest);
+    });
 }
 
-/// Notes the offset and the name of an `event` that lacks the tag.
+/// Notes an event that was recorded without `tag`. `event` is the offset and the name of the event.
 pub(crate) fn note_untagged(node: &NodeContext, tag: &str, event: (Offset, &'static str)) {
-    note(node, tag, &|it| it.untagged = it.untagged.max(Some(event)));
+    let (offset, name) = event;
+    let event = UntaggedEvent { offset, name };
+    update_and_check(node, tag, &|uses| uses.untagged = uses.untagged.max(Some(event)));
 }
 
-fn note(node: &NodeContext, tag: &str, change: &dyn Fn(&mut Uses)) {
-    let mut all = node.guarded_tags.0.lock();
-    if !all.contains_key(tag) && all.len() < NAMES_MAX {
-        all.insert(tag.to_owned(), Uses::default());
+/// Applies `update` to what is known about `tag`. Then warns if an untagged event lies after the start of a guard.
+fn update_and_check(node: &NodeContext, tag: &str, update: &dyn Fn(&mut TagUses)) {
+    let mut tags = node.guarded_tags.0.lock();
+    if !tags.contains_key(tag) && tags.len() < NAMES_MAX {
+        tags.insert(tag.to_owned(), TagUses::default());
     }
-    let Some(uses) = all.get_mut(tag) else { return };
-    change(uses);
-    let missed = uses.untagged.take_if(|(at, _)| uses.guarded.is_some_and(|after| *at > after));
-    drop(all);
-    let Some((offset, event)) = missed else { return };
+    // A tag that does not fit into the table is not checked.
+    let Some(uses) = tags.get_mut(tag) else { return };
+    update(uses);
+
+    // The event is taken out, so that it is reported only once.
+    let guarded_after = uses.guarded_after;
+    let missed =
+        uses.untagged.take_if(|event| guarded_after.is_some_and(|after| event.offset > after));
+    drop(tags);
+
+    let Some(UntaggedEvent { offset, name: event }) = missed else { return };
     let message = format!(
         "a guard on the tag `{tag}` may have missed `{event}` at offset {offset}, which another release has recorded \
          without it; upgrade all nodes, and check what the handler has decided meanwhile"

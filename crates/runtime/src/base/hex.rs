@@ -1,8 +1,11 @@
-//! Writes numbers into the keys of records, at a fraction of the cost of `format!`.
+//! Writes numbers as hexadecimal digits, such as into the keys of records, at a fraction of the cost of `format!`.
 
-/// Appends `number` in hexadecimal, with zeros before it up to `width` digits.
+/// Appends `number` to `text` in lowercase hexadecimal, padded with leading zeros to at least `width` digits.
 pub(crate) fn push_hex(text: &mut String, number: u64, width: u32) {
-    for digit in (0..width.max(number.max(1).ilog2() / 4 + 1)).rev() {
-        text.push(char::from(b"0123456789abcdef"[(number >> (4 * digit)) as usize & 15]));
+    // `ilog2` panics for zero, which needs one digit.
+    let needed_digits = number.max(1).ilog2() / 4 + 1;
+    for place in (0..width.max(needed_digits)).rev() {
+        let digit = (number >> (4 * place)) as usize & 15;
+        text.push(char::from(b"0123456789abcdef"[digit]));
     }
 }

@@ -1,3 +1,8 @@
+//! [`HistoryCursor`], the point at which a reader of the history resumes, and its text form.
+//!
+//! A [`Position`] names an effect, and one effect may record many events. A page of events may end in the middle of an
+//! effect, so a cursor can also name one event within the effect.
+
 use std::fmt;
 use std::str::FromStr;
 
@@ -6,8 +11,8 @@ use catga_journal::EventScan;
 
 /// A point between two events of the history, from which a reader resumes.
 ///
-/// It is created from an event, or from a [`Position`], which stands for all events there. It converts to and from
-/// text for URLs and files:
+/// A cursor is created from an event, or from a [`Position`], which stands for all events of the effect at that
+/// position. It converts to and from text for URLs and files:
 ///
 /// ```
 /// # fn main() -> Result<(), catga_runtime::ParseCursorError> {
@@ -21,7 +26,7 @@ use catga_journal::EventScan;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct HistoryCursor {
     position: Position,
-    /// The event within the effect; none for all of them.
+    /// The index of the event within the effect. None if the cursor stands for the whole effect.
     index: Option<u32>,
 }
 
@@ -31,43 +36,60 @@ impl HistoryCursor {
         self.position
     }
 
-    /// The index of the event within its effect; none if the cursor stands for all events there.
+    /// The index of the event within its effect; none if the cursor stands for all events of the effect.
     pub fn index(self) -> Option<u32> {
         self.index
     }
 
-    /// The index at which `scan` resumes, if this cursor points into its next effect.
+    /// The value for [`EventScan::index`] that makes `scan` continue with the event next to this cursor. None unless
+    /// the cursor names an event of the effect that `scan` reads next.
     pub(crate) fn index_for(self, scan: &EventScan) -> Option<u32> {
-        let index = self.index.filter(|_| self.position.offset == scan.next_offset())?;
-        Some(index.saturating_add((!scan.is_back).into()))
+        let index = self.index?;
+        if self.position.offset != scan.next_offset() {
+            return None;
+        }
+        // A backward scan reads the events below its index. A forward scan begins with the event at its index.
+        Some(if scan.is_back { index } else { index.saturating_add(1) })
     }
 
-    /// The cursor in the same journal that resumes where `scan` does.
+    /// Returns the cursor from which a reader continues exactly where `scan` would. Only the incarnation and the
+    /// partition are taken from `self`.
     pub(crate) fn moved_to(self, scan: &EventScan) -> Self {
-        let index = scan.index.and_then(|index| index.checked_sub((!scan.is_back).into()));
+        // The reverse of `index_for`.
+        let index =
+            if scan.is_back { scan.index } else { scan.index.and_then(|next| next.checked_sub(1)) };
         let offset = if index.is_some() { scan.next_offset() } else { scan.at };
         Self { position: Position { offset, ..self.position }, index }
     }
 
-    /// The exclusive lower bound as an offset. The range includes the cursor's effect if the cursor points into it.
+    /// To read the events after this cursor, read the effects after the returned offset.
     pub(crate) fn offset_after(self) -> Offset {
-        self.index.map_or(self.position.offset, |_| previous(self.position.offset))
+        match self.index {
+            // The cursor's own effect may have more events, so it must be read too.
+            Some(_) => previous(self.position.offset),
+            None => self.position.offset,
+        }
     }
 
-    /// The inclusive upper bound as an offset.
+    /// To read the events before this cursor, read the effects up to and including the returned offset.
     pub(crate) fn offset_upto(self) -> Offset {
-        self.index.map_or_else(|| previous(self.position.offset), |_| self.position.offset)
+        match self.index {
+            // The cursor's own effect may have earlier events, so it must be read too.
+            Some(_) => self.position.offset,
+            None => previous(self.position.offset),
+        }
     }
 
-    /// True if `event` comes after this, as a lower bound.
+    /// True if `event` comes after the event that this cursor names, or after the whole effect if it names no event.
     pub(crate) fn is_before(self, event: &EventMeta) -> bool {
-        let last = (self.position.offset, self.index.unwrap_or(u32::MAX));
-        (event.position.offset, event.index) > last
+        let last_index = self.index.unwrap_or(u32::MAX);
+        (event.position.offset, event.index) > (self.position.offset, last_index)
     }
 
-    /// True if `event` comes before this, as an upper bound.
+    /// True if `event` comes before the event that this cursor names, or before the whole effect if it names no event.
     pub(crate) fn is_after(self, event: &EventMeta) -> bool {
-        (event.position.offset, event.index) < (self.position.offset, self.index.unwrap_or(0))
+        let first_index = self.index.unwrap_or(0);
+        (event.position.offset, event.index) < (self.position.offset, first_index)
     }
 }
 
@@ -96,7 +118,10 @@ impl From<&RecordedEvent> for HistoryCursor {
 impl fmt::Display for HistoryCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.position)?;
-        self.index.map_or(Ok(()), |index| write!(f, ".{index}"))
+        if let Some(index) = self.index {
+            write!(f, ".{index}")?;
+        }
+        Ok(())
     }
 }
 
@@ -112,15 +137,17 @@ impl FromStr for HistoryCursor {
     type Err = ParseCursorError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (position, index) = text.split_once('.').map_or((text, None), |it| (it.0, Some(it.1)));
-        // `parse` accepts a sign.
-        let is_number = |index: &str| index.bytes().all(|byte| byte.is_ascii_digit());
-        let index = match index {
-            Some(index) if is_number(index) => Some(index.parse().map_err(|_| ParseCursorError)?),
-            Some(_) => return Err(ParseCursorError),
-            None => None,
+        let parse_position = |text: &str| text.parse::<Position>().map_err(|_| ParseCursorError);
+        let Some((position, index)) = text.split_once('.') else {
+            return Ok(Self { position: parse_position(text)?, index: None });
         };
-        Ok(Self { position: position.parse().map_err(|_| ParseCursorError)?, index })
+
+        // `parse` alone would accept a sign, as in `+1`.
+        if !index.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Err(ParseCursorError);
+        }
+        let index = index.parse().map_err(|_| ParseCursorError)?;
+        Ok(Self { position: parse_position(position)?, index: Some(index) })
     }
 }
 

@@ -1,14 +1,25 @@
+//! Tracks how far the shutdown of a node has got, and decides which calls the node still accepts.
+//!
+//! | state      | entered by             | next state | new calls | calls of work in flight | commands of peers |
+//! |------------|------------------------|------------|-----------|-------------------------|-------------------|
+//! | `RUNNING`  | [`Lifecycle::running`] | `DRAINING` | accepted  | accepted                | accepted          |
+//! | `DRAINING` | [`Lifecycle::drain`]   | `LEAVING`  | rejected  | accepted                | accepted          |
+//! | `LEAVING`  | [`Lifecycle::leave`]   | `STOPPED`  | rejected  | accepted                | rejected          |
+//! | `STOPPED`  | [`Lifecycle::stop`]    |            | rejected  | rejected                | rejected          |
+//!
+//! Work in flight is a handler with a transaction, or an attempt at a delivery, a send or a step.
+
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use catga_core::{CallSite, Fault, FaultCode};
 
-/// The state of a node: it accepts calls, drains or has stopped.
+/// The state of a node, as one of the constants below. The number only ever grows.
 #[derive(Debug)]
 pub(crate) struct Lifecycle(AtomicU8);
 
 const RUNNING: u8 = 0;
 const DRAINING: u8 = 1;
-/// Still draining, but no longer for peers.
+/// The node is still draining, and also rejects the commands that peers forward to it.
 const LEAVING: u8 = 2;
 const STOPPED: u8 = 3;
 
@@ -22,8 +33,10 @@ impl Lifecycle {
         self.0.load(Ordering::Relaxed) == RUNNING
     }
 
-    /// Fails unless the node takes a call from the current code. A draining node waits for its attempts and
-    /// transactions, so it takes their calls.
+    /// Fails unless the node accepts a call from the code that is running on this thread.
+    ///
+    /// A draining node waits for its attempts and transactions to finish. They may need to call the node in order to
+    /// finish, so their calls are still accepted.
     pub(crate) fn check_call(&self) -> Result<(), Fault> {
         match self.0.load(Ordering::Relaxed) {
             RUNNING => Ok(()),
@@ -32,7 +45,7 @@ impl Lifecycle {
         }
     }
 
-    /// Fails once the node drains.
+    /// Fails once the node has begun to drain, whichever code calls.
     pub(crate) fn check(&self) -> Result<(), Fault> {
         if self.is_running() { Ok(()) } else { Err(shutting_down()) }
     }
@@ -47,16 +60,18 @@ impl Lifecycle {
         self.0.fetch_max(LEAVING, Ordering::AcqRel);
     }
 
-    /// Fails unless the node takes a command from a peer.
+    /// Fails unless the node accepts a command from a peer.
     pub(crate) fn check_peer(&self) -> Result<(), Fault> {
         if self.0.load(Ordering::Relaxed) < LEAVING { Ok(()) } else { Err(shutting_down()) }
     }
 
+    /// Rejects all calls from now on.
     pub(crate) fn stop(&self) {
         self.0.store(STOPPED, Ordering::Release);
     }
 }
 
+/// The fault with which a draining or stopped node rejects a call.
 pub(crate) fn shutting_down() -> Fault {
     Fault::new(FaultCode::ShuttingDown, "the node is draining and rejects new calls")
 }

@@ -1,12 +1,16 @@
+//! Pairs the declared name of a message with its Rust type, so that a node can detect two types with the same name.
+
 use std::any::{TypeId, type_name};
 
 use catga_core::Message;
 
-/// A message's name with its Rust type. No two types of a node may have one name.
+/// A message's name with its Rust type. Within one node, no two message types may have the same name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MessageType {
+    /// The name that the program has declared, under which the message is stored.
     pub(crate) name: &'static str,
     pub(crate) id: TypeId,
+    /// The full name of the Rust type, such as `shop::orders::PlaceOrder`.
     pub(crate) rust_name: &'static str,
 }
 
@@ -16,7 +20,9 @@ impl MessageType {
     }
 }
 
-/// The part of a Rust name that the copies of a type in several modules have in common.
+/// Strips the module path and the generic arguments from the name of a type: `shop::v2::Page<u32>` becomes `Page`.
+///
+/// A program may declare copies of one type in several modules. Callers compare these short names to recognize them.
 pub(crate) fn without_path(rust_name: &str) -> Option<&str> {
     rust_name.split('<').next()?.rsplit("::").next()
 }

@@ -1,4 +1,7 @@
-//! The registry of a node's metrics, and the metrics of its handlers.
+//! The Prometheus metrics of a node: their registry, and the metrics of each durable handler.
+//!
+//! Other parts of the node add their metrics to [`Metrics`], which writes them all as one page of text. The child
+//! module [`family`] has the type for a metric with labels.
 
 mod family;
 
@@ -19,46 +22,56 @@ use crate::base::telemetry::{
     CommandObserver, CommandOrigin, CommandResult, SlowCommands, Stopwatch, TelemetryMetrics,
 };
 
-/// The metrics of a node. Each has its own registry, since a process may run several nodes.
+/// The metrics of a node. Each node has its own registry, since a process may run several nodes.
 pub(crate) struct Metrics {
     registry: Mutex<Registry>,
     pub(crate) telemetry: TelemetryMetrics,
+    /// The answered commands, by message and outcome.
     commands: Family<Counter>,
+    /// The times from call to answer, by message.
     durations: Family<Histogram>,
+    /// The handler runs that were repeated after a conflict, by message.
     reruns: Family<Counter>,
 }
 
-/// The metrics of one durable handler.
+/// The metrics of one durable handler. They are looked up once, so that a command need not search for its labels.
 #[derive(Clone, Debug)]
 pub(crate) struct HandlerMetrics {
     done: Counter,
     rejected: Counter,
     failed: Counter,
+    /// The runs of the handler that were repeated after a conflict.
     pub(crate) reruns: Counter,
     duration: Histogram,
-    /// The time from which a call is slow.
+    /// A call that takes at least this long counts as slow.
     pub(crate) slow_threshold: Duration,
+    /// Whether logs and spans may show the text of a fault.
     pub(crate) texts: FaultTexts,
-    /// None without telemetry.
+    /// Reports the stage timings of each command. None without telemetry.
     observer: Option<Arc<CommandObserver>>,
 }
 
 impl Metrics {
     pub(crate) fn new(tracer: Option<Arc<NodeTracer>>, texts: FaultTexts) -> Self {
         let mut registry = Registry::with_prefix("catga");
+
         let commands = Family::default();
-        let reruns = Family::default();
         registry.register("commands", "Durable commands answered", commands.clone());
-        // From 50 µs, an answer from memory, to 13 s, past the usual deadline.
+
+        // The buckets range from 50 µs, for an answer from memory, to 13 s, which is past the usual deadline.
         let durations = Family::new(|| Histogram::new(exponential_buckets(50e-6, 2.0, 19)));
         let help = "Time from the call to the answer of a durable command";
         registry.register_with_unit("command_duration", help, Unit::Seconds, durations.clone());
+
+        let reruns = Family::default();
         let help = "Handler runs that were repeated after a conflict";
         registry.register("command_reruns", help, reruns.clone());
+
         let telemetry = TelemetryMetrics::new(&mut registry, tracer, texts);
         Self { registry: Mutex::new(registry), telemetry, commands, durations, reruns }
     }
 
+    /// Returns the metrics of the handler of `message`, and creates them on first use.
     pub(crate) fn handler(&self, message: &'static str) -> HandlerMetrics {
         let label = ("message", message);
         let count = |outcome| self.commands.get_or_create(&[label, ("outcome", outcome)]);
@@ -74,6 +87,7 @@ impl Metrics {
         }
     }
 
+    /// Calls `register` with the locked registry, so that another part of the node can add its metrics.
     pub(crate) fn register<T>(&self, register: impl FnOnce(&mut Registry) -> T) -> T {
         register(&mut self.registry.lock())
     }
@@ -104,12 +118,12 @@ impl Metrics {
 catga_host::debug_fields!(Metrics { .. });
 
 impl HandlerMetrics {
-    /// A saga may take any time.
+    /// Adapts these metrics to a saga. A saga may take any time, so its calls never count as slow.
     pub(crate) fn of_saga(self) -> Self {
         Self { slow_threshold: Duration::MAX, ..self }
     }
 
-    /// See [`Stopwatch::begin`]; none without telemetry.
+    /// Begins to time a command, as [`Stopwatch::begin`] describes. Returns none without telemetry.
     #[inline]
     pub(crate) fn stopwatch<'c>(
         &self,
@@ -119,6 +133,7 @@ impl HandlerMetrics {
         Some(Stopwatch::begin(self.observer.as_ref()?, origin, context))
     }
 
+    /// Counts a command that has ended, and adds its duration to the histogram.
     pub(crate) fn record(&self, result: CommandResult<'_>, took: Duration) {
         match result {
             CommandResult::Done => self.done.inc(),
@@ -129,6 +144,7 @@ impl HandlerMetrics {
     }
 }
 
+/// Converts `value` to the signed number that a gauge holds. A value that is too large becomes the maximum.
 pub(crate) fn gauge_value(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }

@@ -1,4 +1,8 @@
-//! Reports readers that missed events because retention did not wait for them.
+//! Detects and reports *misses*: events that retention forgot before a reader had read them.
+//!
+//! Retention forgets the events of ended streams after a while, and does not wait for every reader. So each reader
+//! passes the pages that it reads to its [`MissCheck`]. A miss is counted in a metric and logged. For a subscriber or a
+//! saga, it also becomes a finding.
 
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, KeptFrom};
@@ -11,35 +15,44 @@ use crate::base::metrics::Family;
 
 const LOG_TARGET: &str = "catga_runtime::base::misses";
 
-/// Selects the events of a reader.
+/// A predicate that is true for the events that a reader wants.
 pub(crate) type Wants<'a> = &'a (dyn Fn(&RecordedEvent) -> bool + Sync);
 
-/// Counts and logs the misses of the readers of one node.
+/// The counters of the misses on one node, by the kind and the name of the reader.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Misses(Family<Counter>);
 
-/// Checks the pages of one reader.
+/// Checks whether the pages of one reader lack forgotten events.
 #[derive(Debug)]
 pub(crate) struct MissCheck {
     misses: Misses,
+    /// The kind of the reader, such as `projection` or `subscriber`.
     kind: &'static str,
+    /// The name of the reader; empty if it has none.
     name: &'static str,
-    /// None before the first page. False while the reader rebuilds, or catches up after a miss.
+    /// Whether a forgotten event counts as a miss. None before the first page.
+    ///
+    /// It is false while the reader rebuilds from the start of the history, where forgotten events are expected. It is
+    /// also false after a miss, so that one gap is reported once. It becomes true again when the reader has passed all
+    /// forgotten events.
     expects_all: Option<bool>,
 }
 
 impl Misses {
+    /// Adds the counters to the metrics of the node.
     pub(crate) fn register(&self, registry: &mut Registry) {
         let help =
             "Times that a reader may have missed events that were forgotten before it read them";
         registry.register("forgotten_misses", help, self.0.clone());
     }
 
+    /// Creates the check for one reader. `kind` and `name` label the reader in the metric and in the log.
     pub(crate) fn check_of(&self, kind: &'static str, name: &'static str) -> MissCheck {
         MissCheck { misses: self.clone(), kind, name, expects_all: None }
     }
 
-    /// Reports a wait of `saga` that began after events of `stream` were forgotten.
+    /// Reports that `saga` began to wait for an event of `stream` after earlier events of the stream were forgotten.
+    /// The awaited event may have been among them.
     pub(crate) fn report_saga(&self, node: &NodeContext, saga: &str, stream: &StreamName) {
         self.0.get_or_create(&[("kind", "saga"), ("name", "")]).inc();
         let what = "may have missed the event that it waits for: earlier events of the stream are forgotten; \
@@ -51,8 +64,10 @@ impl Misses {
 }
 
 impl MissCheck {
-    /// Reports a miss if the page of a view that begins `after` lacks a forgotten event. Only the view knows the
-    /// categories of its events, so it tells by `has_forgotten`.
+    /// Checks a page that a projection or a table has read, beginning after the offset `after`.
+    ///
+    /// Only the view knows which categories of streams its events are in. So the view provides `has_forgotten`, which
+    /// says whether one of its events in the page's range is forgotten. That future runs only if a miss is possible.
     pub(crate) async fn view_page(
         &mut self,
         journal: &dyn Journal,
@@ -64,8 +79,11 @@ impl MissCheck {
         }
     }
 
-    /// As [`selected_page`](Self::selected_page). A miss is also a finding, since no state of a subscriber shows it.
-    /// The names of compacted events are gone, so those count only if they `may_be_own`.
+    /// Checks a page that a subscriber has read, as [`selected_page`](Self::selected_page) does. A miss also raises a
+    /// finding, since nothing in the status of a subscriber would show it.
+    ///
+    /// A compaction removes even the names of forgotten events, so `wants` cannot judge them. If the range has such
+    /// events, the finding is raised only if `may_be_own` says that they may have been for this subscriber.
     pub(crate) async fn subscribed_page(
         &mut self,
         node: &NodeContext,
@@ -76,7 +94,10 @@ impl MissCheck {
         if !self.selected_page(&*node.journal, range, None, wants).await {
             return;
         }
+
+        // The journal counts a compacted event as wanted. So with a predicate that wants nothing, it finds only those.
         let has = match node.journal.has_forgotten(range, &|_| false).await {
+            // Nothing is compacted, so the forgotten event is one that the subscriber wants.
             Ok(false) => "has",
             Ok(true) if may_be_own.await => "may have",
             Ok(true) => return,
@@ -91,18 +112,24 @@ impl MissCheck {
         node.findings.raise(finding);
     }
 
-    /// Reports a miss if the page `(after, upto]` lacks a forgotten event for which `wants` is true. All such events
-    /// are in `stream`. Returns true if it has reported a miss.
+    /// Checks a page that covers the offsets `(after, upto]`. Reports a miss, and returns true, if an event in that
+    /// range is forgotten and `wants` accepts it.
+    ///
+    /// A reader of a single stream passes that `stream`, which narrows the search.
     pub(crate) async fn selected_page(
         &mut self,
         journal: &dyn Journal,
-        (after, mut upto): (Offset, Offset),
+        range: (Offset, Offset),
         stream: Option<&StreamName>,
         wants: Wants<'_>,
     ) -> bool {
+        let (after, mut upto) = range;
         if !self.may_miss(journal, after) {
             return false;
         }
+
+        // The journal has a mark at the first kept event of a stream, and no later event of the stream is forgotten.
+        // A stream without a mark has lost no events, so its range becomes empty.
         if let Some(stream) = stream
             && let Ok(mark) = journal.record(&KeptFrom::key(stream)).await
         {
@@ -112,23 +139,30 @@ impl MissCheck {
         self.report(journal.has_forgotten((after, upto), wants).await, after, stream)
     }
 
-    /// False if nothing is forgotten `after`, or the reader does not expect all events.
+    /// True if the page that begins after the offset `after` must be searched for forgotten events. Also updates
+    /// `expects_all`.
     fn may_miss(&mut self, journal: &dyn Journal, after: Offset) -> bool {
+        let has_read_before = after > Offset::ZERO;
         if after >= journal.forgotten_upto() {
-            self.expects_all = Some(after > Offset::ZERO);
+            // The reader is past all forgotten events.
+            self.expects_all = Some(has_read_before);
             return false;
         }
-        *self.expects_all.get_or_insert(after > Offset::ZERO)
+        *self.expects_all.get_or_insert(has_read_before)
     }
 
-    /// Returns true if it has reported a miss. A read error counts as one.
+    /// Counts and logs a miss, and returns true, if the search has found a forgotten event.
+    ///
+    /// A search that has failed counts as a miss too, unless it failed because the node is shutting down.
     fn report(
         &mut self,
         has_forgotten: Result<bool, Fault>,
         after: Offset,
         stream: Option<&StreamName>,
     ) -> bool {
-        if has_forgotten.unwrap_or_else(|fault| fault.code() != FaultCode::ShuttingDown) {
+        let has_missed =
+            has_forgotten.unwrap_or_else(|fault| fault.code() != FaultCode::ShuttingDown);
+        if has_missed {
             self.expects_all = Some(false);
             let Self { kind, name, .. } = *self;
             self.misses.0.get_or_create(&[("kind", kind), ("name", name)]).inc();
@@ -141,6 +175,6 @@ impl MissCheck {
                  the ended streams, and choose a longer `ended`"
             );
         }
-        self.expects_all == Some(false)
+        has_missed
     }
 }

@@ -1,3 +1,9 @@
+//! A directory with one file for each name, and the errors of reading and writing such files.
+//!
+//! A node stores the checkpoints of projections, the cursors of subscribers and the snapshots of streams this way. A
+//! name may be any text, so it is escaped: the projection `Orders` has the file `%4Frders.view`. The child module
+//! `damage` corrupts such files for fuzz tests.
+
 #[cfg(test)]
 pub(crate) mod damage;
 
@@ -12,14 +18,17 @@ use catga_core::payload_hash;
 use catga_host::Files;
 use catga_journal::segment::SegmentError;
 
-/// File systems limit names to 255 bytes.
+/// The most bytes of an escaped name that a file name keeps. File systems limit names to 255 bytes, and a hash and
+/// the extension must fit too.
 const STEM_MAX: usize = 200;
 
 /// A directory with one file for each name, such as the name of a projection.
 #[derive(Clone, Debug)]
 pub(crate) struct NamedFiles {
+    /// The file system of the host.
     pub(crate) files: Arc<dyn Files>,
     dir: PathBuf,
+    /// The end of each file name, with its dot, such as `.view`.
     extension: &'static str,
 }
 
@@ -43,19 +52,23 @@ pub(crate) enum ReadError {
 }
 
 impl ReadError {
-    /// True if the file may be intact, since the operating system has failed to read it.
+    /// True if the error may be temporary: the operating system has failed to read the file, which may be intact.
     pub(crate) fn may_pass(&self) -> bool {
         matches!(self, Self::File(error) if may_pass(error))
     }
 }
 
-/// As [`ReadError::may_pass`].
+/// True if `error` may be temporary: the operating system has failed to read a file, which may be intact.
 pub(crate) fn may_pass(error: &SegmentError) -> bool {
-    matches!(error, SegmentError::Io { source, .. } if !matches!(source.kind(), NotFound | NotADirectory | UnexpectedEof))
+    let SegmentError::Io { source, .. } = error else { return false };
+    // A file that is missing or too short stays so, however often it is read.
+    !matches!(source.kind(), NotFound | NotADirectory | UnexpectedEof)
 }
 
+/// Why a file could not be written.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WriteError {
+    /// The directory could not be created.
     #[error("{}: {source}", dir.display())]
     Dir { dir: PathBuf, source: io::Error },
     #[error(transparent)]
@@ -76,21 +89,22 @@ impl NamedFiles {
         Self::new(Arc::clone(&self.files), self.dir.join(dir), extension)
     }
 
+    /// The path of the file for `name`, whether or not the file exists.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.join(file_name(name, self.extension))
     }
 
-    /// False if the directory is missing, empty or unreadable. Blocks.
+    /// False if the directory is missing, empty or unreadable. Blocks the thread.
     pub(crate) fn has_files(&self) -> bool {
         self.files.list(&self.dir).is_ok_and(|names| !names.is_empty())
     }
 
-    /// All files of the directory, also unfinished ones. Blocks.
+    /// The paths of all files in the directory, including files that are not completely written. Blocks the thread.
     pub(crate) fn paths(&self) -> Result<Vec<PathBuf>, SegmentError> {
         Ok(self.names()?.into_iter().map(|name| self.dir.join(name)).collect())
     }
 
-    /// Empty if the directory is missing. Blocks.
+    /// The names of all files in the directory. A missing directory counts as empty. Blocks the thread.
     fn names(&self) -> Result<Vec<String>, SegmentError> {
         match self.files.list(&self.dir) {
             Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(Vec::new()),
@@ -105,13 +119,14 @@ impl NamedFiles {
         created.map_err(|source| WriteError::Dir { dir: self.dir.clone(), source })
     }
 
-    /// Makes the names in the directory durable.
+    /// Syncs the directory, so that the creation, renaming or removal of its files survives a crash.
     pub(crate) async fn sync(&self) -> Result<(), SegmentError> {
         let synced = self.files.sync_dir(&self.dir).await;
         synced.map_err(|source| SegmentError::Io { path: self.dir.clone(), source })
     }
 
-    /// Lists the files that belong to none of `names`. Blocks.
+    /// Lists the files that have the extension but belong to none of `names`, such as the file of a projection that
+    /// the program has dropped. Blocks the thread.
     pub(crate) fn others(&self, names: &[&str]) -> Result<Vec<String>, SegmentError> {
         let known: Vec<_> = names.iter().map(|name| file_name(name, self.extension)).collect();
         let mut found = self.names()?;
@@ -122,14 +137,17 @@ impl NamedFiles {
 
 /// Reads the layout version at the start of a file, and checks that it is `supported`.
 pub(crate) fn check_layout(content: &mut Bytes, supported: u32) -> Result<(), ReadError> {
-    match content.try_get_u32_le()? {
-        found if found == supported => Ok(()),
-        found => Err(ReadError::Layout { found, supported }),
+    let found = content.try_get_u32_le()?;
+    if found != supported {
+        return Err(ReadError::Layout { found, supported });
     }
+    Ok(())
 }
 
-/// Percent-encodes all but lowercase letters, digits, `-` and `_`, since some file systems ignore case and
-/// a dot may have a meaning.
+/// Turns `name` into a file name that is safe on any file system.
+///
+/// All bytes but lowercase letters, digits, `-` and `_` are percent-encoded. That includes uppercase letters, since
+/// some file systems ignore case, and dots, since a name such as `..` has a meaning.
 fn file_name(name: &str, extension: &str) -> String {
     let mut file = String::with_capacity(name.len() + extension.len());
     for byte in name.bytes() {
@@ -139,7 +157,8 @@ fn file_name(name: &str, extension: &str) -> String {
         }
     }
     if file.len() > STEM_MAX {
-        // No short name contains a `~`. The content of the file tells names with equal hashes apart.
+        // A long name is cut and gets a hash. The result cannot collide with a short name, in which `~` is escaped.
+        // If two long names have the same hash, the content of the file tells which name it belongs to.
         file.truncate(STEM_MAX);
         write!(file, "~{:016x}", payload_hash(name.as_bytes())).expect("a String takes any text");
     }

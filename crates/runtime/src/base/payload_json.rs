@@ -1,11 +1,17 @@
+//! Converts a stored payload to JSON without knowing its Rust type, so that operators can read events and commands.
+//!
+//! The format, MessagePack or JSON, is guessed from the bytes. The result is only for display: it does not always
+//! convert back to the same payload.
+
 use rmpv::Value as MsgPack;
 use serde_json::{Map, Number, Value};
 
-/// Decodes a payload of MessagePack or JSON without its type, to show it. Bytes, and payloads of any other
-/// format, are returned as hexadecimal digits. So is a 128-bit integer in MessagePack, which is stored as 16 bytes.
-/// An integer in JSON that needs more than 64 bits becomes a string.
+/// Decodes a MessagePack or JSON payload for display, without knowing its type.
 ///
-/// A payload of one digit is valid in both formats, and is read as MessagePack; see [`payload_json_in`].
+/// These become strings of hexadecimal digits: binary values, payloads of any other format, and 128-bit integers in
+/// MessagePack, which are stored as 16 bytes. An integer in JSON that needs more than 64 bits becomes a string.
+///
+/// A payload that is a single digit is valid in both formats, and is read as MessagePack; see [`payload_json_in`].
 ///
 /// ```
 /// use catga_runtime::payload_json;
@@ -19,13 +25,15 @@ pub fn payload_json(payload: &[u8]) -> Value {
     if payload.is_empty() {
         return Value::Null;
     }
-    // In MessagePack, an ASCII byte is a complete value.
+
+    // In MessagePack, an ASCII byte is a complete value. So a longer payload that begins with one is not MessagePack.
     if payload.len() > 1
         && payload[0].is_ascii()
         && let Ok(value) = serde_json::from_slice(&with_wide_integers_quoted(payload))
     {
         return value;
     }
+
     let mut rest = payload;
     match rmpv::decode::read_value(&mut rest) {
         Ok(value) if rest.is_empty() => from_msgpack(&value),
@@ -33,8 +41,10 @@ pub fn payload_json(payload: &[u8]) -> Value {
     }
 }
 
-/// As [`payload_json`], for a payload in the format with this name. If the format is not known and the value depends
-/// on it, the result is a text with both values.
+/// As [`payload_json`], but the name of the `format` decides how a payload of a single digit is read.
+///
+/// The byte `7` is the number 55 in MessagePack, and the number 7 in JSON. If the format is not known, the result is a
+/// text that gives both numbers.
 #[doc(hidden)]
 pub fn payload_json_in(format: Option<&str>, payload: &[u8]) -> Value {
     let &[byte @ b'0'..=b'9'] = payload else { return payload_json(payload) };
@@ -45,22 +55,33 @@ pub fn payload_json_in(format: Option<&str>, payload: &[u8]) -> Value {
     }
 }
 
-/// Quotes the integers that a [`Value`] would round.
+/// Puts quotes around each integer in `json` that needs more than 64 bits. A [`Value`] would round it to a float.
 fn with_wide_integers_quoted(json: &[u8]) -> Vec<u8> {
     let is_numeric = |byte: &u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
     let mut quoted = Vec::new();
-    let mut is_in_text = false;
+    let mut is_in_string = false;
     let mut is_escaped = false;
-    for token in json.chunk_by(|a, b| is_numeric(a) && is_numeric(b)) {
-        let is_wide = !is_in_text && str::from_utf8(token).is_ok_and(is_wide_integer);
-        let quote: &[u8] = if is_wide { b"\"" } else { b"" };
-        [quote, token, quote].iter().for_each(|part| quoted.extend_from_slice(part));
-        is_in_text ^= token == b"\"" && !is_escaped;
+
+    // A token is either a run of bytes that can occur in a number, or any other single byte.
+    for token in json.chunk_by(|left, right| is_numeric(left) && is_numeric(right)) {
+        let is_wide = !is_in_string && str::from_utf8(token).is_ok_and(is_wide_integer);
+        if is_wide {
+            quoted.push(b'"');
+            quoted.extend_from_slice(token);
+            quoted.push(b'"');
+        } else {
+            quoted.extend_from_slice(token);
+        }
+
+        if token == b"\"" && !is_escaped {
+            is_in_string = !is_in_string;
+        }
         is_escaped = token == b"\\" && !is_escaped;
     }
     quoted
 }
 
+/// True if `text` is an integer that fits neither a `u64` nor an `i64`.
 fn is_wide_integer(text: &str) -> bool {
     let digits = text.strip_prefix('-').unwrap_or(text);
     let is_integer = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -76,7 +97,7 @@ fn from_msgpack(value: &MsgPack) -> Value {
             (_, Some(value)) => value.into(),
             _ => Value::Null,
         },
-        // A conversion would add digits: 19.99 would become 19.989999771118164.
+        // The number goes through its text, because a cast to `f64` would turn 19.99 into 19.989999771118164.
         MsgPack::F32(value) => from_float(value.to_string().parse().unwrap_or(f64::from(*value))),
         MsgPack::F64(value) => from_float(*value),
         MsgPack::String(value) => String::from_utf8_lossy(value.as_bytes()).into(),
@@ -85,6 +106,7 @@ fn from_msgpack(value: &MsgPack) -> Value {
         MsgPack::Map(pairs) => {
             let mut fields = Map::new();
             for (key, value) in pairs {
+                // MessagePack allows any value as a key, and JSON only strings.
                 let key = match from_msgpack(key) {
                     Value::String(key) => key,
                     other => other.to_string(),
@@ -102,6 +124,7 @@ fn from_float(value: f64) -> Value {
     Number::from_f64(value).map_or_else(|| value.to_string().into(), Value::Number)
 }
 
+/// A string with two hexadecimal digits for each byte.
 fn hex(bytes: &[u8]) -> Value {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>().into()
 }

@@ -1,3 +1,8 @@
+//! The two traits through which a node talks to the other nodes of its cluster.
+//!
+//! A backend implements [`PeerCalls`], which sends requests, and also reports and changes the membership. The runtime
+//! implements [`PeerRequests`], which answers incoming requests, such as a command that a follower has forwarded.
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -5,7 +10,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::{BoxFuture, Connection};
-
 use catga_journal::FillLevel;
 
 use crate::{CertificateStatus, MemberStatus, MembershipChange, MembershipError, PeerError};
@@ -23,7 +27,7 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
     /// Sends `request` to the node `to` and waits at most `within` for the response.
     ///
     /// # Errors
-    /// Why there is no response, and whether the request may have been handled.
+    /// When there is no response. The error says why, and whether the request may have been handled.
     ///
     /// # Cancel safety
     /// After dropping the future, the request may still be handled.
@@ -46,7 +50,7 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
         false
     }
 
-    /// True during a joint consensus, as far as this node knows.
+    /// True while the set of voters is changing (Raft's joint consensus), as far as this node knows.
     fn is_changing(&self) -> bool {
         false
     }
@@ -56,7 +60,7 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(false))
     }
 
-    /// The fill levels of the transport's bounded tables.
+    /// How full each bounded table of the transport is. The node shows these levels in its metrics and its health.
     fn held(&self) -> Vec<FillLevel> {
         Vec::new()
     }
@@ -67,7 +71,7 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
     /// See [`MembershipError`].
     ///
     /// # Cancel safety
-    /// Dropping the future may or may not stop the change. Calling this again continues it.
+    /// Dropping the future may or may not stop the change. Another call with the same change continues it.
     fn change(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), MembershipError>>;
 
     /// True if any process that reaches the port of this node is accepted as a peer.
@@ -83,19 +87,19 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
     /// Reloads the certificate now. Returns true if it has changed.
     ///
     /// # Errors
-    /// Why the new certificate was rejected. The old certificate stays in use.
+    /// When the new certificate is rejected. The error says why, and the old certificate stays in use.
     fn reload_certificate(&self) -> BoxFuture<'_, Result<bool, String>> {
         Box::pin(std::future::ready(Ok(false)))
     }
 
-    /// Serves the connection of a peer, which was upgraded from HTTP, until it ends.
+    /// Serves a connection from a peer until the connection ends. The HTTP server has accepted and upgraded it.
     ///
     /// # Cancel safety
     /// Dropping the future ends the connection.
     fn accept(&self, connection: Connection) -> BoxFuture<'static, ()>;
 
-    /// Transfers leadership before this node stops, if it leads. Ready once another node leads, or no transfer is
-    /// possible.
+    /// Transfers the leadership to another node, if this node leads. Called before this node stops. Ready once another
+    /// node leads, or no transfer is possible.
     fn hand_over(&self) -> BoxFuture<'_, ()>;
 }
 

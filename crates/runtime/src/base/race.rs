@@ -1,16 +1,20 @@
-//! Combinators with a fixed order of polls, so that a simulation is deterministic.
+//! Combinators that run a future until a second future stops it, and a way to yield to other tasks.
+//!
+//! `tokio::select!` polls its branches in random order by default. These combinators always poll `stop` first, so that
+//! a simulation is deterministic.
 
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-/// Runs `future` unless `stop` is ready first.
+/// Runs `future` and returns its output, or `None` if `stop` is ready first. If both are ready, `stop` wins.
 pub(crate) fn unless<S: Future, F: Future>(stop: S, future: F) -> Unless<S, F> {
     Unless { stop, future }
 }
 
 pin_project_lite::pin_project! {
-    /// The future of [`unless`]. An async function's future would store each argument twice.
+    /// The future of [`unless`]. It is written by hand, because the future of an `async fn` would store each argument
+    /// twice.
     #[must_use = "futures do nothing unless polled"]
     pub(crate) struct Unless<S, F> {
         #[pin]
@@ -32,12 +36,13 @@ impl<S: Future, F: Future> Future for Unless<S, F> {
     }
 }
 
-/// As [`unless`], and fails with the output of `stop`.
+/// Runs `future` and returns its output as `Ok`. If `stop` is ready first, returns the output of `stop` as `Err`.
 pub(crate) fn race<S: Future, F: Future>(stop: S, future: F) -> Race<S, F> {
     Race { stop, future }
 }
 
 pin_project_lite::pin_project! {
+    /// The future of [`race`].
     #[must_use = "futures do nothing unless polled"]
     pub(crate) struct Race<S, F> {
         #[pin]
@@ -59,13 +64,14 @@ impl<S: Future, F: Future> Future for Race<S, F> {
     }
 }
 
-/// Lets other tasks run.
+/// Lets other tasks run: the future is pending once, and wakes its own task at once.
 pub(crate) fn yield_now() -> impl Future<Output = ()> {
     let mut yielded = false;
     poll_fn(move |cx| {
-        if std::mem::replace(&mut yielded, true) {
+        if yielded {
             return Poll::Ready(());
         }
+        yielded = true;
         cx.waker().wake_by_ref();
         Poll::Pending
     })

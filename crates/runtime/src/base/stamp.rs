@@ -1,16 +1,21 @@
-//! Tells whether something that was stored beside the journal belongs to its history.
+//! Checks that data stored outside the journal, such as a view or a cursor, was built from this journal's history.
+//!
+//! An offset alone does not prove that. If the journal's store loses its newest effects, other effects get the same
+//! offsets, and the incarnation stays the same. So such data is saved with a *stamp*: a hash that identifies the
+//! effect at the offset. The stamp is compared with the journal when the data is loaded.
 
 use catga_core::{Offset, SessionId, payload_hash};
 use catga_journal::Journal;
 
-/// Identifies the history up to `offset`; none if it cannot be read.
+/// Returns the stamp of the history up to `offset`, or none if the journal cannot be read there.
 ///
-/// A store that has lost its newest effects gives their offsets to others, within one incarnation. The message id at
-/// an offset may repeat then, since a session is named by the offset at which it was opened. But the id of that
-/// opening is random. No compaction changes either id.
+/// The message id of the effect at `offset` is not enough. It consists of a session and a sequence number, and a
+/// session is named by the offset of the effect that opened it, so the id may repeat after a loss of effects. The stamp
+/// therefore also covers the id of the opening effect, which is random. No compaction changes either id.
 pub(crate) async fn stamp(journal: &dyn Journal, offset: Offset) -> Option<u64> {
     let id = journal.message_id(offset).await.ok()?;
     let opening = match id.session {
+        // The effect at `offset` itself opens a session.
         SessionId(0) => id,
         SessionId(opened_at) => journal.message_id(Offset(opened_at)).await.ok()?,
     };
@@ -18,13 +23,23 @@ pub(crate) async fn stamp(journal: &dyn Journal, offset: Offset) -> Option<u64> 
     Some(payload_hash(parts.as_flattened()))
 }
 
-/// False if the journal lacks the history up to `offset`, whose [stamp] was `stored`. The journal must have applied
-/// everything that was committed when `stored` was read.
+/// True if the journal has the history from which some data was built. The data was saved at `offset`, with the
+/// [stamp] `stored`.
+///
+/// The journal must have applied everything that was committed when `stored` was read. Otherwise a journal that
+/// merely lags would look as if it had lost effects.
 pub(crate) async fn has_history(
     journal: &dyn Journal,
     offset: Offset,
     stored: Option<u64>,
 ) -> bool {
-    offset <= journal.applied().get()
-        && stored.zip(stamp(journal, offset).await).is_none_or(|(stored, found)| stored == found)
+    if offset > journal.applied().get() {
+        return false;
+    }
+    let found = stamp(journal, offset).await;
+    match (stored, found) {
+        (Some(stored), Some(found)) => stored == found,
+        // Without both stamps, nothing shows that the histories differ.
+        _ => true,
+    }
 }

@@ -1,3 +1,8 @@
+//! The error that a node returns when it cannot start.
+//!
+//! A [`StartError`] lists every [`StartFault`] that was found, such as a message without a handler and an invalid
+//! option, so that the programmer can correct all of them at once.
+
 use std::fmt;
 
 use catga_core::Fault;
@@ -47,7 +52,7 @@ pub enum StartFault {
         /// The name.
         name: &'static str,
     },
-    /// The methods with one name cannot be one subscriber.
+    /// Several methods have the same subscriber name, but cannot be combined into one subscriber.
     #[error("the methods of the subscriber `{name}` do not fit together: {reason}")]
     SubscriberMethods {
         /// The name.
@@ -77,13 +82,13 @@ pub enum StartFault {
     Table {
         /// The name of the table.
         name: &'static str,
-        /// Why.
+        /// Why the table could not be opened.
         reason: String,
     },
     /// An outbox or an inbox is configured wrongly.
     #[error("the bridge `{name}` is invalid: {reason}")]
     Bridge {
-        /// Its name.
+        /// The name of the outbox or inbox.
         name: &'static str,
         /// What is wrong.
         reason: String,
@@ -120,7 +125,8 @@ pub enum StartFault {
     /// The process got a signal to stop.
     #[error("the process got a signal to stop")]
     Stopped,
-    /// The process has the argument `--help` before any `--`, or `-h` as its only argument. Nothing was opened.
+    /// The user has asked for help, so the node has opened nothing. The process was given `--help` before any `--`, or
+    /// `-h` as its only argument.
     #[error("{text}")]
     Help {
         /// What to show the user.
@@ -157,7 +163,7 @@ impl fmt::Display for StartError {
     }
 }
 
-/// Like `Display`, since a `main` that returns the error prints this.
+/// Prints the same text as `Display`, because Rust uses `Debug` to print an error that `main` returns.
 impl fmt::Debug for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

@@ -1,4 +1,8 @@
-//! The types with which a node reports its state, its cluster and its work.
+//! The public types in which a node reports the status of its cluster, its projections and its subscribers.
+//!
+//! Two more kinds of status are in child modules:
+//! - [`finding`]: one reason why a node is not healthy.
+//! - [`certificate`]: how long the node's TLS certificate remains valid.
 
 mod certificate;
 mod finding;
@@ -19,7 +23,7 @@ use crate::{FindingCode, MemberStatus};
 pub struct ClusterStatus {
     /// The node that reports this status.
     pub node: NodeName,
-    /// True if that node leads.
+    /// True if the reporting node is the leader.
     pub is_leader: bool,
     /// The leader, if it is known.
     pub leader: Option<NodeName>,
@@ -33,8 +37,8 @@ pub struct ClusterStatus {
     pub is_changing: bool,
     /// The failures that an acknowledged effect survives.
     pub guarantees: Guarantees,
-    /// The active engine version, and the newest that the node supports. A newer version is activated once all
-    /// members support it.
+    /// The active engine version, and the newest version that the node supports. A newer version is activated once
+    /// all members support it.
     pub engine: EngineVersions,
     /// The nodes that have a session in the journal. The session of a removed node is closed after a while.
     pub sessions: Vec<NodeName>,
@@ -88,52 +92,57 @@ pub struct ProjectionStatus {
     pub position: Position,
     /// The number of effects between this position and the end of the node's journal.
     pub behind: u64,
-    /// The offset of the last checkpoint, after which the next start begins to fold.
+    /// The offset of the last checkpoint. After a restart, the node folds only the events after this offset.
     pub checkpointed: Option<Offset>,
     /// Why the projection is quarantined, if it is.
     pub quarantined: Option<Quarantined>,
 }
 
 /// The status of a subscriber.
+///
+/// The *owner* is the node that delivers the subscriber's events. The fields `cursor`, `behind`, `dead_letters`,
+/// `parked` and `deferred` are current only on the owner.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SubscriberStatus {
     /// The name of the subscriber.
     pub name: &'static str,
-    /// Whether one node or each node delivers its events.
+    /// Whether one node of the cluster delivers the events, or each node does.
     pub each: Each,
-    /// True if this node delivers its events.
+    /// True if this node delivers the events.
     pub is_owner: bool,
-    /// The offset up to which events are processed. This and the next four fields are current only on the owner.
+    /// The offset up to which events are processed.
     pub cursor: Offset,
-    /// The number of effects after the cursor; for an inbox of a topic, the known backlog of messages. Zero except on
-    /// the owner, and while an operator has paused it.
+    /// The number of effects after the cursor. For an inbox of a topic, it is the known backlog of messages.
+    ///
+    /// It is zero on all nodes but the owner. It is also zero while an operator has paused the subscriber.
     pub behind: u64,
     /// The number of dead letters.
     pub dead_letters: usize,
+    /// When the oldest dead letter was recorded.
     pub(crate) dead_since: Option<Timestamp>,
     /// The number of events that wait behind dead letters.
     pub parked: usize,
-    /// The number of events that have failed and are retried while other streams go on.
+    /// The number of events that have failed and are being retried, while the events of other streams are delivered.
     pub deferred: usize,
-    /// The last error of the newest of those events.
+    /// The last error of the newest deferred event.
     pub deferred_error: Option<String>,
     /// The state of the subscriber.
     pub state: SubscriberState,
-    /// The event at which it is paused on this node; none if its pause has another reason.
+    /// The event at which the subscriber is paused on this node. None if it is not paused because of an event.
     pub paused_at: Option<crate::HistoryCursor>,
 }
 
 impl SubscriberStatus {
+    /// The status of a subscriber that has not begun to deliver.
     pub(crate) fn new(name: &'static str, each: Each) -> Self {
         let is_owner = each == Each::Node;
         let state = if is_owner { SubscriberState::Running } else { SubscriberState::Idle };
-        let cursor = Offset::ZERO;
         Self {
             name,
             each,
             is_owner,
-            cursor,
+            cursor: Offset::ZERO,
             behind: 0,
             dead_letters: 0,
             dead_since: None,
@@ -149,10 +158,12 @@ impl SubscriberStatus {
     pub(crate) fn warnings(&self) -> Vec<Finding> {
         let Self { name, dead_letters, parked, .. } = self;
         let mut warnings = Vec::new();
+
         if let SubscriberState::Paused { error } = &self.state {
             let message = format!("subscriber `{name}` is paused: {error}");
             warnings.push(FindingCode::SubscriberPaused.finding(message).with("subscriber", name));
         }
+
         if self.is_owner && *dead_letters > 0 {
             let message = format!(
                 "subscriber `{name}` has {dead_letters} dead letters, and {parked} events wait \
@@ -161,7 +172,10 @@ impl SubscriberStatus {
             let finding = FindingCode::DeadLetters.finding(message).with("subscriber", name);
             warnings.push(finding.dated(self.dead_since));
         }
-        if let Some(error) = self.deferred_error.as_ref().filter(|_| self.is_owner) {
+
+        if self.is_owner
+            && let Some(error) = &self.deferred_error
+        {
             let message = format!(
                 "subscriber `{name}` retries {} events, and later events of their streams wait: {error}",
                 self.deferred
@@ -176,10 +190,10 @@ impl SubscriberStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SubscriberState {
-    /// It processes events or waits for one.
+    /// The subscriber processes events, or waits for the next one.
     #[default]
     Running,
-    /// Another node delivers its events.
+    /// Another node delivers the events of this subscriber.
     Idle,
     /// The last delivery failed and is retried.
     Retrying {
@@ -188,17 +202,19 @@ pub enum SubscriberState {
         /// The last error.
         error: String,
     },
-    /// It has stopped at the event after the cursor until `resume_subscriber` is called or, at the limit of
-    /// dead letters, until some are retried or discarded. No event is lost.
+    /// The subscriber has stopped at the event after its cursor. No event is lost.
+    ///
+    /// It continues when `resume_subscriber` is called. If it has stopped at the limit of dead letters, it continues
+    /// when some dead letters are retried or discarded.
     Paused {
         /// The reason for the pause.
         error: String,
     },
-    /// An operator has paused it in the whole cluster.
+    /// An operator has paused the subscriber in the whole cluster.
     PausedByOperator,
 }
 
-/// Formats a duration for operators, rounded up.
+/// Formats a duration for operators, rounded up: `45 s`, `about 5 min` or `about 3 h`.
 pub(crate) fn approximately(time: Duration) -> String {
     match time.as_secs() {
         0..120 => format!("{} s", time.as_millis().div_ceil(1000)),

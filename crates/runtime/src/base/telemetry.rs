@@ -1,7 +1,19 @@
-//! The stage timings of commands, and the spans of commands and jobs. They are disabled on a node without a
-//! [`NodeTracer`](catga_telemetry::NodeTracer).
+//! Measures where commands and jobs spend their time.
 //!
-//! It also owns what operators can ask a node about its recent calls: the [`Recorder`] and the [`Profiler`].
+//! The first group of modules produces timings and spans. A node without a
+//! [`NodeTracer`](catga_telemetry::NodeTracer) produces neither.
+//! - [`stages`] names the stages of a command, and divides its time among them.
+//! - [`stopwatch`] times one command.
+//! - [`finished`] describes a command that has ended.
+//! - [`command_observer`] turns that description into metrics, a log line and spans.
+//! - [`jobs`] creates the span of an attempt at a delivery or a step.
+//! - [`metrics`] registers the metrics of the stages, and a few that every node has.
+//!
+//! The second group keeps data in memory, so that operators can ask a node about its recent calls.
+//! - [`recorder`] holds the data of the next two modules, and switches them on.
+//! - [`slow_commands`] lists the last slow and the last failed commands.
+//! - [`hot_streams`] finds the streams on which commands conflict and wait the most.
+//! - [`profiler`] times each poll of the program's code, on request.
 
 mod command_observer;
 mod finished;

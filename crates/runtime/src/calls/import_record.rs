@@ -6,11 +6,10 @@ use catga_core::{Fault, FaultCode, Offset, Outcome, Position, StreamName};
 use catga_journal::{Journal, Survives};
 use prost::Message;
 
-use super::{Link, check_resumed, origin};
+use super::{Calls, Link, check_resumed, origin};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::scheduler::Scheduler;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 const PREFIX: &str = "catga.agenda/import/";
@@ -122,15 +121,15 @@ impl ImportRecord {
     }
 
     /// As [`of`](Self::of), once the record has an incarnation. It asks the callee for the first one.
-    pub(crate) async fn bound(link: &Link, scheduler: &Scheduler) -> Result<(Offset, Self), Fault> {
+    pub(crate) async fn bound(link: &Link, calls: &Calls) -> Result<(Offset, Self), Fault> {
         loop {
-            let (offset, mut record) = Self::of(link, &scheduler.commands).await?;
+            let (offset, mut record) = Self::of(link, &calls.commands).await?;
             if record.incarnation.is_some() {
                 return Ok((offset, record));
             }
-            let callee = link.describe(scheduler).await?;
+            let callee = link.describe(calls).await?;
             let mut writes = Writes::default();
-            for (application, offset, former) in Self::of_former_imports(scheduler).await? {
+            for (application, offset, former) in Self::of_former_imports(calls).await? {
                 // The hand-over has named the application wrongly.
                 if let (None, Some(it)) = (&record.hand_over, former.awaited_hand_over())
                     && origin::has_backup_after(&callee.restored_from, it.position())
@@ -139,13 +138,12 @@ impl ImportRecord {
                     writes = Self::removal(&application, offset);
                 }
             }
-            let common =
-                origin::check((scheduler, link), record.hand_over.as_ref(), &callee).await?;
+            let common = origin::check((calls, link), record.hand_over.as_ref(), &callee).await?;
             (record.begins_after, record.incarnation) =
                 (common.0, Some(callee.position.incarnation));
             record.hand_over.iter_mut().for_each(|it| _ = it.backup.get_or_insert(0));
             writes.append(record.writes(link, Some(offset)));
-            commit(writes, &scheduler.commands).await?;
+            commit(writes, &calls.commands).await?;
         }
     }
 
@@ -153,16 +151,16 @@ impl ImportRecord {
     /// [`bound`](Self::bound) for up to `within`.
     pub(crate) async fn known_incarnation(
         link: &Link,
-        scheduler: &Scheduler,
+        calls: &Calls,
         within: Duration,
     ) -> Result<Option<u64>, Fault> {
-        let node = &scheduler.node;
+        let node = &calls.node;
         if node.journal.guarantees().survives == Survives::Nothing
             || node.journal.time_ms().is_none()
         {
             return Ok(None);
         }
-        check_resumed(scheduler).await?;
+        check_resumed(&calls.scheduler).await?;
         if let known @ Some(_) = Self::read(&*node.journal, &link.application).await?.incarnation {
             return Ok(known);
         }
@@ -171,7 +169,7 @@ impl ImportRecord {
         let bound = async {
             loop {
                 let binding = link.binding.acquire().await;
-                match Self::bound(link, scheduler).await {
+                match Self::bound(link, calls).await {
                     Ok((_, record)) => return Ok(record.incarnation),
                     Err(fault) if fault.is_retryable() => refusal = Some(fault),
                     Err(fault) => return Err(fault),
@@ -188,10 +186,10 @@ impl ImportRecord {
 
     /// As [`all`](Self::all), without the imports of this release.
     pub(crate) async fn of_former_imports(
-        scheduler: &Scheduler,
+        calls: &Calls,
     ) -> Result<Vec<(String, Offset, Self)>, Fault> {
-        let mut all = Self::all(scheduler.journal()).await?;
-        all.retain(|(application, ..)| scheduler.links.get(application).is_err());
+        let mut all = Self::all(calls.journal()).await?;
+        all.retain(|(application, ..)| calls.links.get(application).is_err());
         Ok(all)
     }
 

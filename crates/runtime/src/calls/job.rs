@@ -3,17 +3,18 @@
 use std::time::Duration;
 
 use catga_calls::header;
-use catga_core::saga::{AttemptError, StepResult};
+use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode, Position};
 use catga_journal::failpoints::Failpoint;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message;
 
 use super::answer::{CallAnswer, Said};
-use super::{ImportRecord, Link, Repeat, request};
+use super::{Calls, ImportRecord, Link, Repeat, request};
+use crate::base::job_error::{JobError, JobErrorKind};
+use crate::base::work_error::WorkError;
 use crate::command::sends::{CauseOfJob, GotEvents};
 use crate::command::stored::StoredCommand;
-use crate::scheduler::Scheduler;
 
 /// The least time of one attempt.
 const ATTEMPT_TIME: Duration = Duration::from_secs(10);
@@ -50,7 +51,7 @@ pub(crate) struct RemoteJob {
     pub(crate) is_detached: bool,
 }
 
-/// What the callee knows of a job. Anything else is an [`AttemptError`].
+/// What the callee knows of a job. Anything else is a [`JobError`].
 #[derive(Clone, Debug)]
 pub(crate) enum JobAnswer {
     Recorded {
@@ -90,31 +91,26 @@ pub(crate) fn pause_before_timeout(wait: Duration, left: Duration) -> Duration {
 
 impl RemoteJob {
     /// True if this release lacks the import, and no release has sent the job, as when the move of a module is undone.
-    pub(crate) async fn is_void(&self, scheduler: &Scheduler) -> Result<bool, Fault> {
-        let journal = scheduler.journal();
-        Ok(scheduler.links.get(&self.application).is_err()
+    pub(crate) async fn is_void(&self, calls: &Calls) -> Result<bool, Fault> {
+        let journal = calls.journal();
+        Ok(calls.links.get(&self.application).is_err()
             && ImportRecord::has_never_answered(journal, &self.application).await?)
     }
 }
 
 impl JobCall {
     /// Makes one attempt. It never fails permanently.
-    pub(crate) async fn attempt(self, scheduler: &Scheduler) -> Result<JobAnswer, AttemptError> {
-        if self
-            .job
-            .is_void(scheduler)
-            .await
-            .map_err(|fault| AttemptError::Transient(fault.to_string()))?
-        {
+    pub(crate) async fn attempt(self, calls: &Calls) -> Result<JobAnswer, JobError> {
+        if self.job.is_void(calls).await.map_err(JobError::transient)? {
             return Ok(JobAnswer::Withdrawn(GotEvents::default()));
         }
-        let link = scheduler.links.get(&self.job.application).map_err(AttemptError::Transient)?;
-        let age_ms = scheduler.node.host.wall_ms().saturating_sub(self.job.since_ms);
+        let link = calls.links.get(&self.job.application).map_err(JobError::transient_because)?;
+        let age_ms = calls.node.host.wall_ms().saturating_sub(self.job.since_ms);
         let wait = (Duration::from_millis(age_ms) / 10).min(WAIT_MAX);
         let waits_for_saga = self.waits_for_saga;
-        let texts = &scheduler.node.error_texts;
+        let texts = &calls.node.error_texts;
         let watch = texts.watch();
-        let answer = self.send(link, scheduler).await.unwrap_or_else(CallAnswer::from);
+        let answer = self.send(link, calls).await.unwrap_or_else(CallAnswer::from);
         let is_unrecorded_final = Failpoint::UnrecordedRejectionEndsJob.is_active();
         let (result, at) = match (answer.said, answer.recorded_at) {
             (Said::Withdrawn, _) => return Ok(JobAnswer::Withdrawn(answer.got)),
@@ -141,20 +137,20 @@ impl JobCall {
             }
             _ => {
                 let error = format!("`{}` has rejected the command for now", link.application);
-                return Err(AttemptError::Transient(error));
+                return Err(JobError::transient_because(error));
             }
         };
         Ok(JobAnswer::Recorded { result, is_external: answer.is_external, got: answer.got, at })
     }
 
-    async fn send(self, link: &Link, scheduler: &Scheduler) -> Result<CallAnswer, Fault> {
+    async fn send(self, link: &Link, calls: &Calls) -> Result<CallAnswer, Fault> {
         let Self { job, origin, command, context, cause, is_withdrawal, waits_for_saga, .. } = self;
-        let (_, record) = ImportRecord::bound(link, scheduler).await?;
+        let (_, record) = ImportRecord::bound(link, calls).await?;
         if record.begins_after == 0 {
-            link.wait_for_first_read(&scheduler.node, ATTEMPT_TIME).await?;
+            link.wait_for_first_read(&calls.node, ATTEMPT_TIME).await?;
         }
         let round = match Failpoint::JobKeyOfAttempt.is_active() {
-            true => scheduler.node.host.random() as u32,
+            true => calls.node.host.random() as u32,
             false => job.round,
         };
         let key = request::key_of(&[&record.secret, origin.as_bytes(), &round.to_le_bytes()]);
@@ -164,7 +160,7 @@ impl JobCall {
         let incarnation = record.incarnation.unwrap_or_default();
         request.headers.set(header::INCARNATION, format_args!("{incarnation:x}"));
         if let Some(cause) = cause {
-            request::set_cause(&mut request, &cause.to_remote(scheduler.journal()).await?);
+            request::set_cause(&mut request, &cause.to_remote(calls.journal()).await?);
         }
         if let Some(key) = &self.saga_key {
             request.headers.set(header::SAGA_KEY, utf8_percent_encode(key, NON_ALPHANUMERIC));
@@ -182,7 +178,7 @@ impl JobCall {
             true => PROBE_TIME,
             false => ATTEMPT_TIME.max(link.deadline().min(request::DEADLINE_MAX) + FAULT_TIME),
         };
-        Ok(link.call(scheduler, request, Repeat::Command, time).await)
+        Ok(link.call(calls, request, Repeat::Command, time).await)
     }
 }
 
@@ -191,28 +187,31 @@ fn setback(
     link: &Link,
     fault: &Fault,
     (wait, postponed): (Duration, Option<Duration>),
-) -> AttemptError {
-    let error = fault.to_string();
-    let setback = match fault.code() {
+) -> JobError {
+    let mut error = WorkError::from(fault.clone());
+    let kind = match fault.code() {
         _ if postponed > Some(Duration::ZERO) => {
-            AttemptError::Postponed { error, wait: wait.max(postponed.unwrap_or_default()) }
+            JobErrorKind::Postponed(wait.max(postponed.unwrap_or_default()))
         }
-        FaultCode::DependencyUnavailable if postponed.is_some() => AttemptError::Transient(error),
+        FaultCode::DependencyUnavailable if postponed.is_some() => JobErrorKind::Transient,
         FaultCode::DependencyUnavailable | FaultCode::DeadlineInDoubt | FaultCode::Overloaded => {
-            AttemptError::Postponed { error, wait: wait.max(WAIT_MIN) }
+            JobErrorKind::Postponed(wait.max(WAIT_MIN))
         }
         FaultCode::PositionUnknown => {
             link.changed.notify_one();
-            AttemptError::Postponed { error, wait: wait.max(WAIT_MIN) }
+            JobErrorKind::Postponed(wait.max(WAIT_MIN))
         }
-        FaultCode::DeadlineBeforeStart => AttemptError::Transient(format!(
-            "{error}; if its handler needs longer, raise `limits.deadline` of `{}`",
-            link.application
-        )),
-        _ => AttemptError::Transient(error),
+        FaultCode::DeadlineBeforeStart => {
+            error.text = format!(
+                "{error}; if its handler needs longer, raise `limits.deadline` of `{}`",
+                link.application
+            );
+            JobErrorKind::Transient
+        }
+        _ => JobErrorKind::Transient,
     };
-    if matches!(setback, AttemptError::Postponed { .. }) {
+    if matches!(kind, JobErrorKind::Postponed(_)) {
         link.postponed.inc();
     }
-    setback
+    JobError::new(kind, error)
 }

@@ -23,10 +23,9 @@ use super::description::{self, Description};
 use super::hedging::Hedging;
 use super::permits::{CallKind, OPEN_MAX, Permits};
 use super::seen_position::SeenPosition;
-use super::{CallCounts, CallSpan, ShardLink, check_resumed, request};
+use super::{CallCounts, CallSpan, Calls, ShardLink, check_resumed, request};
 use crate::base::context::{NodeContext, last_event};
 use crate::base::race::yield_now;
-use crate::scheduler::Scheduler;
 
 /// How long a callee may be down before new queries stop waiting for it.
 const RESTART_TIME: Duration = Duration::from_secs(5);
@@ -144,8 +143,8 @@ impl Link {
     }
 
     /// Fails if the callee has been down for longer than a restart takes, and still is. Returns what is left of `within`.
-    async fn check_up(&self, scheduler: &Scheduler, within: Duration) -> Result<Duration, Fault> {
-        let (host, since) = (&scheduler.node.host, *self.down_since.lock());
+    async fn check_up(&self, calls: &Calls, within: Duration) -> Result<Duration, Fault> {
+        let (host, since) = (&calls.node.host, *self.down_since.lock());
         if since.is_none_or(|since| host.now() < since + RESTART_TIME) {
             return Ok(within);
         }
@@ -155,7 +154,7 @@ impl Link {
         loop {
             let request = request::new((description::NAME, 1), Bytes::new(), &NO_CONTEXT);
             let time = PROBE_TIME.min(within);
-            match self.reply(scheduler, request, Repeat::Never, left(time)).await {
+            match self.reply(calls, request, Repeat::Never, left(time)).await {
                 Err(_) if self.is_down() && tried + 1 < NODES_TRIED => tried += 1,
                 Err(fault) if self.is_down() => return Err(fault),
                 _ => return Ok(left(within)),
@@ -233,12 +232,12 @@ impl Link {
     /// Asks what the callee exports.
     pub(crate) fn describe<'a>(
         &'a self,
-        scheduler: &'a Scheduler,
+        calls: &'a Calls,
     ) -> BoxFuture<'a, Result<Description, Fault>> {
         Box::pin(async move {
             let request = request::new((description::NAME, 1), Bytes::new(), &NO_CONTEXT);
             let repeat = if self.is_down() { Repeat::Never } else { Repeat::Query };
-            let body = self.reply(scheduler, request, repeat, PATIENCE * 2).await?;
+            let body = self.reply(calls, request, repeat, PATIENCE * 2).await?;
             let described: Description =
                 serde_json::from_slice(&body).map_err(|error| self.unreadable(&error))?;
             self.deadline_ms.store(described.deadline_ms, Ordering::Relaxed);
@@ -249,13 +248,13 @@ impl Link {
     /// The reply to one of Catga's own queries.
     pub(crate) fn reply<'a>(
         &'a self,
-        scheduler: &'a Scheduler,
+        calls: &'a Calls,
         request: CallRequest,
         repeat: Repeat,
         within: Duration,
     ) -> BoxFuture<'a, Result<Bytes, Fault>> {
         Box::pin(async move {
-            match self.call(scheduler, request, repeat, within).await.said {
+            match self.call(calls, request, repeat, within).await.said {
                 Said::Reply(body) => Ok(body),
                 Said::Fault(fault) => Err(fault),
                 other => Err(self.unreadable(&format_args!("it is {other:?}"))),
@@ -272,12 +271,12 @@ impl Link {
     /// proved that.
     pub(crate) async fn call(
         &self,
-        scheduler: &Scheduler,
+        calls: &Calls,
         mut request: CallRequest,
         repeat: Repeat,
         within: Duration,
     ) -> CallAnswer {
-        if let Err(fault) = check_resumed(scheduler).await {
+        if let Err(fault) = check_resumed(&calls.scheduler).await {
             return fault.into();
         }
         // The key of a command shows a wrong address by itself.
@@ -285,12 +284,11 @@ impl Link {
             request.headers.set(header::SHARD, &self.application);
             request.headers.set(header::SHARDS, shard.placement.applications.len());
         }
-        let node = &scheduler.node;
+        let node = &calls.node;
         let kind = CallKind::of(&request);
         let mut attempts = Attempts::default();
         let is_counted = !request.name.starts_with("catga.");
-        let (_permit, within) = match self.admit(scheduler, &request, (kind, repeat, within)).await
-        {
+        let (_permit, within) = match self.admit(calls, &request, (kind, repeat, within)).await {
             Ok(admitted) => admitted,
             Err(fault) => {
                 self.counts.faulted.inc_by(is_counted.into());
@@ -317,7 +315,7 @@ impl Link {
         let is_in_doubt = attempts.is_in_doubt && repeat == Repeat::Command;
         match answer {
             Some(answer @ CallAnswer { recorded_at: Some(position), .. }) => {
-                self.seen.lock().note(position, &self.application, &scheduler.node);
+                self.seen.lock().note(position, &self.application, &calls.node);
                 answer
             }
             Some(CallAnswer { said: Said::Fault(fault), postponed, .. }) if is_in_doubt => {
@@ -341,15 +339,14 @@ impl Link {
     /// Waits until `request` may be sent, and returns its permit and the time that is left.
     async fn admit(
         &self,
-        scheduler: &Scheduler,
+        calls: &Calls,
         request: &CallRequest,
         (kind, repeat, mut within): (CallKind, Repeat, Duration),
     ) -> Result<(SemaphorePermit<'_>, Duration), Fault> {
         if (kind, repeat) == (CallKind::Direct, Repeat::Query) {
-            within = self.check_up(scheduler, within).await?;
+            within = self.check_up(calls, within).await?;
         }
-        let permit =
-            self.permits[kind as usize].acquire(&scheduler.node, request.body.len(), within);
+        let permit = self.permits[kind as usize].acquire(&calls.node, request.body.len(), within);
         permit.await.ok_or_else(|| {
             let message =
                 format!("too many calls wait for `{}`; try again later", self.application);
@@ -358,18 +355,24 @@ impl Link {
     }
 
     pub(super) fn unanswered(&self, last_error: Option<Fault>, is_in_doubt: bool) -> Fault {
-        let why = self.transport.problem().or(last_error.map(|it| it.message().to_owned()));
+        // A problem of the transport explains the silence better than the error of one attempt.
+        let problem = self.transport.problem();
+        let last_error = if problem.is_some() { None } else { last_error };
+        let why = problem.as_deref().or(last_error.as_ref().map(Fault::message));
+        let why = why.unwrap_or("no response came");
+
         let application = &self.application;
-        let why = why.as_deref().unwrap_or("no response came");
-        match is_in_doubt {
-            true => Fault::new(
-                FaultCode::DeadlineInDoubt,
-                format!("`{application}` has not answered, and may have run the command: {why}"),
-            ),
-            false => Fault::new(
-                FaultCode::DependencyUnavailable,
-                format!("`{application}` has not answered: {why}"),
-            ),
+        let fault = if is_in_doubt {
+            let message =
+                format!("`{application}` has not answered, and may have run the command: {why}");
+            Fault::new(FaultCode::DeadlineInDoubt, message)
+        } else {
+            let message = format!("`{application}` has not answered: {why}");
+            Fault::new(FaultCode::DependencyUnavailable, message)
+        };
+        match last_error.and_then(|error| error.reason()) {
+            Some(reason) => fault.with_reason(reason),
+            None => fault,
         }
     }
 }

@@ -6,13 +6,12 @@ use catga_core::{Fault, FaultCode, Offset, Position, StreamName};
 use catga_journal::{Journal, Survives};
 
 use super::description::Description;
-use super::{HandOverRecord, ImportRecord, Link};
+use super::{Calls, HandOverRecord, ImportRecord, Link};
 use crate::command::catalog::Handler;
 use crate::command::commit::Writes;
 use crate::command::handled;
 use crate::command::lineage::Lineage;
 use crate::command::stored::{encode, read};
-use crate::scheduler::Scheduler;
 
 fn taken_back_key() -> StreamName {
     StreamName::from_stored("catga.agenda/taken-back")
@@ -34,8 +33,8 @@ pub(crate) async fn handed_over(journal: &dyn Journal) -> Result<Vec<Position>, 
 }
 
 /// The incarnation that this journal knows of `caller`, or zero; none unless it has the earlier events of `caller`.
-pub(crate) async fn parted_from(scheduler: &Scheduler, caller: &str) -> Result<Option<u64>, Fault> {
-    let (Ok(link), journal) = (scheduler.links.get(caller), scheduler.journal()) else {
+pub(crate) async fn parted_from(calls: &Calls, caller: &str) -> Result<Option<u64>, Fault> {
+    let (Ok(link), journal) = (calls.links.get(caller), calls.journal()) else {
         return Ok(None);
     };
     let record = ImportRecord::read(journal, caller).await?;
@@ -52,11 +51,11 @@ pub(super) fn has_backup_after(restores: &[Position], marked: Position) -> bool 
 /// Fails if a job could run on both sides or on none, or an event would be missed. It runs before the first call.
 /// Returns the offset up to which both journals are the same one.
 pub(super) async fn check(
-    (scheduler, link): (&Scheduler, &Link),
+    (calls, link): (&Calls, &Link),
     hand_over: Option<&HandOverRecord>,
     callee: &Description,
 ) -> Result<Offset, Fault> {
-    let journal = scheduler.journal();
+    let journal = calls.journal();
     let application = &link.application;
     let own = journal.incarnation();
     let restores = Lineage::read(journal).await?.restores();
@@ -104,7 +103,7 @@ pub(super) async fn check(
         // Before any job, so that a hand-over stays possible.
         link.check_first_copy(journal).await?;
         let is_kin = callee.restored_from.iter().any(|it| is_known(it.incarnation));
-        return match handled_here(scheduler, link).await?.first().filter(|_| !is_kin) {
+        return match handled_here(calls, link).await?.first().filter(|_| !is_kin) {
             None => Ok(common),
             Some(command) => Err(refused(format!(
                 "`{command}` has run in this journal, and `{application}` lacks that data; stop it, and move the \
@@ -115,7 +114,7 @@ pub(super) async fn check(
     // A type that is imported later would lack the events in between.
     let is_exported =
         |name: &&str| callee.events.iter().any(|it| it.names.iter().any(|it| it == name));
-    match scheduler.links.uncopied_events(&scheduler.commands).into_iter().find(is_exported) {
+    match calls.links.uncopied_events(&calls.commands).into_iter().find(is_exported) {
         Some(event) => Err(refused(format!(
             "`{application}` exports `{event}`, which this application reads; add it to the events of the import"
         ))),
@@ -124,11 +123,11 @@ pub(super) async fn check(
 }
 
 /// The commands of the import that have had an effect in this journal.
-async fn handled_here(scheduler: &Scheduler, link: &Link) -> Result<Vec<&'static str>, Fault> {
+async fn handled_here(calls: &Calls, link: &Link) -> Result<Vec<&'static str>, Fault> {
     let mut found = Vec::new();
-    for (name, handler) in scheduler.catalog.handlers() {
+    for (name, handler) in calls.catalog.handlers() {
         if matches!(handler, Handler::Imported(it) if it.application == *link.import())
-            && scheduler.node.journal.record(&handled::key(name)).await?.is_some()
+            && calls.node.journal.record(&handled::key(name)).await?.is_some()
         {
             found.push(name);
         }
@@ -137,24 +136,24 @@ async fn handled_here(scheduler: &Scheduler, link: &Link) -> Result<Vec<&'static
 }
 
 /// Lets the first call go to a callee that lacks the effects of its commands in this journal.
-pub(crate) async fn abandon_handled(scheduler: &Scheduler, link: &Link) -> Result<(), Fault> {
+pub(crate) async fn abandon_handled(calls: &Calls, link: &Link) -> Result<(), Fault> {
     let mut writes = Writes::default();
-    handled_here(scheduler, link).await?.into_iter().for_each(|it| writes.delete(handled::key(it)));
+    handled_here(calls, link).await?.into_iter().for_each(|it| writes.delete(handled::key(it)));
     if writes.records.is_empty() {
         return Ok(());
     }
     // An operator decides that only about a callee that runs.
-    link.describe(scheduler).await?;
-    scheduler.commands.request_writes(writes).await
+    link.describe(calls).await?;
+    calls.commands.request_writes(writes).await
 }
 
 /// The application of an import whose module has run in this journal, and is not handed over yet.
-pub(crate) async fn awaiting_hand_over(scheduler: &Scheduler) -> Result<Option<&str>, Fault> {
-    for link in &scheduler.links.0 {
-        let record = ImportRecord::read(scheduler.journal(), &link.application).await?;
+pub(crate) async fn awaiting_hand_over(calls: &Calls) -> Result<Option<&str>, Fault> {
+    for link in &calls.links.0 {
+        let record = ImportRecord::read(calls.journal(), &link.application).await?;
         if record.incarnation.is_none()
             && record.awaited_hand_over().is_none()
-            && !handled_here(scheduler, link).await?.is_empty()
+            && !handled_here(calls, link).await?.is_empty()
         {
             return Ok(Some(&link.application));
         }

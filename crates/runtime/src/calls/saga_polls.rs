@@ -8,8 +8,7 @@ use catga_calls::{CallRequest, header};
 use catga_core::{FaultCode, Outcome};
 
 use super::answer::{CallAnswer, Said};
-use super::{Link, Repeat};
-use crate::scheduler::Scheduler;
+use super::{Calls, Link, Repeat};
 
 /// How long the callee waits for the saga of a brief request.
 pub(crate) const BRIEF_WAIT: Duration = Duration::from_millis(100);
@@ -20,11 +19,11 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Sends a direct command until it has its answer, or the time is over.
 pub(crate) async fn call(
-    (scheduler, link): (&Scheduler, &Link),
+    (calls, link): (&Calls, &Link),
     mut request: CallRequest,
     within: Duration,
 ) -> CallAnswer {
-    let host = &scheduler.node.host;
+    let host = &calls.node.host;
     let mut running = None;
     let began = host.now();
     let left = || within.saturating_sub(host.now() - began);
@@ -32,7 +31,7 @@ pub(crate) async fn call(
         let waiting = link.waiting_callers.try_acquire();
         // With `false`, a busy callee may still be brief.
         request.headers.set(header::BRIEF, waiting.is_err());
-        let answer = link.call(scheduler, request.clone(), Repeat::Command, left()).await;
+        let answer = link.call(calls, request.clone(), Repeat::Command, left()).await;
         drop(waiting);
         if answer.recorded_at.is_none() {
             // The saga has begun, whatever has stopped a later request.

@@ -1,5 +1,29 @@
-//! Admits commands: bounds their number, sheds load, and finds retries. An encoded command goes in; it comes out with
-//! its id, key and deadline, or with the answer that is recorded for it.
+//! Admits commands to this node: limits how many run at once, sheds load, and recognizes retries.
+//!
+//! [`Admission`] checks the size of a command, waits for a permit, and gives the command its id, its idempotency key
+//! and its deadline. Before the handler runs, [`Admission::look_up`] finds out whether an earlier attempt of the same
+//! command has already recorded an answer.
+//!
+//! Admitting a command:
+//!
+//! - [`admitted_command`] is the state that a command carries from its admission to its answer.
+//! - [`permits`] limits the commands in flight.
+//! - [`call_context`] derives the idempotency key and the metadata from the context of a call.
+//! - [`key_retention`] validates how long a caller wants its key to be remembered.
+//!
+//! Recognizing retries:
+//!
+//! - [`lookup`] finds the recorded answer of a retry.
+//! - [`in_flight`] makes a retry wait while an earlier attempt runs.
+//! - [`payload_hashes`] tells a retry from a different command with the same id or key.
+//! - [`saga_keys`] and [`moved_commands`] recognize a retry after a release has changed or moved the handler.
+//! - [`job_keys`] defines the keys under which this application records the jobs of other applications.
+//!
+//! Shedding load:
+//!
+//! - [`overload`] decides whether a new command is rejected at once.
+//! - [`backlog`] estimates how long a new command would wait, using [`throughput_meter`] and [`overload_detector`].
+//! - [`throttle`] slows commands down while a table is too far behind the journal.
 
 mod admitted_command;
 mod backlog;
@@ -11,27 +35,29 @@ mod lookup;
 mod moved_commands;
 mod overload;
 mod overload_detector;
-mod pace;
 mod payload_hashes;
+mod permits;
 pub(crate) mod saga_keys;
 mod throttle;
+mod throughput_meter;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Context, Fault, FaultCode, MessageId, Timestamp};
 use catga_engine::{IdempotencyKey, Lookup, RecordedAnswer};
-use catga_host::timeout;
 use catga_journal::FillLevel;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Semaphore;
 
 pub(crate) use self::admitted_command::{AdmittedCommand, ForwardedState};
-use self::backlog::Backlog;
-use self::in_flight::InFlightCommands;
+use self::backlog::{Backlog, BacklogEntry};
+use self::call_context::{idempotency_key, report_empty_key};
+use self::in_flight::{CommandIdentity, InFlightCommands};
 use self::key_retention::admit_key_retention;
 pub use self::key_retention::check_key_retention;
 pub(crate) use self::key_retention::key_retention_ms;
 pub(crate) use self::lookup::CommandLookup;
+use self::overload::is_call_rejectable;
 pub(crate) use self::overload::is_of_backlog;
 pub(crate) use self::payload_hashes::{
     InspectPayload, PayloadForm, PayloadHashes, PayloadShape, with_order,
@@ -40,30 +66,31 @@ use self::saga_keys::SagaKeys;
 pub(crate) use self::throttle::TableGate;
 use self::throttle::Throttle;
 use crate::base::context::NodeContext;
-use crate::command::admission::backlog::BacklogEntry;
-use crate::command::admission::call_context::{idempotency_key, report_empty_key};
-use crate::command::admission::overload::{identity, is_call_rejectable};
 use crate::command::forward::ForwardedCommand;
 use crate::command::ids::MessageIds;
 use crate::command::secrets::Secrets;
 
-const LOG_TARGET: &str = "catga_runtime::command::admission";
-
-/// How many bytes of payload count as one more command against `limits.in_flight`.
-const PAYLOAD_PER_PERMIT: usize = 16 << 10;
-
-/// The commands that wait or run on this node.
+/// Admits commands, and keeps track of the commands that wait or run on this node.
 #[derive(Debug)]
 pub(crate) struct Admission {
     node: Arc<NodeContext>,
     ids: Arc<MessageIds>,
     secrets: Arc<Secrets>,
-    /// Bounds the commands in flight; a large command takes several permits.
+    /// Limits the commands in flight to `limits.in_flight`. A large command takes several permits.
     permits: Arc<Semaphore>,
+    /// The running commands for which a retry would have to wait.
     in_flight: Arc<InFlightCommands>,
+    /// Counts all commands, including those that still wait for a permit.
     backlog: Backlog,
     pub(crate) throttle: Throttle,
     pub(super) saga_keys: SagaKeys,
+}
+
+/// Whether an overloaded node may reject a command at once, without letting it wait for a permit.
+#[derive(Clone, Copy)]
+enum Shedding {
+    Allowed,
+    Never,
 }
 
 impl Admission {
@@ -82,7 +109,8 @@ impl Admission {
         }
     }
 
-    /// [Admits](Self::admit) the command of a caller of this node, unless the node is overloaded.
+    /// Admits a command that the program has sent on this node. Unlike [`admit`](Self::admit), this may reject the
+    /// command at once if the node is overloaded.
     pub(crate) fn admit_call(
         &self,
         name: &str,
@@ -90,10 +118,10 @@ impl Admission {
         hashes: PayloadHashes,
         context: &Context,
     ) -> impl Future<Output = Result<AdmittedCommand<'_>, Fault>> {
-        self.admit_as(true, name, payload, hashes, context)
+        self.admit_local(Shedding::Allowed, name, payload, hashes, context)
     }
 
-    /// Admits a command: waits a bounded time for a permit and sets its id, key and deadline.
+    /// Admits a command: waits a bounded time for a permit, and sets the command's id, key and deadline.
     pub(crate) fn admit(
         &self,
         name: &str,
@@ -101,21 +129,25 @@ impl Admission {
         hashes: PayloadHashes,
         context: &Context,
     ) -> impl Future<Output = Result<AdmittedCommand<'_>, Fault>> {
-        self.admit_as(false, name, payload, hashes, context)
+        self.admit_local(Shedding::Never, name, payload, hashes, context)
     }
 
-    /// One future for both, since a future around it would copy the large result.
-    async fn admit_as(
+    /// Implements [`admit_call`](Self::admit_call) and [`admit`](Self::admit). Both return this future directly, since
+    /// an `async fn` around it would copy the large result once more.
+    async fn admit_local(
         &self,
-        is_call: bool,
+        shedding: Shedding,
         name: &str,
         payload: &[u8],
         hashes: PayloadHashes,
         context: &Context,
     ) -> Result<AdmittedCommand<'_>, Fault> {
-        if is_call && let Some(overload) = self.overload_of_call(name, hashes, context) {
-            return Err(self.reject(name, overload));
+        if matches!(shedding, Shedding::Allowed)
+            && let Some(reason) = self.overload_of_call(name, hashes, context)
+        {
+            return Err(self.reject(name, reason));
         }
+
         let limits = &self.node.limits;
         if payload.len() > limits.command_bytes {
             return Err(Fault::new(
@@ -127,55 +159,58 @@ impl Admission {
                 ),
             ));
         }
-        if let Some(time) = context.key_retention {
-            let deadline = context.deadline.unwrap_or(limits.deadline);
-            Box::pin(admit_key_retention(&self.node, name, time, deadline)).await?;
+        if let Some(retention) = context.key_retention {
+            let remaining = context.deadline.unwrap_or(limits.deadline);
+            Box::pin(admit_key_retention(&self.node, name, retention, remaining)).await?;
         }
+
         let key = idempotency_key(name, context);
-        if key.as_ref().is_some_and(|it| it.key.trim_start().is_empty()) {
+        if key.as_ref().is_some_and(|scoped| scoped.key.trim_start().is_empty()) {
             report_empty_key(&self.node, name);
         }
-        if let Err(full) = self.ids.check_session() {
-            // The retry of a recorded command still gets its answer.
+        if let Err(no_session) = self.ids.check_session() {
+            // Without a session the node cannot record a new command. The retry of a recorded command records
+            // nothing, so it is admitted and gets its answer.
             let id = context.message_id.unwrap_or_default();
             if self.node.journal.lookup(id, key.as_ref(), hashes.exact) == Lookup::New {
-                return Err(full);
+                return Err(no_session);
             }
         }
-        let (until, entry) = self.arrive(
-            key.as_ref(),
-            context.message_id,
-            context.deadline.unwrap_or(limits.deadline),
-        );
-        let weight = self.weight(payload.len());
-        let permit = match self.permits.try_acquire_many(weight) {
+
+        let remaining = context.deadline.unwrap_or(limits.deadline);
+        let (until, entry) = self.enter_backlog(key.as_ref(), context.message_id, remaining);
+        let needed = self.permits_for(payload.len());
+        let permit = match self.permits.try_acquire_many(needed) {
             Ok(permit) => permit,
-            // Boxed, since it is rare and would enlarge the future of every command.
-            Err(_) => Box::pin(self.wait_for_permit(name, &entry, weight, until)).await?,
+            // Boxed, since waiting is rare and would enlarge the future of every command.
+            Err(_) => Box::pin(self.wait_for_permit(name, &entry, needed, until)).await?,
         };
         // The node's own records, such as leases and cursors, have no payload and never wait for a table.
         if self.throttle.is_needed(&self.node) && !payload.is_empty() {
             Box::pin(self.throttle.wait(&self.node, until)).await;
         }
+
         let session_guard = self.ids.take(context.message_id);
         let mut call =
             AdmittedCommand::new(session_guard, self.secrets.of_process, key, until, permit, entry);
-        (call.hashes, call.at) = (hashes, Timestamp::from_millis(self.node.host.wall_ms()));
-        call.is_rejectable = is_call && is_call_rejectable();
+        call.hashes = hashes;
+        call.at = Timestamp::from_millis(self.node.host.wall_ms());
+        call.is_rejectable = matches!(shedding, Shedding::Allowed) && is_call_rejectable();
         Ok(call)
     }
 
-    /// Lets a command with `Private` fields record hashes that depend on the secret of the journal.
+    /// Makes a command with `Private` fields record hashes that depend on the secret of the journal. A plain hash
+    /// would let a reader test guesses of those fields.
     pub(crate) async fn use_keyed_hashes(
         &self,
         call: &mut AdmittedCommand<'_>,
     ) -> Result<(), Fault> {
-        let key = self.secrets.for_hashes().await?;
-        call.keyed_hashes = key.map(|key| Box::new(call.hashes.keyed(key)));
+        let secret = self.secrets.for_hashes().await?;
+        call.keyed_hashes = secret.map(|secret| Box::new(call.hashes.keyed(secret)));
         Ok(())
     }
 
-    /// Admits a command that a peer forwarded.
+    /// Admits a command that a peer has forwarded. `remaining` is the time until its deadline.
     pub(crate) async fn admit_forwarded(
         &self,
         command: &ForwardedCommand,
@@ -184,46 +219,52 @@ impl Admission {
     ) -> Result<AdmittedCommand<'_>, Fault> {
         let ForwardedCommand { name, context, .. } = command;
         if command.is_rejectable
-            && let Some(overload) = self.overload(name, hashes, context, remaining)
+            && let Some(reason) = self.reason_to_shed(name, hashes, context, remaining)
         {
-            return Err(self.reject(name, overload));
+            return Err(self.reject(name, reason));
         }
+
         let forwarded = ForwardedState {
             acks: command.acks.clone(),
             proposed: RecordedAnswer::default(),
             version: command.version,
         };
-        let id = command.id;
-        let bytes = command.payload.len();
+        let payload_bytes = command.payload.len();
         let key = idempotency_key(name, context);
-        let mut admitted =
-            self.admit_of_peer(key, id, bytes, remaining, Box::new(forwarded)).await?;
+        let mut admitted = self
+            .admit_of_peer(key, command.id, payload_bytes, remaining, Box::new(forwarded))
+            .await?;
+
         admitted.is_rejectable = command.is_rejectable;
         admitted.hashes = hashes;
         admitted.keyed_hashes = command.keyed_hashes.map(Box::new);
+        // These come from the peer, so that `tx.new_id()` and `tx.now()` return the same values on every node.
         admitted.id_key = command.id_key.unwrap_or(admitted.id_key);
         admitted.at = command.at;
         Ok(admitted)
     }
 
+    /// Admits a command or a finished effect that a peer has sent, under the `id` that the peer has given it.
     pub(super) async fn admit_of_peer(
         &self,
         key: Option<IdempotencyKey>,
         id: MessageId,
-        bytes: usize,
+        payload_bytes: usize,
         remaining: Duration,
         forwarded: Box<ForwardedState>,
     ) -> Result<AdmittedCommand<'_>, Fault> {
-        let (until, entry) = self.arrive(key.as_ref(), Some(id), remaining);
-        let weight = self.weight(bytes);
-        let permit = match self.permits.try_acquire_many(weight) {
+        let (until, entry) = self.enter_backlog(key.as_ref(), Some(id), remaining);
+        let needed = self.permits_for(payload_bytes);
+        let permit = match self.permits.try_acquire_many(needed) {
             Ok(permit) => permit,
-            Err(_) => Box::pin(self.wait_for_permit("a peer", &entry, weight, until)).await?,
+            Err(_) => Box::pin(self.wait_for_permit("a peer", &entry, needed, until)).await?,
         };
-        if self.throttle.is_needed(&self.node) && bytes > 0 {
+        if self.throttle.is_needed(&self.node) && payload_bytes > 0 {
             Box::pin(self.throttle.wait(&self.node, until)).await;
         }
+        // Checked after the waits, since the node may have begun to shut down meanwhile.
         self.node.lifecycle.check_peer()?;
+
         let mut call = AdmittedCommand::new(
             self.ids.of_peer(id),
             self.secrets.of_process,
@@ -236,34 +277,18 @@ impl Admission {
         Ok(call)
     }
 
-    /// Admits no further command of a peer, and is ready once no command is in flight.
-    pub(crate) async fn idle(&self) {
-        // First, or those commands would queue behind this wait, and fail as overloaded.
-        self.node.lifecycle.leave();
-        let _all = self.all_permits().await;
-    }
-
-    /// Ready once no command is in flight; no command is admitted afterwards.
-    pub(crate) async fn close(&self) {
-        let _all = self.all_permits().await;
-        self.permits.close();
-    }
-
-    async fn all_permits(&self) -> Option<SemaphorePermit<'_>> {
-        let all = u32::try_from(self.node.limits.in_flight).unwrap_or(u32::MAX);
-        self.permits.acquire_many(all).await.ok()
-    }
-
+    /// The fill levels of the permits and of the table of running commands.
     pub(super) fn held(&self) -> [FillLevel; 2] {
-        let most = self.node.limits.in_flight;
+        let limit = self.node.limits.in_flight;
+        let permits_in_use = limit.saturating_sub(self.permits.available_permits());
         [
-            FillLevel::new("commands", most.saturating_sub(self.permits.available_permits()), most),
+            FillLevel::new("commands", permits_in_use, limit),
             FillLevel::within_others("keyed commands", self.in_flight.len()),
         ]
     }
 
-    /// Adds a command to the backlog, and returns its deadline.
-    fn arrive(
+    /// Adds a command to the backlog. Returns its deadline on the host's clock, and its entry in the backlog.
+    fn enter_backlog(
         &self,
         key: Option<&IdempotencyKey>,
         id: Option<MessageId>,
@@ -271,49 +296,9 @@ impl Admission {
     ) -> (Duration, BacklogEntry<'_>) {
         let now = self.node.host.now();
         self.backlog.sample(now, || self.term_of_leader());
-        let entry =
-            self.backlog.enter(&*self.node.host, remaining, &self.in_flight, || identity(key, id));
+
+        let identity = || CommandIdentity::of(key, id);
+        let entry = self.backlog.enter(&*self.node.host, remaining, &self.in_flight, identity);
         (now.saturating_add(remaining), entry)
-    }
-
-    #[cold]
-    async fn wait_for_permit(
-        &self,
-        name: &str,
-        entry: &BacklogEntry<'_>,
-        weight: u32,
-        until: Duration,
-    ) -> Result<SemaphorePermit<'_>, Fault> {
-        let _waiting = entry.wait();
-        let wait = self.node.limits.queue_wait.min(until.saturating_sub(self.node.host.now()));
-        let permit = timeout(&*self.node.host, wait, self.permits.acquire_many(weight)).await;
-        if permit.is_err() {
-            entry.got_no_permit();
-            if self.backlog.is_warning_due(self.node.host.now()) {
-                let node = &self.node.name;
-                let in_flight = self.node.limits.in_flight;
-                tracing::warn!(target: LOG_TARGET, %node, in_flight, "overloaded: commands time out waiting at `limits.in_flight`");
-            }
-        }
-        match permit {
-            Ok(Ok(permit)) => Ok(permit),
-            // The semaphore closes when the node has drained.
-            Ok(Err(_)) => Err(crate::base::lifecycle::shutting_down()),
-            Err(_) => Err(Fault::new(
-                FaultCode::Overloaded,
-                format!(
-                    "`{name}` waited {wait:?} while {} commands were in flight \
-                     (`limits.in_flight`); try again later",
-                    self.node.limits.in_flight
-                ),
-            )
-            .with_retry_after(wait)),
-        }
-    }
-
-    /// The permits that a command with a payload of `bytes` takes.
-    fn weight(&self, bytes: usize) -> u32 {
-        let weight = 1 + bytes / PAYLOAD_PER_PERMIT;
-        u32::try_from(weight.min(self.node.limits.in_flight)).unwrap_or(u32::MAX)
     }
 }

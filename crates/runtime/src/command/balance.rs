@@ -1,6 +1,14 @@
 //! Balanced execution: any node runs handlers, and the leader only orders their effects.
 //!
-//! `docs/internals/balanced.md` describes the path of a command, and which node owns subscribers and jobs.
+//! Balanced nodes may have different services. So each node tells its peers what it can run, and all nodes derive from
+//! these announcements where each subscriber and each job runs. `docs/internals/balanced.md` describes the path of a
+//! command.
+//!
+//! 1. [`announcement`] lists what one node can run.
+//! 2. [`polling`] exchanges announcements with all members.
+//! 3. [`directory`] stores the announcements, and answers questions such as "which peer has this handler?".
+//! 4. [`ownership`] assigns each subscriber, schedule, send and saga to one node.
+//! 5. [`leader_head`] tracks the leader's applied offset and journal time on a follower.
 
 mod announcement;
 mod directory;
@@ -21,28 +29,32 @@ use crate::base::context::NodeContext;
 use crate::command::forward::RequestBatcher;
 use crate::command::sends::SendCount;
 
-/// The additional state of a balanced node.
+/// The state that only a balanced node has.
 #[derive(Debug)]
 pub(crate) struct Balance {
     pub(crate) directory: Directory,
     pub(crate) last_head: LastHead,
-    /// Separate batchers, since the response to a batch waits for its slowest request.
+    /// Batches the requests for the leader's head. They have a batcher of their own because the response to a batch
+    /// waits for its slowest request: a head would otherwise wait until an effect is committed.
     pub(crate) heads: Arc<RequestBatcher>,
+    /// Batches the effects that the leader is to order.
     pub(crate) effects: Arc<RequestBatcher>,
 }
 
-/// Knows which work this node owns, and what its peers can run. Unless the node is balanced, the leader owns all.
+/// Knows which work this node owns, and what its peers can run.
+///
+/// Every node has a `Balancer`. A node that is not balanced owns all work while it leads, and none otherwise.
 #[derive(Debug)]
 pub(crate) struct Balancer {
     pub(super) node: Arc<NodeContext>,
     /// Some on a balanced node, which runs handlers even as a follower.
     pub(crate) balance: Option<Balance>,
-    /// The leader tells this count to its followers.
+    /// The estimated number of waiting sends. The leader reports its estimate in each head, and followers adopt it.
     sends: Arc<SendCount>,
 }
 
 impl Balancer {
-    /// A balanced node has an announcement.
+    /// The node is balanced if it has peers, and if `own`, its announcement, is given.
     pub(super) fn new(
         node: Arc<NodeContext>,
         own: Option<Announcement>,
@@ -57,12 +69,12 @@ impl Balancer {
         Self { node, balance, sends }
     }
 
-    /// True if this node runs handlers and sends their effects to the leader.
+    /// True if this node runs handlers itself, and sends their effects to the leader.
     pub(crate) fn is_balanced_follower(&self) -> bool {
         self.balance.is_some() && !self.node.leads()
     }
 
-    /// True if `peer` has announced that it also runs commands as a follower.
+    /// True if `peer` has announced itself as a balanced node, and so runs commands even as a follower.
     pub(crate) fn takes_commands(&self, peer: &NodeName) -> bool {
         self.balance.as_ref().is_some_and(|balance| balance.directory.knows(peer))
     }

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use catga_core::saga::{AttemptError, Driver, SagaInfo, StepResult};
+use catga_core::saga::{Driver, SagaInfo, StepResult};
 use catga_core::sorted::VecMap;
 use catga_core::{
     Context, CurrentCall, Decryption, Dispatch, DomainError, EncodedCommand, EncodedRejection,
@@ -20,8 +20,9 @@ use catga_host::BoxFuture;
 use super::schemas::{CommandSchemas, reply_since};
 use super::stored::StoredCommand;
 use crate::base::context::NodeContext;
-use crate::base::error_marks::{COMPENSATION, QUOTE};
+use crate::base::job_error::JobError;
 use crate::base::message_type::without_path;
+use crate::base::stored_texts::{COMPENSATION, QUOTE};
 use crate::base::typed_json;
 use crate::command::Commands;
 use crate::command::admission::PayloadHashes;
@@ -33,7 +34,7 @@ use crate::command::views::Views;
 use crate::{Finding, FindingCode};
 
 /// The result of one attempt at a send or a step.
-pub(crate) type AttemptResult = Result<StepResult, AttemptError>;
+pub(crate) type AttemptResult = Result<StepResult, JobError>;
 
 /// Runs a handler that takes a `Tx`, and commits other writes in the same effect.
 pub(crate) trait JoinedHandler: Send + Sync + 'static {
@@ -153,7 +154,7 @@ impl Catalog {
             let views = views.clone();
             Box::pin(async move {
                 views.reach(offset).await;
-                let message = decode::<M>(&payload).map_err(AttemptError::Permanent)?;
+                let message = decode::<M>(&payload).map_err(JobError::permanent_because)?;
                 let current = CurrentCall::of(&context);
                 let envelope = Envelope { context, ..Envelope::default() };
                 let mut call = Some((message, Box::new(envelope)));
@@ -165,7 +166,9 @@ impl Catalog {
                     None => slot.as_mut().poll(cx).expect("a pending call is in its slot"),
                 });
                 let answer = job.handle().scope(answer);
-                StepResult::attempt::<M::Format, _, _>(current.scope(answer)).await
+                let attempt =
+                    StepResult::attempt_with_fault::<M::Format, _, _>(current.scope(answer));
+                attempt.await.map_err(JobError::from)
             })
         })));
     }

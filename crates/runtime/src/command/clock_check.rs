@@ -1,5 +1,8 @@
-//! The leader fires wall-clock timers only after most members confirm its clock. Otherwise a clock that is years ahead
-//! would fire all of them.
+//! Compares this node's wall clock with the clocks of the other members, before the node relies on it.
+//!
+//! A node whose clock is years ahead would fire all dates and schedules at once. So timers on the wall clock fire only
+//! after most voters have confirmed the clock. The fencing tokens of leases, which derive from the wall clock, need the
+//! same confirmation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,116 +18,149 @@ use crate::command::forward::wall_clock_of;
 
 const LOG_TARGET: &str = "catga_runtime::command::clock_check";
 
-/// How far the clocks of two members may differ.
+/// How far the wall clocks of two members may differ and still agree.
 const SKEW_MAX_MS: u64 = 60_000;
 
-/// How long a confirmation holds, unless the clock jumps by more than [`STEP_MAX_MS`].
+/// How long a confirmation holds, unless the wall clock jumps.
 const VALID_FOR: Duration = Duration::from_secs(600);
+
+/// How far the wall clock may move relative to the monotonic clock before a confirmation is void.
 const STEP_MAX_MS: u64 = 1000;
 
+/// The pause after a failed comparison.
 const RETRY_WAIT: Duration = Duration::from_secs(1);
 
-/// How long the health of the node reports a failed check.
+/// How long the health of the node reports a failed comparison.
 const WARNING_FOR: Duration = Duration::from_secs(5);
 
+/// Knows whether the members have confirmed this node's wall clock, and asks them when needed.
 #[derive(Debug)]
 pub(crate) struct ClockCheck {
     node: Arc<NodeContext>,
-    last: Mutex<Option<Check>>,
-    /// Lets one task query the members on behalf of all waiting tasks.
-    turn: tokio::sync::Mutex<()>,
+    /// None until the first comparison has ended.
+    last: Mutex<Option<Comparison>>,
+    /// Held while the members are asked, so that one task asks on behalf of all waiting tasks.
+    asking: tokio::sync::Mutex<()>,
 }
 
+/// The result of comparing this node's wall clock with the clocks of the members.
 #[derive(Debug)]
-struct Check {
+struct Comparison {
+    /// When the comparison began, on the host's monotonic clock.
     at: Duration,
+    /// This node's wall clock at that moment.
     wall_ms: u64,
+    /// Why the clock was not confirmed; none if it was.
     problem: Option<String>,
 }
 
 impl ClockCheck {
     pub(super) fn new(node: Arc<NodeContext>) -> Self {
-        Self { node, last: Mutex::default(), turn: ().into() }
+        Self { node, last: Mutex::default(), asking: tokio::sync::Mutex::new(()) }
     }
 
-    /// True if wall-clock timers may fire at `wall_ms`, the current reading of the wall clock.
+    /// True if this node may rely on `wall_ms`, the current reading of its wall clock. Always true without peers.
     pub(crate) fn is_wall_confirmed(&self, wall_ms: u64) -> bool {
-        self.node.peers.is_none()
-            || self.last.lock().as_ref().is_some_and(|check| {
-                let age = self.node.host.now().saturating_sub(check.at);
-                let expected_ms = check.wall_ms + age.as_millis() as u64;
-                check.problem.is_none()
-                    && age < VALID_FOR
-                    && wall_ms.abs_diff(expected_ms) <= STEP_MAX_MS
-            })
+        if self.node.peers.is_none() {
+            return true;
+        }
+        let last = self.last.lock();
+        let Some(comparison) = &*last else { return false };
+
+        let age = self.node.host.now().saturating_sub(comparison.at);
+        let expected_ms = comparison.wall_ms + age.as_millis() as u64;
+        let has_jumped = wall_ms.abs_diff(expected_ms) > STEP_MAX_MS;
+        comparison.problem.is_none() && age < VALID_FOR && !has_jumped
     }
 
-    /// Ready once the wall clock is confirmed.
+    /// Waits until the wall clock is confirmed, and asks the members again and again until then.
     pub(crate) async fn confirm_wall(&self) {
         let Some(peers) = &self.node.peers else { return };
-        let _turn = self.turn.lock().await;
+        let _asking = self.asking.lock().await;
         while !self.is_wall_confirmed(self.node.host.wall_ms()) {
             let at = self.node.host.now();
             let wall_ms = self.node.host.wall_ms();
             let problem = self.compare_clocks(&**peers, wall_ms).await.err();
-            if let Some(problem) = problem.as_ref().filter(|_| self.clock_warning().is_none()) {
+
+            // Of a series of failures, only the first is logged.
+            if let Some(problem) = &problem
+                && self.clock_warning().is_none()
+            {
                 tracing::warn!(target: LOG_TARGET, "{problem}");
             }
             let has_failed = problem.is_some();
-            *self.last.lock() = Some(Check { at, wall_ms, problem });
+            *self.last.lock() = Some(Comparison { at, wall_ms, problem });
             if has_failed {
                 self.node.host.sleep(RETRY_WAIT).await;
             }
         }
     }
 
+    /// Why the last comparison failed, if it began less than [`WARNING_FOR`] ago.
     pub(crate) fn clock_warning(&self) -> Option<String> {
-        self.last
-            .lock()
-            .as_ref()
-            .filter(|check| self.node.host.now() < check.at + WARNING_FOR)?
-            .problem
-            .clone()
+        let last = self.last.lock();
+        let comparison = last.as_ref()?;
+        let is_recent = self.node.host.now() < comparison.at + WARNING_FOR;
+        if is_recent { comparison.problem.clone() } else { None }
     }
 
-    /// Succeeds if most of the voters that answer agree with `wall_ms`. This node is one of them.
+    /// Asks the other voters for their wall clocks, and compares the answers with `wall_ms`.
+    ///
+    /// Succeeds as soon as a majority of all voters agrees, counting this node. If too many voters are silent for that,
+    /// [`judge_without_majority`] decides.
     async fn compare_clocks(&self, peers: &dyn PeerCalls, wall_ms: u64) -> Result<(), String> {
         let mut others = peers.members();
         others.retain(|member| member.has_vote && member.name != self.node.name);
         if peers.may_lead_alone() {
-            // The only replica of a service has a new name after each deploy, and its former names never answer.
+            // A program with a single replica may get a new node name at each deploy. The former names stay members
+            // and never answer, so the replica would wait for them forever.
             others.retain(|member| member.state != MemberState::Unreachable);
         }
+        let voters = others.len() + 1;
+
         let mut answers = FuturesUnordered::new();
         for member in &others {
-            answers.push(
-                async move { Some((&member.name, wall_clock_of(peers, &member.name).await?)) },
-            );
+            answers.push(async move {
+                let member_ms = wall_clock_of(peers, &member.name).await?;
+                Some((&member.name, member_ms))
+            });
         }
+
+        // This node agrees with itself.
         let mut agreeing = 1;
         let mut differing = Vec::new();
-        while 2 * agreeing <= others.len() + 1 {
+        while 2 * agreeing <= voters {
             match answers.next().await {
-                Some(Some((_, ms))) if ms.abs_diff(wall_ms) <= SKEW_MAX_MS => agreeing += 1,
-                Some(Some((name, ms))) => {
-                    differing.push(format!("{name} by {} s", ms.abs_diff(wall_ms) / 1000))
+                Some(Some((name, member_ms))) => {
+                    let skew_ms = member_ms.abs_diff(wall_ms);
+                    if skew_ms <= SKEW_MAX_MS {
+                        agreeing += 1;
+                    } else {
+                        differing.push(format!("{name} by {} s", skew_ms / 1000));
+                    }
                 }
+                // This voter did not answer.
                 Some(None) => {}
-                None if agreeing > differing.len().max(1) => break,
-                None if differing.is_empty() => {
-                    return Err(
-                        "dates and schedules wait: no member confirms the wall clock".to_owned()
-                    );
-                }
-                None => {
-                    return Err(format!(
-                        "dates and schedules wait: the wall clock of this node differs from that of {}; synchronize \
-                         the clocks",
-                        differing.join(", ")
-                    ));
-                }
+                // All requests have ended.
+                None => return judge_without_majority(agreeing, &differing),
             }
         }
         Ok(())
     }
+}
+
+/// Decides by the voters that have answered. The clock is confirmed if more of them agree than differ, and at least one
+/// peer agrees. `agreeing` includes this node.
+fn judge_without_majority(agreeing: usize, differing: &[String]) -> Result<(), String> {
+    if agreeing > 1 && agreeing > differing.len() {
+        return Ok(());
+    }
+    if differing.is_empty() {
+        return Err("dates and schedules wait: no member confirms the wall clock".to_owned());
+    }
+    Err(format!(
+        "dates and schedules wait: the wall clock of this node differs from that of {}; synchronize \
+         the clocks",
+        differing.join(", ")
+    ))
 }

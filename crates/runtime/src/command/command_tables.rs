@@ -1,27 +1,35 @@
-//! The tables of the program's own databases from which the inboxes of this node take commands. A row there is a saga
-//! that the program regards as begun, while the journal does not know it yet.
+//! Searches the command tables of this node's inboxes for commands that have not reached the journal yet.
+//!
+//! A *command table* is a table in the program's own database. The program inserts a row to send a command, and an
+//! inbox later runs that command. If the command begins a saga, the program regards the saga as begun from the moment
+//! of the insert. So when the journal does not know a saga, the node checks here whether its row is still waiting.
 
 use std::sync::Arc;
 
 use catga_broker::{Consumer, Queue, Unavailable};
 use parking_lot::Mutex;
 
+/// The command tables that the inboxes of this node read.
 #[derive(Default)]
 pub(crate) struct CommandTables {
     /// Filled when the node starts.
     inboxes: Mutex<Vec<Arc<TableInbox>>>,
-    /// Each search opens a connection. One at a time, so that many callers do not use up those of the database.
-    turn: tokio::sync::Mutex<()>,
+    /// Allows one search at a time. Each search opens a connection, and many callers at once could use up the
+    /// connections of the database.
+    search_lock: tokio::sync::Mutex<()>,
 }
 
+/// An inbox that takes commands from a table.
 struct TableInbox {
-    /// It is a [command table](Queue::command_table).
+    /// The queue of the inbox, which is a [command table](Queue::command_table).
     queue: Arc<dyn Queue>,
     consumer: Consumer,
+    /// The names of the commands that the inbox accepts.
     commands: Vec<&'static str>,
 }
 
 impl CommandTables {
+    /// Registers an inbox that reads `commands` from the table `queue`.
     pub(crate) fn add(
         &self,
         queue: Arc<dyn Queue>,
@@ -31,14 +39,14 @@ impl CommandTables {
         self.inboxes.lock().push(Arc::new(TableInbox { queue, consumer, commands }));
     }
 
-    /// True if a row of a table can become `command`.
+    /// True if some inbox accepts `command` from a table.
     pub(crate) fn may_send(&self, command: &str) -> bool {
         !self.inboxes_of(command).is_empty()
     }
 
-    /// True if a row with `key` waits for an inbox that has `command`.
+    /// True if a row with `key` is waiting in the table of an inbox that accepts `command`. This queries the databases.
     pub(crate) async fn has_row(&self, command: &str, key: &str) -> Result<bool, Unavailable> {
-        let _turn = self.turn.lock().await;
+        let _searching = self.search_lock.lock().await;
         for inbox in self.inboxes_of(command) {
             let Some(table) = inbox.queue.command_table() else { continue };
             if table.has_row(&inbox.consumer, key).await? {
@@ -48,6 +56,7 @@ impl CommandTables {
         Ok(false)
     }
 
+    /// The inboxes that accept `command`. They are cloned, so that the lock is not held while a database is queried.
     fn inboxes_of(&self, command: &str) -> Vec<Arc<TableInbox>> {
         let inboxes = self.inboxes.lock();
         inboxes.iter().filter(|inbox| inbox.commands.contains(&command)).cloned().collect()

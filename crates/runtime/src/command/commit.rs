@@ -1,5 +1,13 @@
-//! Commits effects. An effect goes in, with the id of its command; the verdict of the engine comes out. It knows no
-//! message types.
+//! Commits effects: proposes each one to the journal or to the leader, and waits for the engine's verdict.
+//!
+//! This file has the three steps for the effect of a command. [`Committer::effect`] builds the effect,
+//! [`Committer::propose`] proposes it, and [`Committer::wait_for_verdict`] waits. Nothing here knows the type of a
+//! message, since events and answers arrive encoded.
+//!
+//! - [`writes`] has the events, records and conditions from which other modules build their effects.
+//! - [`append`] commits the effect of a call that has no `Tx`, such as a publication, from any node.
+//! - [`internal_effect`] commits an effect that has no caller, such as that of a subscriber.
+//! - [`chain`] commits several internal effects in order, without waiting for each verdict.
 
 mod append;
 mod chain;
@@ -27,11 +35,12 @@ use crate::command::releases::Releases;
 /// The first engine version that records the digest of a command.
 const DIGESTS: u32 = 3;
 
-/// A proposed effect.
+/// An effect that has been proposed, and whose verdict can be awaited.
 #[derive(Debug)]
 pub(crate) enum Proposal {
+    /// The effect is in this node's journal.
     Local(Pending),
-    /// It is sent to the leader when its verdict is awaited.
+    /// The handler has run on a balanced follower. The effect is sent to the leader only when its verdict is awaited.
     Remote(Box<Effect>),
 }
 
@@ -42,8 +51,9 @@ pub(crate) struct Committer {
     ids: Arc<MessageIds>,
     forwarder: Arc<Forwarder>,
     releases: Arc<Releases>,
-    /// True if the program has root keys.
+    /// True if the program has root keys for personal data, so that its commands may contain such data.
     has_personal_data: bool,
+    /// The sequence number for the next [`AttemptId`] of this node.
     attempts: AtomicU64,
 }
 
@@ -58,16 +68,22 @@ impl Committer {
         Self { node, ids, forwarder, releases, has_personal_data, attempts: AtomicU64::new(0) }
     }
 
-    /// Binds the effect of `command` to the current leader term, if this node has peers and orders the effect itself.
+    /// Makes the effect of `command` valid only in the current term, in which this node must be the leader.
+    ///
+    /// A node without peers needs no term. Neither does a balanced follower, since the leader orders its effect.
     pub(crate) fn bind_to_term(&self, command: &mut AdmittedCommand<'_>) {
-        // A term that no log reaches. A candidate's own term is unsafe: it has not applied earlier terms yet.
+        // A term that no log ever reaches, so that the effect is refused. A candidate must not use its own term: it may
+        // win that term, and its handler would have run before the entries of earlier terms were applied.
         const NOT_LEADING: u64 = u64::MAX;
-        command.term = (self.node.peers.is_some() && command.orderer.is_none()).then(|| {
+
+        let needs_term = self.node.peers.is_some() && command.orderer.is_none();
+        command.term = needs_term.then(|| {
             let leadership = self.node.journal.leadership();
             if leadership.role == Role::Leader { leadership.term } else { NOT_LEADING }
         });
     }
 
+    /// Builds the effect of one attempt at `command`. The caller adds the records, if there are any.
     pub(crate) fn effect(
         &self,
         command: &AdmittedCommand<'_>,
@@ -82,12 +98,15 @@ impl Committer {
         effect.kept = acks.kept;
         effect.key = command.key.clone();
         effect.key_retention_ms = key_retention_ms(context);
+
         let hashes = command.recorded_hashes();
         effect.payload_hash = hashes.exact;
-        // The only job with a digest is the message of an inbox, whose key keeps a hash of it anyway.
+        // The digest of a job is recorded even if the program has personal data. The only job that has a digest is the
+        // message of an inbox, and the key of that message keeps a hash of the message anyway.
         if self.records_digests() || (command.joined.is_some() && self.node.has(Feature::Jobs)) {
             effect.digest = hashes.digest;
         }
+
         effect.at = command.at;
         effect.answer = answer;
         effect.events = events;
@@ -106,6 +125,8 @@ impl Committer {
         if self.node.host.now() >= command.until {
             return Err(too_late());
         }
+
+        // From here on the effect may be recorded, even if the caller drops the future of the command.
         command.set_in_doubt(true);
         Ok(match (&command.orderer, command.term) {
             (Some(_), _) => Proposal::Remote(Box::new(effect)),
@@ -114,7 +135,7 @@ impl Committer {
         })
     }
 
-    /// Waits for the verdict on a proposed effect until the deadline.
+    /// Waits for the verdict on a proposed effect, until the deadline of `command`.
     pub(crate) async fn wait_for_verdict(
         &self,
         command: &mut AdmittedCommand<'_>,
@@ -128,32 +149,38 @@ impl Committer {
             }
         };
         if let Some(stopwatch) = command.stopwatch {
-            stopwatch.decided(
-                &*self.node.journal,
-                verdict.as_ref().ok().and_then(|it| it.as_ref().ok()),
-            );
+            let committed = match &verdict {
+                Ok(Ok(committed)) => Some(committed),
+                _ => None,
+            };
+            stopwatch.decided(&*self.node.journal, committed);
         }
+
         let committed = match verdict {
             Ok(Ok(committed)) => committed,
             Ok(Err(fault)) => {
                 command.set_in_doubt(fault.outcome() == Outcome::Unknown);
                 return Err(fault);
             }
+            // The effect may still be recorded, so the command stays in doubt.
             Err(_) => return Err(in_doubt("the deadline passed before the journal answered")),
         };
         command.session_guard.in_doubt = false;
         Ok(committed)
     }
 
-    /// True once all members can record digests, since all must record identical data.
+    /// True if effects carry the digest of their command, by which a retry is recognized even if its sets and maps are
+    /// in another order.
     ///
-    /// False if commands may have personal data: the history keeps digests forever, so a name could be brute-forced
-    /// after the person was erased.
+    /// All members must record identical data, so a cluster records digests only once all members can. A program with
+    /// personal data records none: the history keeps a digest forever, so a name could be found by brute force after
+    /// the person was erased.
     pub(crate) fn records_digests(&self) -> bool {
         !self.has_personal_data
             && (self.node.peers.is_none() || self.node.journal.engine().active >= DIGESTS)
     }
 
+    /// Makes a new id for an attempt at `message`.
     pub(super) fn next_attempt(&self, message: MessageId) -> AttemptId {
         let sequence = self.attempts.fetch_add(1, Ordering::Relaxed);
         AttemptId { message, term: self.node.journal.term(), sequence }

@@ -1,4 +1,8 @@
-//! Appends events that no handler has decided to one stream, at an expected version and under a key.
+//! Implements `append` of a node, which records events in one stream without running a handler. A program uses it, for
+//! example, to import the history of another system.
+//!
+//! An append can require a version of the stream and leases that are still held. With an idempotency key it can be
+//! retried like a command. The events must be in an order that their aggregate can fold.
 
 use std::time::Duration;
 
@@ -17,27 +21,32 @@ use super::streams::boundaries::has_begun;
 use super::streams::not_ended;
 use crate::base::context::{Feature, NodeContext, last_event};
 
-/// The scope of the keys, in the place of a command's name.
-const NAME: &str = "catga.append";
+/// The name that a direct append has where a command would use its own, as in the scope of its idempotency key.
+const COMMAND_NAME: &str = "catga.append";
 
-/// More than the clocks of two machines usually differ.
+/// How far in the future the original time of an imported event may be. The clocks of two machines usually differ by
+/// less.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(600);
 
-/// The events for one stream.
+/// A request to append events to one stream.
 #[derive(Debug, Default)]
 pub(crate) struct DirectAppend {
     events: Vec<NewEvent>,
-    /// Where the first event may stand in its stream.
-    place: Option<StreamPlace>,
+    /// Where the aggregate accepts the first of the `events` in its stream. It is `None` while there are no events.
+    first_place: Option<StreamPlace>,
+    /// The version that the stream must have before the append. Zero requires a new stream, and `None` accepts any.
     pub(crate) expected: Option<u64>,
     /// The original time, if the events are imported.
     pub(crate) at: Option<Timestamp>,
-    /// The names of the required leases, with their tokens.
+    /// The leases that must still be held when the events commit, each as its name and its fencing token.
     pub(crate) leases: Vec<(String, u64)>,
 }
 
 impl DirectAppend {
-    /// Adds an event, unless its aggregate could not fold it there.
+    /// Adds an event. `place` says where in a stream the aggregate accepts it, and is `None` if it never does.
+    ///
+    /// # Errors
+    /// When the event belongs to another stream than the earlier events, or the aggregate could not fold it after them.
     pub(crate) fn push(
         &mut self,
         event: NewEvent,
@@ -45,7 +54,7 @@ impl DirectAppend {
     ) -> Result<(), Fault> {
         let place = place.ok_or_else(|| Fault::not_folded(&event.stream, &event.name))?;
         match self.events.first() {
-            None => self.place = Some(place),
+            None => self.first_place = Some(place),
             Some(first) if first.stream != event.stream => {
                 return Err(Fault::invalid(format!(
                     "`append` has events of the streams {} and {}; only a command records several streams at once",
@@ -61,42 +70,53 @@ impl DirectAppend {
         Ok(())
     }
 
-    /// Returns the offset of the effect, and the version of the stream after it.
+    /// Appends the events, unless an earlier attempt has recorded them. Returns the offset of the effect, and the
+    /// version of the stream after that effect.
     pub(crate) async fn run(
         mut self,
         commands: &Commands,
         context: &Context,
     ) -> Result<(Offset, u64), Fault> {
         if let Some(at) = self.at {
-            self.events.iter_mut().try_for_each(|it| mark_imported(&commands.node, it, at))?;
+            for event in &mut self.events {
+                mark_imported(&commands.node, event, at)?;
+            }
         }
         let first = self.events.first().ok_or_else(|| Fault::invalid("`append` has no events"))?;
         if context.key.as_deref().is_some_and(|key| key.trim().is_empty()) {
             return Err(Fault::invalid("the key of `append` is blank; give each append its own"));
         }
         let stream = first.stream.clone();
+
         let node = &commands.node;
-        let payload = self.payload();
+        let payload = self.identifying_bytes();
         let exact = payload_hash(&payload);
         let hashes = PayloadHashes { exact, digest: exact.max(1) };
-        let mut call = commands.admission.admit_call(NAME, &payload, hashes, context).await?;
+        let mut call =
+            commands.admission.admit_call(COMMAND_NAME, &payload, hashes, context).await?;
         call.at = self.at.unwrap_or(call.at);
-        if self.cannot_count() {
-            // It is refused without the leader, unless it is a retry that this node has not applied yet.
+
+        if self.contradicts_expected_version() {
+            // This append will be refused here, without being sent to the leader. But it may be the retry of an append
+            // that this node has not applied yet, so the node catches up before the lookup.
             node.confirmed_head(node.limits.deadline).await?;
         }
-        // Before the lookup: a node that knows of the loss of a lease has applied all that was appended under it.
-        let held = self.held_leases(node).await;
+        // A retry must succeed even if its lease was lost after the first attempt. So the leases are read before the
+        // lookup, and a failure counts only if the lookup finds nothing. A node that has seen the loss of a lease has
+        // also applied every append under that lease, so the lookup cannot miss the first attempt.
+        let lease_conditions = self.lease_conditions(node).await;
         let inspect = PayloadShape::default;
-        let offset = match commands.admission.look_up(&call, &inspect).await.map_err(advise)? {
+        let lookup = commands.admission.look_up(&call, &inspect).await.map_err(reword_mismatch)?;
+        let offset = match lookup {
             CommandLookup::Recorded(offset, _) => offset,
             CommandLookup::Run(_in_flight) => {
-                self.commit(commands, &mut call, context, held?).await?
+                self.commit(commands, &mut call, context, lease_conditions?).await?
             }
         };
-        let recorded = async {
-            if node.deadlines.by(call.until, node.journal.applied().reach(offset)).await != Ok(true)
-            {
+
+        let read_version = async {
+            let applied = node.deadlines.by(call.until, node.journal.applied().reach(offset)).await;
+            if applied != Ok(true) {
                 return Err(in_doubt(
                     "the events are recorded, but this node has not applied them in time",
                 ));
@@ -106,15 +126,19 @@ impl DirectAppend {
                 || Fault::new(FaultCode::Forgotten, "the events were recorded, and are forgotten");
             page.events.first().map(|event| event.meta.version).ok_or_else(forgotten)
         };
-        let version = recorded.await.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
+        // The events are recorded by now, so a fault must not say that the append was not executed.
+        let version = read_version.await.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
+
+        // The effect that was found under the key may belong to another tenant.
         if context.tenant.is_some() && context.key.is_some() {
-            check_tenant(node, NAME, context, node.outcome(offset).await?.tenant.as_deref())?;
+            let outcome = node.outcome(offset).await?;
+            check_tenant(node, COMMAND_NAME, context, outcome.tenant.as_deref())?;
         }
         Ok((offset, version))
     }
 
-    /// The conditions that the required leases have their tokens.
-    async fn held_leases(&self, node: &NodeContext) -> Result<Vec<Condition>, Fault> {
+    /// The conditions that make the effect fail if a required lease is lost. Fails if a lease is already lost.
+    async fn lease_conditions(&self, node: &NodeContext) -> Result<Vec<Condition>, Fault> {
         let mut conditions = Vec::new();
         for (name, token) in &self.leases {
             conditions.push(held_with(node, name, *token).await?);
@@ -122,16 +146,18 @@ impl DirectAppend {
         Ok(conditions)
     }
 
-    /// True if the first event cannot follow the expected version.
-    fn cannot_count(&self) -> bool {
+    /// True if the aggregate could not fold the first event at the expected version: the event creates the aggregate
+    /// but an existing stream is expected, or the other way round.
+    fn contradicts_expected_version(&self) -> bool {
         matches!(
-            (self.place, self.expected),
+            (self.first_place, self.expected),
             (Some(StreamPlace::First), Some(1..)) | (Some(StreamPlace::Later), Some(0))
         )
     }
 
-    /// What a retry must repeat. It lacks the expected version and the tokens, which the caller may have read again.
-    fn payload(&self) -> Vec<u8> {
+    /// The bytes that identify this append, and which a retry must repeat. They omit the expected version and the
+    /// tokens of leases, since the caller may have read new values before it retries.
+    fn identifying_bytes(&self) -> Vec<u8> {
         let mut payload = Vec::new();
         for event in &self.events {
             let tags = event.tags.iter().map(|tag| tag.as_str().as_bytes());
@@ -141,10 +167,13 @@ impl DirectAppend {
                 payload.extend(part);
             }
         }
-        payload.extend(self.at.iter().flat_map(|at| at.as_millis().to_le_bytes()));
+        if let Some(at) = self.at {
+            payload.extend(at.as_millis().to_le_bytes());
+        }
         payload
     }
 
+    /// Commits the events if the stream accepts them and `conditions` hold. Returns the offset of the effect.
     async fn commit(
         &self,
         commands: &Commands,
@@ -153,19 +182,23 @@ impl DirectAppend {
         mut conditions: Vec<Condition>,
     ) -> Result<Offset, Fault> {
         let node = &commands.node;
-        let first = &self.events[0];
-        let stream = &first.stream;
+        let stream = &self.events[0].stream;
         node.wait_for(Feature::Jobs, call.until).await;
         node.check_jobs()?;
         for event in &self.events {
             commands.gate.admit_published(event).await?;
         }
-        let expected = match (self.place, self.expected) {
-            _ if self.cannot_count() => return Err(self.refusal(commands, stream).await),
+
+        if self.contradicts_expected_version() {
+            return Err(self.explain_refusal(commands, stream).await);
+        }
+        let required_version = match (self.first_place, self.expected) {
             (Some(StreamPlace::First), _) => Some(0),
             (Some(StreamPlace::Later), None) => {
+                // A stream that has begun exists for good, so this check needs no condition in the effect.
                 let read = node.deadlines.by(call.until, has_begun(&*node.journal, stream));
-                if !read.await.map_err(|_| too_late())?? {
+                let stream_exists = read.await.map_err(|_| too_late())??;
+                if !stream_exists {
                     return Err(Fault::stream_absent(stream));
                 }
                 None
@@ -173,15 +206,20 @@ impl DirectAppend {
             (_, expected) => expected,
         };
         conditions.push(not_ended(stream));
-        conditions.extend(expected.map(|version| match (version, stream.clone()) {
-            (0, stream) => Condition::StreamAbsent { stream },
-            (version, stream) => Condition::StreamAt { stream, version },
-        }));
+        match required_version {
+            Some(0) => conditions.push(Condition::StreamAbsent { stream: stream.clone() }),
+            Some(version) => {
+                conditions.push(Condition::StreamAt { stream: stream.clone(), version });
+            }
+            None => {}
+        }
+
         let writes = Writes { events: self.events.clone(), records: Vec::new(), conditions };
         match commands.append_to_stream(call, writes, context).await {
             Err(fault) if fault.code() == FaultCode::Contention => {
-                Err(self.refusal(commands, stream).await.with_outcome(fault.outcome()))
+                Err(self.explain_refusal(commands, stream).await.with_outcome(fault.outcome()))
             }
+            // A leader with an older build rejects the forwarded effect as invalid.
             Err(fault) if fault.code() == FaultCode::InvalidMessage && !node.runs_here() => {
                 let message =
                     format!("the leader refuses `append`; upgrade it: {}", fault.message());
@@ -191,21 +229,27 @@ impl DirectAppend {
         }
     }
 
-    /// Says why the stream does not take the events.
-    async fn refusal(&self, commands: &Commands, stream: &StreamName) -> Fault {
+    /// Finds out why the stream does not accept the events, and returns the fault for the caller. A conflict does not
+    /// say which condition has failed, so this reads the leases and the stream again.
+    async fn explain_refusal(&self, commands: &Commands, stream: &StreamName) -> Fault {
         let node = &commands.node;
-        let version = async {
+        let current_version = async {
             node.confirmed_head(node.limits.deadline).await?;
-            self.held_leases(node).await?;
+            self.lease_conditions(node).await?;
             commands.streams.check_not_ended(stream).await?;
-            Ok(last_event(&*node.journal, stream).await?.map_or(0, |event| event.meta.version))
+            let last = last_event(&*node.journal, stream).await?;
+            Ok(last.map_or(0, |event| event.meta.version))
         };
-        match (version.await, self.expected) {
+
+        match (current_version.await, self.expected) {
             (Err(fault), _) => fault,
+            // The stream is absent as expected, so the first event must need an existing stream.
             (Ok(0), Some(0)) => Fault::stream_absent(stream),
+            // Without an expected version, only an event that creates the aggregate can conflict.
             (Ok(_), None) => Fault::stream_exists(stream, &self.events[0].name),
+            // The version is as expected, but the first event would create the aggregate a second time.
             (Ok(version), Some(expected))
-                if version == expected && self.place == Some(StreamPlace::First) =>
+                if version == expected && self.first_place == Some(StreamPlace::First) =>
             {
                 Fault::stream_exists(stream, &self.events[0].name)
             }
@@ -220,21 +264,27 @@ impl DirectAppend {
     }
 }
 
-/// Marks an event whose original time is `at`. A future time would hide the rest of its stream from `At::Time`.
+/// Tags `event` as imported. `at` is the time at which the event originally happened.
+///
+/// # Errors
+/// When `at` is in the future. A read with `At::Time` would stop at such an event, and miss the rest of its stream.
 pub(crate) fn mark_imported(
     node: &NodeContext,
     event: &mut NewEvent,
     at: Timestamp,
 ) -> Result<(), Fault> {
-    if at > Timestamp::from_millis(node.host.wall_ms()) + CLOCK_TOLERANCE {
+    let now = Timestamp::from_millis(node.host.wall_ms());
+    if at > now + CLOCK_TOLERANCE {
         return Err(Fault::invalid(format!("the original time {at} is in the future")));
     }
     event.tags.push(Tag::from_stored(IMPORTED_TAG));
     Ok(())
 }
 
-/// A release may encode the same events in other bytes. The usual advice to take a new key would record them twice.
-fn advise(fault: Fault) -> Fault {
+/// Replaces the message of a `PayloadMismatch`, which usually advises the caller to use a new key.
+///
+/// Another release may encode the same events in different bytes. A new key would then record those events twice.
+fn reword_mismatch(fault: Fault) -> Fault {
     if fault.code() != FaultCode::PayloadMismatch {
         return fault;
     }

@@ -1,12 +1,37 @@
-//! The requests between nodes: commands for the leader, and the requests of balanced nodes.
+//! The protocol between the nodes of a cluster, and the code that sends its requests.
 //!
-//! A node that does not lead rejects a forwarded request and names the leader; the sender then tries
-//! again, with the same id and within the same deadline. Only a balanced node passes a forwarded
-//! command on, to the node at which its stream has a queue.
+//! The usual case is a command that is called on a follower: the follower forwards the command to the leader, and waits
+//! for the answer. A receiver that does not lead rejects the request and names the leader. The sender then tries again,
+//! with the same message id and within the same deadline. Only a balanced node (see [`balance`](super::balance)) passes
+//! a forwarded command on, namely to the node that holds the queue of the command's stream.
+//!
+//! The receiver's side is in `node/peer_requests.rs`.
+//!
+//! Sending:
+//!
+//! 1. [`forwarder`] sends an admitted command to another node.
+//! 2. [`leader_call`] finds the leader, and retries one request across failovers.
+//! 3. [`request_batcher`] joins simultaneous requests to one node into a batch.
+//! 4. [`orderer`] sends the effect of a handler that ran on a balanced follower to the leader.
+//! 5. [`open_session`](mod@open_session) opens this node's session in the journal, through the leader.
+//!
+//! Messages:
+//!
+//! 6. [`request`] and [`response`] encode and decode them; [`order`] does so for the effects of balanced followers.
+//! 7. [`wire`] declares their protobuf layout.
+//! 8. [`remote_handler`] is the trait through which the receiver runs a forwarded command.
+//!
+//! Requests that any member answers, whether it leads or not:
+//!
+//! 9. [`release`] asks what the member's release contains.
+//! 10. [`wall_clock`] asks for the member's time.
+//! 11. [`question`] carries questions that other parts of Catga define.
 
+mod forwarder;
 mod leader_call;
 mod open_session;
 mod order;
+mod orderer;
 pub(crate) mod question;
 pub(crate) mod release;
 mod remote_handler;
@@ -16,10 +41,8 @@ pub(crate) mod response;
 pub(crate) mod wall_clock;
 mod wire;
 
-mod forwarder;
 #[cfg(test)]
 mod fuzz;
-mod ordering;
 #[cfg(test)]
 mod tests;
 
@@ -28,13 +51,13 @@ pub(crate) use leader_call::{
     ForwardContext, LeaderCall, NextStep, Resolution, Target, is_retried_at_leader,
 };
 pub(crate) use open_session::{catch_up, open_session};
-pub(crate) use order::Order;
-pub(crate) use ordering::Orderer;
+pub(crate) use order::{Order, OrderVerdict};
+pub(crate) use orderer::Orderer;
 pub(crate) use release::{ReleaseAnswer, TableProgress, TableReport, release_of, subscribers_of};
 pub(crate) use remote_handler::{RemoteHandler, RemoteHandlers};
-pub(crate) use request::{
-    ForwardedCommand, SentVersion, announce_request, command_request, effect_request, head_request,
-};
+pub(crate) use request::command::{ForwardedCommand, SentVersion};
+pub(crate) use request::effect::effect_request;
+pub(crate) use request::{announce_request, head_request};
 pub(crate) use request_batcher::RequestBatcher;
 pub(crate) use response::{EncodedAnswer, ForwardResponse, journal_fault_response};
 pub(crate) use wall_clock::{clocks_of_leader, wall_clock_of};

@@ -1,26 +1,35 @@
-//! Remembers which commands have had an effect in this journal, by an empty record for each. Before a program calls
-//! such a command in another application, it checks that this application has the data.
+//! Remembers which commands have had an effect in this journal, by one empty record for each command name.
+//!
+//! The records protect data when a handler moves. Suppose that `Charge` has run here, and a new release imports it from
+//! another application. Before the first call, the runtime finds the record of `Charge`, and checks that the other
+//! application has the data that the command has left here.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use catga_core::StreamName;
 use catga_engine::{Effect, RecordWrite};
+use futures_util::FutureExt;
 
 use crate::base::context::{Feature, NodeContext};
 
+/// The key of the record which says that `command` has had an effect in this journal.
 pub(crate) fn key(command: &str) -> StreamName {
     StreamName::from_stored(["catga.agenda/handled/", command].concat())
 }
 
-/// True once this process has seen the record of one command.
+/// Adds the record of one command to the effects of that command, until the journal has the record.
 #[derive(Default)]
-pub(crate) struct HandledMark(AtomicBool);
+pub(crate) struct HandledMark {
+    /// True once this process has stopped looking for the record, normally because it has found it.
+    is_settled: AtomicBool,
+}
 
 impl HandledMark {
+    /// Adds the record of `command` to `effect`, unless the journal already has that record.
     #[inline]
     pub(crate) fn add_to(&self, node: &NodeContext, command: &str, effect: &mut Effect) {
-        if !self.0.load(Ordering::Relaxed) {
+        if !self.is_settled.load(Ordering::Relaxed) {
             self.add_unless_recorded(node, command, effect);
         }
     }
@@ -28,13 +37,16 @@ impl HandledMark {
     #[cold]
     fn add_unless_recorded(&self, node: &NodeContext, command: &str, effect: &mut Effect) {
         let key = key(command);
-        // A replica reads a record at once.
-        match futures_util::FutureExt::now_or_never(node.journal.record(&key)) {
+        // A journal with a local replica reads a record without waiting, so one poll is enough.
+        match node.journal.record(&key).now_or_never() {
+            // The mark is not settled yet, since this effect may fail to commit.
             Some(Ok(None)) if node.has(Feature::Jobs) => {
                 effect.records.push(RecordWrite { key, value: Some(Bytes::new()) });
             }
+            // The record is written only once the cluster supports jobs, so a later command tries again.
             Some(Ok(None)) => {}
-            _ => self.0.store(true, Ordering::Relaxed),
+            // The record exists, or the journal cannot read it at once.
+            _ => self.is_settled.store(true, Ordering::Relaxed),
         }
     }
 }

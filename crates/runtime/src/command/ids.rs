@@ -1,4 +1,19 @@
-//! Gives each command of this node its id, and keeps the session open in which the journal remembers these ids.
+//! Gives each command of this node its message id, and keeps the node's session in the journal open.
+//!
+//! A message id consists of a session and a sequence number. The node opens a session when it starts, and the journal
+//! remembers the recorded ids of each open session. That is how a retry with the same id gets the recorded answer
+//! instead of running again.
+//!
+//! | state of the node | event | next state |
+//! |---|---|---|
+//! | starting | the journal opens a session | open |
+//! | starting | the journal is full | without a session, serving only reads |
+//! | without a session | the journal has room, and opens a session | open |
+//! | open | the journal no longer knows a current id | closed |
+//! | closed | the journal opens a new session | open |
+//! | closed | another process has the name of this node | superseded, which is final |
+//!
+//! [`session`] generates the sequence numbers, and tracks which ids may still be retried.
 
 pub(crate) mod session;
 
@@ -16,35 +31,38 @@ use crate::command::forward::{Forwarder, catch_up, open_session};
 
 const LOG_TARGET: &str = "catga_runtime::command::ids";
 
+/// The pause after a failed attempt to open a session.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// How often a balanced node checks whether its session is open. It may run only forwarded commands, which would not
-/// reveal that.
+/// How often a node of a balanced cluster checks that its session is still open. Such a node may run nothing but
+/// forwarded commands. They have the ids of other sessions, so none of them would reveal that the session is closed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The ids of one node.
+/// Issues the message ids of one node, and owns its session.
 #[derive(Debug)]
 pub(crate) struct MessageIds {
     node: Arc<NodeContext>,
     forwarder: Arc<Forwarder>,
     session: Session,
-    /// Set once another process has taken the name of this node.
+    /// Set once another process has taken the name of this node. New commands then fail with this fault.
     pub(crate) superseded: SetOnce<Fault>,
 }
 
-/// Tells the session on drop whether the id can still be retried.
+/// Holds the id of a command in flight. When dropped, the guard tells the session that the command is done, or that
+/// the id must be kept for a retry because the outcome is unknown.
 #[derive(Debug)]
 pub(super) struct SessionGuard<'c> {
     ids: &'c MessageIds,
     pub(super) id: MessageId,
-    /// False for the id of a peer's session.
+    /// False if a peer has sent the command. That peer tracks the id in its own session.
     is_local: bool,
     /// True while the outcome of a proposed effect is unknown.
     pub(super) in_doubt: bool,
 }
 
 impl MessageIds {
-    /// Opens this node's session in the journal.
+    /// Opens this node's session in the journal. If the journal is full, the node starts without a session, and
+    /// [`keep_session_open`](Self::keep_session_open) opens one later.
     pub(super) async fn open(
         node: Arc<NodeContext>,
         forwarder: Arc<Forwarder>,
@@ -52,15 +70,10 @@ impl MessageIds {
         let host = &*node.host;
         let journal = &*node.journal;
         let wait = node.limits.start_wait;
-        let session = match open_session(
-            host,
-            journal,
-            &node.name,
-            forwarder.forward_context(),
-            wait,
-        )
-        .await
-        {
+
+        let opened =
+            open_session(host, journal, &node.name, forwarder.forward_context(), wait).await;
+        let session = match opened {
             Ok(session) => Session::new(session),
             Err(fault) if fault.code() == FaultCode::StorageFull => {
                 catch_up(host, journal, wait).await?;
@@ -72,84 +85,89 @@ impl MessageIds {
         Ok(Self { node, forwarder, session, superseded: SetOnce::new() })
     }
 
-    /// Takes a new id, or again the id that a caller of this node retries.
+    /// Takes the id for a command that is called on this node: the `retried` id if there is one, or else a new id.
     pub(super) fn take(&self, retried: Option<MessageId>) -> SessionGuard<'_> {
         let id = retried.unwrap_or_else(|| self.session.next_id());
         SessionGuard { ids: self, id, is_local: true, in_doubt: false }
     }
 
-    /// A new id that no effect of this journal gets.
+    /// A new id for a command that this journal will not record, such as a call to another application.
     pub(crate) fn unrecorded(&self) -> MessageId {
         self.take(None).id
     }
 
-    /// An id of the session of a peer.
+    /// Wraps an id that a peer has issued. Dropping the guard does not change the session of this node.
     pub(super) fn of_peer(&self, id: MessageId) -> SessionGuard<'_> {
         SessionGuard { ids: self, id, is_local: false, in_doubt: false }
     }
 
-    /// Requests a new session, since the journal does not know `id`.
+    /// Notes that the journal does not know `id`. Requests a new session if that shows the current one to be closed.
     pub(super) fn note_unknown(&self, id: MessageId) {
         self.session.id_unknown(id);
     }
 
+    /// Checks that this node has a session in which it can record commands.
+    ///
     /// # Errors
-    /// While the node has no session, since the journal was full when it started, or another process
-    /// has taken its name.
+    /// When another process has taken the name of this node, or the journal has been full since the node started.
     pub(super) fn check_session(&self) -> Result<(), Fault> {
         if let Some(fault) = self.superseded.get() {
             return Err(fault.clone());
         }
-        if self.session.is_open() {
+        if self.session.was_opened() {
             return Ok(());
         }
+
         let message = "the journal has been full since this node started; free disk space, and the node \
                        accepts commands again";
         Err(Fault::new(FaultCode::StorageFull, message))
     }
 
+    /// False while the journal has been too full to open a session since this node started.
     pub(crate) fn has_session(&self) -> bool {
-        self.session.is_open()
+        self.session.was_opened()
     }
 
-    /// Requests a new session if `fault`, the result of command `id`, shows that the journal closed it.
+    /// Inspects the `fault` of the command `id`, and requests a new session if the journal has closed the current one.
     pub(crate) fn check_expired(&self, id: MessageId, fault: &Fault) {
         if fault.code() == FaultCode::Expired {
             self.session.id_unknown(id);
         }
     }
 
+    /// Waits until this node needs a new session.
     async fn session_closed(&self) {
-        if self.forwarder.balancer.balance.is_none() {
+        let is_balanced = self.forwarder.balancer.balance.is_some();
+        if !is_balanced {
             return self.session.closed().await;
         }
+
         while timeout(&*self.node.host, CHECK_INTERVAL, self.session.closed()).await.is_err() {
-            let unused = MessageId::new(self.session.id(), u64::MAX);
-            if self.node.journal.lookup(unused, None, 0) == Lookup::Expired {
-                self.session.id_unknown(unused);
+            // The highest sequence is never used, so the journal calls it expired only if the session is closed.
+            let probe = MessageId::new(self.session.id(), u64::MAX);
+            if self.node.journal.lookup(probe, None, 0) == Lookup::Expired {
+                self.session.id_unknown(probe);
             }
         }
     }
 
-    /// Opens a new session whenever the journal has closed the current one or was full at the start of
-    /// the node. Runs until dropped, or until another process has taken the name of the node.
+    /// Opens a new session whenever the journal has closed the current one, or was full when the node started. Runs
+    /// until it is dropped, or until another process has taken the name of this node.
     ///
-    /// A node has one session: opening another closes it. A process that died during its start may have requested a
-    /// session. If a slow leader commits that request late, it closes the session of the running process.
+    /// The journal keeps one session for each node name, so opening a session closes the previous one. This can hit a
+    /// healthy node: an earlier process requests a session and dies during its start, and a slow leader commits that
+    /// request only after the running process has opened its own session.
     pub(crate) async fn keep_session_open(self: Arc<Self>) {
         loop {
             self.session_closed().await;
-            if self.session.is_open() {
+
+            if self.session.was_opened() {
                 if let Some(peers) = &self.node.peers
                     && peers.has_namesake().await
                 {
-                    let message = format!(
-                        "another process has started as {} while this one did not answer: stop one of them, or \
-                         set NODE_ID to another name",
-                        self.node.name
-                    );
-                    tracing::error!(target: LOG_TARGET, node = %self.node.name, "{message}");
-                    let _ = self.superseded.set(Fault::new(FaultCode::LogUnavailable, message));
+                    // A new session would close the session of the other process, so this process gives up. If it
+                    // leads, it transfers its leadership.
+                    self.mark_superseded();
                     return peers.hand_over().await;
                 }
                 tracing::warn!(target: LOG_TARGET,
@@ -158,33 +176,39 @@ impl MessageIds {
                      process of it was committed late; opening another"
                 );
             }
+
             let host = &*self.node.host;
             let journal = &*self.node.journal;
+            let name = &self.node.name;
             let wait = self.node.limits.start_wait;
-            match open_session(
-                host,
-                journal,
-                &self.node.name,
-                self.forwarder.forward_context(),
-                wait,
-            )
-            .await
-            {
+            match open_session(host, journal, name, self.forwarder.forward_context(), wait).await {
                 Ok(session) => self.session.replace(session),
                 Err(fault) => {
-                    // A full disk is logged where it is noticed.
+                    // The code that notices a full disk has already logged it.
                     if fault.code() != FaultCode::StorageFull {
                         tracing::warn!(target: LOG_TARGET, node = %self.node.name, %fault, "cannot open a session; trying again");
                     }
+                    // The session stays closed, so the next round tries again.
                     host.sleep(RETRY_AFTER).await;
                 }
             }
         }
     }
+
+    /// Logs that another process has taken the name of this node, and makes all new commands fail.
+    fn mark_superseded(&self) {
+        let message = format!(
+            "another process has started as {} while this one did not answer: stop one of them, or \
+             set NODE_ID to another name",
+            self.node.name
+        );
+        tracing::error!(target: LOG_TARGET, node = %self.node.name, "{message}");
+        let _ = self.superseded.set(Fault::new(FaultCode::LogUnavailable, message));
+    }
 }
 
 impl SessionGuard<'_> {
-    /// The acknowledgements that an effect with this id carries.
+    /// The acknowledgements that an effect with this id carries: the ids that the engine may forget.
     pub(super) fn acks(&self) -> SessionAcks {
         let MessageIds { node, session, .. } = self.ids;
         session.acks(self.id, || (node.host.now(), node.journal.low_water(self.id.session)))

@@ -1,8 +1,12 @@
-//! Owns the names of the unique and blind indexes. Declarations and uses go in; records, a finding and a fault come out.
+//! Detects when a release renames one of the program's unique or blind indexes, or changes the form of its values.
 //!
-//! Under another name an index is empty, so a rename would free all values or hide all people. The journal therefore
-//! has a record for each index that was used, and the node compares these with the declarations of the program.
-//! Values with another number of parts would do the same, so the record has that number.
+//! A unique index reserves values, such as e-mail addresses. A blind index finds people by a hash of a personal value.
+//! Under a new name an index is empty, so a rename would free all reserved values or hide all people. The journal
+//! therefore has a record for each index that was used, and the node compares these records with the indexes that the
+//! program declares.
+//!
+//! Changing the number of *parts* of the values does the same harm: `(tenant, email)` matches no value that was indexed
+//! as `email` alone. So the record also stores that number.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,19 +22,23 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::command::indexes";
 
-/// A record has the key `catga.index/KIND/NAME`, and two bytes: the number of parts of the values, and a zero. Some
-/// earlier builds write a 1 there, and then refuse values of another form. Others write an empty value.
+/// The record of an index has the key `catga.index/KIND/NAME`.
+///
+/// Its value has two bytes: the number of parts of the indexed values, and a zero. Some earlier builds write a 1 as the
+/// second byte, and then refuse values with another number of parts. Other earlier builds write an empty value.
 const PREFIX: &str = "catga.index/";
 
-/// Written with each such record, so that two releases cannot record a name and its successor at once.
+/// The key of a record that is written together with each record of an index, on the condition that it is unchanged.
+/// So two releases that run side by side cannot record the old and the new name of an index at the same moment.
 const LAST_CHANGE: &str = "catga.index/changed";
 
-/// The kind of a unique index. That of a blind one is the number of its digits.
+/// The `KIND` of a unique index. The `KIND` of a blind index is the number of digits of its hashes.
 const UNIQUE: &str = "unique";
 
-const PAGE: usize = 256;
+/// How many records of indexes are read at once.
+const PAGE_RECORDS: usize = 256;
 
-/// An index, as its record names it.
+/// The identity of an index: the `KIND` and the `NAME` in the key of its record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Index {
     kind: String,
@@ -42,10 +50,12 @@ impl Index {
         self.kind == UNIQUE
     }
 
+    /// The key of the record of this index.
     fn key(&self) -> StreamName {
         StreamName::from_stored(format!("{PREFIX}{}/{}", self.kind, self.name))
     }
 
+    /// The index whose record has `key`, or `None` for any other key, such as [`LAST_CHANGE`].
     fn of_key(key: &StreamName) -> Option<Self> {
         let (kind, name) = key.as_str().strip_prefix(PREFIX)?.split_once('/')?;
         Some(Self { kind: kind.to_owned(), name: name.to_owned() })
@@ -59,105 +69,130 @@ impl From<IndexName> for Index {
     }
 }
 
-/// Writes the expression that a program would declare.
+/// Writes the Rust expression with which a program would declare the index.
 impl fmt::Display for Index {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, name } = self;
-        match self.is_unique() {
-            true => write!(f, "Unique::new({name:?})"),
-            false => write!(f, "BlindIndex::new({name:?}).digits({kind})"),
+        if self.is_unique() {
+            write!(f, "Unique::new({name:?})")
+        } else {
+            write!(f, "BlindIndex::new({name:?}).digits({kind})")
         }
     }
 }
 
-/// The indexes that the program declares, and those that the journal has.
+/// The indexes that the program declares, and the indexes that the journal has records of.
 #[derive(Debug)]
 pub(crate) struct Indexes {
     node: Arc<NodeContext>,
     declared: VecSet<Index>,
-    /// Those whose values may have any number of parts.
+    /// The indexes that are declared with `.mixed_index(…)`, whose values may have any number of parts.
     mixed: VecSet<Index>,
-    /// As read at the start, and at each use of an index that was not among them.
+    /// The value of the record of each index. The records are read when the node starts, and again at each use of an
+    /// index whose record was missing or empty.
     recorded: Mutex<VecMap<Index, Bytes>>,
-    /// Those that the program has tried to use without a declaration. The text of a fault may be withheld from the log.
+    /// The indexes that the program has tried to use without declaring them. They become findings, since the text of
+    /// the fault may be withheld from the log.
     used_undeclared: Mutex<VecSet<Index>>,
-    /// Those that have a record and have passed the check, which then cannot fail again.
+    /// The indexes that have a record and have passed [`admit`](Self::admit). They cannot fail that check later, so
+    /// further uses skip it.
     admitted: Mutex<Vec<IndexName>>,
 }
 
 impl Indexes {
+    /// Reads the records of all indexes, and logs an error for each recorded index that is not `declared`.
     pub(super) async fn open(
         node: Arc<NodeContext>,
         declared: &[IndexName],
     ) -> Result<Self, Fault> {
-        let mixed = declared.iter().filter(|it| it.parts().is_none());
-        let mixed = mixed.copied().map(Index::from).collect();
-        let declared = declared.iter().copied().map(Index::from).collect();
-        let (recorded, used_undeclared, admitted) = Default::default();
-        let indexes = Self { node, declared, mixed, recorded, used_undeclared, admitted };
+        let mixed = declared.iter().filter(|name| name.parts().is_none());
+        let indexes = Self {
+            node,
+            mixed: mixed.copied().map(Index::from).collect(),
+            declared: declared.iter().copied().map(Index::from).collect(),
+            recorded: Mutex::default(),
+            used_undeclared: Mutex::default(),
+            admitted: Mutex::default(),
+        };
+
         indexes.read_records().await?;
-        indexes
-            .findings()
-            .iter()
-            .for_each(|finding| tracing::error!(target: LOG_TARGET, "{finding}"));
+        for finding in indexes.findings() {
+            tracing::error!(target: LOG_TARGET, "{finding}");
+        }
         Ok(indexes)
     }
 
-    /// Checks that `name` may be used. If it has no record, returns the condition under which an effect may write one.
+    /// Checks that the program may use the index `name`.
+    ///
+    /// Returns a condition if the record of the index is missing or empty. An effect that uses the index then carries
+    /// that condition, and [writes the record](Self::records_for).
     ///
     /// # Errors
-    /// When `name` is undeclared or may be renamed, or the records cannot be read.
+    /// When the index is undeclared or may be a renamed one, or the records cannot be read.
     pub(super) async fn admit(&self, name: IndexName) -> Result<Option<Condition>, Fault> {
         if self.admitted.lock().contains(&name) {
             return Ok(None);
         }
+
         let index = Index::from(name);
-        let key = StreamName::from_stored(LAST_CHANGE);
-        let mut offset = None;
-        // A recorded number of parts never changes, so a value of a second form only renews the finding.
-        let is_form_unknown = self.recorded.lock().get(&index).is_none_or(Bytes::is_empty);
-        if is_form_unknown {
-            // Read first, so that the condition fails if the list misses a record.
-            offset = self.node.journal.record(&key).await?.map(|record| record.offset);
+        let last_change = StreamName::from_stored(LAST_CHANGE);
+        let mut last_change_offset = None;
+        // A recorded number of parts never changes, so the journal is read only while that number is unknown. A value
+        // with another number of parts gets here at each use, but only renews the warning below.
+        let are_parts_unknown = self.recorded.lock().get(&index).is_none_or(Bytes::is_empty);
+        if are_parts_unknown {
+            // `LAST_CHANGE` is read before the list of indexes. If the list misses an index that is recorded meanwhile,
+            // the condition on this offset fails.
+            last_change_offset =
+                self.node.journal.record(&last_change).await?.map(|record| record.offset);
             self.read_records().await?;
         }
+
         if !self.declared.contains(&index) {
             self.used_undeclared.lock().insert(index.clone());
         }
-        // Programs of older builds declare none, and must keep working.
+        // A program that was written for an older build declares no indexes, and must keep working.
         if !self.declared.is_empty() {
-            self.check(&index)?;
+            self.check_declarations(&index)?;
         }
-        let form = self.recorded.lock().get(&index).cloned().unwrap_or_default();
-        let [parts, ..] = form[..] else {
-            return Ok(Some(Condition::RecordAt { key, offset }));
+
+        let record_value = self.recorded.lock().get(&index).cloned().unwrap_or_default();
+        let Some(&recorded_parts) = record_value.first() else {
+            return Ok(Some(Condition::RecordAt { key: last_change, offset: last_change_offset }));
         };
-        if name.parts() == Some(parts) || self.mixed.contains(&index) {
+        if name.parts() == Some(recorded_parts) || self.mixed.contains(&index) {
             self.admitted.lock().push(name);
-            return Ok(None);
+        } else {
+            self.warn_of_mixed_values(&index, recorded_parts);
         }
+        Ok(None)
+    }
+
+    /// Warns that a value does not have the number of `parts` that is recorded for `index`.
+    fn warn_of_mixed_values(&self, index: &Index, parts: u8) {
         let message = format!(
             "the number of parts of the values of `{index}` is {parts}, and a value with another number matches none \
              of them. Restore their form, or use a new index. If both forms are meant, add `.mixed_index({index})` \
              to the builder"
         );
-        self.node
-            .findings
-            .warn(FindingCode::IndexMixed.finding(&message).with("index", &index.name));
-        Ok(None)
+        let finding = FindingCode::IndexMixed.finding(&message).with("index", &index.name);
+        self.node.findings.warn(finding);
     }
 
-    /// The records for the effect that first uses `indexes`.
+    /// The records that an effect writes when it is the first to use `indexes`.
     #[cold]
     pub(crate) fn records_for(indexes: &[IndexName]) -> Vec<RecordWrite> {
-        let records = indexes.iter().map(|name| {
-            let index = Index::from(*name);
-            (index.key(), Bytes::from(vec![name.parts().unwrap_or_default(), 0]))
+        let index_records = indexes.iter().map(|name| {
+            let key = Index::from(*name).key();
+            let parts = name.parts().unwrap_or_default();
+            RecordWrite { key, value: Some(Bytes::from(vec![parts, 0])) }
         });
-        let records = records.chain([(StreamName::from_stored(LAST_CHANGE), Bytes::new())]);
-        records.map(|(key, value)| RecordWrite { key, value: Some(value) }).collect()
+        let last_change =
+            RecordWrite { key: StreamName::from_stored(LAST_CHANGE), value: Some(Bytes::new()) };
+        index_records.chain([last_change]).collect()
     }
 
+    /// One finding for each index that has been used, and that this node does not declare.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let finding = |index: &Index| {
             let message = format!(
@@ -170,21 +205,26 @@ impl Indexes {
                 .with("index", &index.name)
                 .with("kind", &index.kind)
         };
-        let mut known = self.used_undeclared.lock().clone();
-        known.extend(self.recorded.lock().keys().cloned());
-        known.difference(&self.declared).map(finding).collect()
+
+        let mut used = self.used_undeclared.lock().clone();
+        used.extend(self.recorded.lock().keys().cloned());
+        used.difference(&self.declared).map(finding).collect()
     }
 
-    /// Refuses an index that is not declared, and a new one while a recorded one of its sort is not declared.
-    fn check(&self, index: &Index) -> Result<(), Fault> {
+    /// Refuses an index that is not declared, or that looks like the result of a rename.
+    ///
+    /// An index looks renamed if it has no record yet, while the journal has the record of an undeclared index of the
+    /// same sort: both are unique, or both are blind.
+    fn check_declarations(&self, index: &Index) -> Result<(), Fault> {
         if !self.declared.contains(index) {
             return Err(Fault::internal(format!(
                 "the index `{index}` is not declared. Use a declared one, or add `.index({index})` to the builder"
             )));
         }
+
         let recorded = self.recorded.lock();
-        let mut undeclared = recorded.keys().filter(|it| !self.declared.contains(it));
-        match undeclared.find(|it| it.is_unique() == index.is_unique()) {
+        let mut undeclared = recorded.keys().filter(|other| !self.declared.contains(other));
+        match undeclared.find(|other| other.is_unique() == index.is_unique()) {
             Some(former) if !recorded.contains_key(index) => Err(Fault::internal(format!(
                 "the index `{index}` is new, and the journal's `{former}` is not declared. If they are one index, \
                  restore the former. Otherwise add `.index({former})` to the builder"
@@ -193,18 +233,23 @@ impl Indexes {
         }
     }
 
+    /// Reads the records of all indexes from the journal into `recorded`.
     async fn read_records(&self) -> Result<(), Fault> {
         let journal = &self.node.journal;
-        // A journal without journal time reads no ranges of records.
-        let mut next = journal.time_ms().map(|_| PREFIX.to_owned());
-        while let Some(from) = next {
-            let page = journal.records(PREFIX, &from, PAGE).await?;
-            let found = page
-                .records
-                .iter()
-                .filter_map(|(key, it)| Some((Index::of_key(key)?, it.value.clone())));
+        // A journal that has no journal time cannot read ranges of records either.
+        if journal.time_ms().is_none() {
+            return Ok(());
+        }
+
+        let mut next_page = Some(PREFIX.to_owned());
+        while let Some(from) = next_page {
+            let page = journal.records(PREFIX, &from, PAGE_RECORDS).await?;
+            let found = page.records.iter().filter_map(|(key, record)| {
+                let index = Index::of_key(key)?;
+                Some((index, record.value.clone()))
+            });
             self.recorded.lock().extend(found);
-            next = page.next;
+            next_page = page.next;
         }
         Ok(())
     }

@@ -1,5 +1,10 @@
-//! The incarnation in which each event was recorded. The keys and the ids of deliveries derive from it, so a restore
-//! changes none of them, and a new event never gets those of a lost one.
+//! Lists the restores that have led to this journal, to find the incarnation in which each event was recorded.
+//!
+//! Each restore from a backup gives the journal a new *incarnation*. Suppose that a backup ends at offset 100. In the
+//! restored journal, the events up to offset 100 keep their former incarnation, and later events get the new one.
+//!
+//! The idempotency keys and the ids of a subscriber's deliveries derive from that incarnation. So a restore changes
+//! none of them, and a new event at offset 101 never gets those of the event that was lost at that offset.
 
 use std::path::Path;
 
@@ -12,7 +17,7 @@ use crate::command::admission::PayloadHashes;
 use crate::command::commit::Writes;
 use crate::command::stored::{read, unreadable};
 
-/// The key of the record, which only a restored journal has.
+/// The key of the record that stores the [`Lineage`]. Only a restored journal has this record.
 const KEY: &str = "catga.subscriber/restores";
 
 /// The key of the record that stores the incarnation in which an operator resumed the restored jobs.
@@ -26,31 +31,41 @@ pub(crate) struct Lineage {
 }
 
 impl Lineage {
+    /// Reads the lineage of `journal`. It is empty if the journal was never restored.
     pub(crate) async fn read(journal: &dyn Journal) -> Result<Self, Fault> {
         let key = StreamName::from_stored(KEY);
-        let value = journal.record(&key).await?.map(|it| it.value).unwrap_or_default();
+        let value = journal.record(&key).await?.map(|record| record.value).unwrap_or_default();
         Self::decode(value).map_err(|error| unreadable(&key, error))
     }
 
-    /// The position of the backup of each restore.
+    /// For each restore, the position at which its backup ended.
     pub(crate) fn restores(&self) -> Vec<Position> {
-        let of_backup = |it: &RestorePoint| Position {
-            incarnation: it.from,
+        let end_of_backup = |restore: &RestorePoint| Position {
+            incarnation: restore.from,
             partition: 0,
-            offset: Offset(it.upto),
+            offset: Offset(restore.upto),
         };
-        self.restores.iter().map(of_backup).collect()
+        self.restores.iter().map(end_of_backup).collect()
     }
 
-    /// The incarnation in which the effect at `position` was recorded. A restore by an earlier build ends the search,
-    /// since that build has used other keys already.
+    /// The incarnation in which the effect at `position` was first recorded.
+    ///
+    /// The search goes back through each restore whose backup had the effect. It ends at a restore by an earlier build,
+    /// which is not in the list. That is intended: such a build has already delivered the events with other keys.
     pub(crate) fn incarnation_of(&self, position: Position) -> u64 {
-        self.restores.iter().rfold(position.incarnation, |incarnation, it| {
-            if it.to == incarnation && position.offset.0 <= it.upto { it.from } else { incarnation }
-        })
+        let mut incarnation = position.incarnation;
+        for restore in self.restores.iter().rev() {
+            if restore.to == incarnation && position.offset.0 <= restore.upto {
+                incarnation = restore.from;
+            }
+        }
+        incarnation
     }
 
-    /// Records the restore that has created the data directory `dir`, if there was one.
+    /// Adds the restore that has created the data directory `dir` to the lineage, if there was such a restore.
+    ///
+    /// A restore leaves a file with its [`RestorePoint`] in `dir`. This function records the point in the journal, and
+    /// then removes the file.
     pub(crate) async fn record_restore(
         &mut self,
         commands: &Commands,
@@ -61,6 +76,8 @@ impl Lineage {
             Fault::new(FaultCode::Unreadable, format!("{error}; restore the backup again"))
         })?;
         let Some(point) = point else { return Ok(()) };
+
+        // The list already has the point if an earlier start has recorded it, and has stopped before removing the file.
         if point.to == commands.node.journal.incarnation() && !self.restores.contains(&point) {
             self.restores.push(point);
             let mut writes = Writes::default();
@@ -69,11 +86,12 @@ impl Lineage {
             let mut call = commands.admission.admit("a restore", &[], hashes, &NO_CONTEXT).await?;
             commands.committer.append_writes(&mut call, writes, &NO_CONTEXT).await?;
         }
+
+        // A failure must not be ignored: this node gives no peer a snapshot while the file exists.
         let removed = async {
             RestorePoint::remove(&*files, dir)?;
             files.sync_dir(dir).await
         };
-        // No peer gets a snapshot while it exists.
         removed.await.map_err(|error| {
             let message = format!("cannot remove the restore point in {}: {error}", dir.display());
             Fault::new(FaultCode::Unreadable, message)
@@ -81,7 +99,7 @@ impl Lineage {
     }
 }
 
-/// True if an operator has resumed the restored jobs in this incarnation.
+/// True if an operator has resumed the restored jobs in the current incarnation, so since the last restore.
 pub(crate) async fn is_resumed(journal: &dyn Journal) -> Result<bool, Fault> {
     let resumed = read::<u64>(journal, &StreamName::from_stored(RESUMED)).await?;
     Ok(resumed.is_some_and(|(_, incarnation)| incarnation == journal.incarnation()))

@@ -1,6 +1,8 @@
-//! The pauses of operators, as this node has read them. Schedules, subscribers and sends ask before each attempt.
+//! Keeps this node's copy of the pauses that operators have set. Schedules, subscribers and sends consult the
+//! [`PauseGate`] before each attempt, and do not run while they are paused.
 //!
-//! One record has all pauses, since the declarations of the program bound them.
+//! The journal stores all pauses in one record. That record stays small, since a program declares only a limited number
+//! of schedules, subscribers and commands. [`Pauses`](crate::Pauses) writes the record, and this module only reads it.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,6 +18,7 @@ use prost::Message;
 use super::stored::read;
 use crate::base::context::NodeContext;
 
+/// The key of the record with all pauses.
 pub(crate) const KEY: &str = "catga.agenda/pauses";
 
 /// The kinds of work that an operator can pause.
@@ -31,7 +34,7 @@ pub enum Pausable {
 }
 
 impl Pausable {
-    /// The word in records, findings and routes: `schedule`, `subscriber` or `send`.
+    /// The name of this kind in records, findings and routes: `schedule`, `subscriber` or `send`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Schedule => "schedule",
@@ -40,106 +43,165 @@ impl Pausable {
         }
     }
 
-    /// The kind with this [word](Self::as_str).
+    /// The kind whose [name](Self::as_str) is `word`, if there is one.
     pub fn named(word: &str) -> Option<Self> {
-        [Self::Schedule, Self::Subscriber, Self::Sends].into_iter().find(|it| it.as_str() == word)
+        let kinds = [Self::Schedule, Self::Subscriber, Self::Sends];
+        kinds.into_iter().find(|kind| kind.as_str() == word)
     }
 }
 
+/// The stored record with the latest pause of each piece of work, including pauses that have ended.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PauseRecord {
     #[prost(message, repeated, tag = "1")]
     pub(crate) pauses: Vec<StoredPause>,
 }
 
-/// The last pause of one piece of work, with wall times.
+/// The latest pause of one schedule, one subscriber, or the sends of one command.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct StoredPause {
+    /// The kind of the work, as [`Pausable::as_str`] names it.
     #[prost(string, tag = "1")]
     pub(crate) kind: String,
+    /// The name of the schedule, the subscriber or the command.
     #[prost(string, tag = "2")]
     pub(crate) name: String,
+    /// The operator who has paused the work.
     #[prost(string, tag = "3")]
     pub(crate) by: String,
     #[prost(string, tag = "4")]
     pub(crate) reason: String,
+    /// The wall time at which the pause began.
     #[prost(uint64, tag = "5")]
     pub(crate) since_ms: u64,
+    /// The wall time at which the pause ended, or `None` while it lasts.
     #[prost(uint64, optional, tag = "6")]
     pub(crate) resumed_ms: Option<u64>,
 }
 
-impl PauseRecord {
-    pub(crate) fn last(&self, kind: Pausable, name: &str) -> Option<&StoredPause> {
-        self.pauses.iter().find(|it| it.kind == kind.as_str() && it.name == name)
-    }
-
-    pub(crate) fn since_ms(&self, kind: Pausable, name: &str) -> Option<u64> {
-        self.last(kind, name).filter(|it| it.resumed_ms.is_none()).map(|it| it.since_ms)
+impl StoredPause {
+    fn is_active(&self) -> bool {
+        self.resumed_ms.is_none()
     }
 }
 
+impl PauseRecord {
+    /// The latest pause of the given work, which may have ended.
+    pub(crate) fn last(&self, kind: Pausable, name: &str) -> Option<&StoredPause> {
+        self.pauses.iter().find(|pause| pause.kind == kind.as_str() && pause.name == name)
+    }
+
+    /// The wall time since which the given work is paused, or `None` if it is not paused.
+    pub(crate) fn since_ms(&self, kind: Pausable, name: &str) -> Option<u64> {
+        let pause = self.last(kind, name)?;
+        pause.is_active().then_some(pause.since_ms)
+    }
+
+    /// True if a schedule or the sends of a command are paused in the `earlier` record, and no longer in this one.
+    fn resumes_sends_or_schedule(&self, earlier: &Self) -> bool {
+        let mut paused_earlier = earlier.pauses.iter().filter(|pause| pause.is_active());
+        paused_earlier.any(|pause| match Pausable::named(&pause.kind) {
+            Some(Pausable::Subscriber) | None => false,
+            Some(kind) => self.since_ms(kind, &pause.name).is_none(),
+        })
+    }
+}
+
+/// This node's copy of the pauses.
 #[derive(Debug, Default)]
 pub(crate) struct PauseGate {
-    /// Spares each attempt the lock while nothing is paused.
+    /// True if any work is paused. While it is false, an attempt need not lock `record`.
     has_any: AtomicBool,
+    /// The latest record that this node has read, and its offset. The offset is `None` until a record is found.
     pub(crate) record: Mutex<(Option<Offset>, PauseRecord)>,
+    /// The watches of the tasks that are woken when the pauses change.
     watches: Mutex<Vec<Weak<RecordWatch>>>,
 }
 
 impl PauseGate {
+    /// True if any work is paused. This check takes no lock.
     pub(crate) fn has_any(&self) -> bool {
         self.has_any.load(Ordering::Acquire)
     }
 
     pub(crate) fn is_paused(&self, kind: Pausable, name: &str) -> bool {
-        self.has_any() && self.record.lock().1.since_ms(kind, name).is_some()
+        if !self.has_any() {
+            return false;
+        }
+        let (_, record) = &*self.record.lock();
+        record.since_ms(kind, name).is_some()
     }
 
     /// Refuses a request that would run paused work.
     pub(crate) fn check_unpaused(&self, kind: Pausable, name: &str) -> Result<(), Fault> {
-        let message = format!("the {} `{name}` is paused: resume it first", kind.as_str());
-        let refusal = Fault::new(FaultCode::WrongState, message).of_call();
-        if self.is_paused(kind, name) { Err(refusal) } else { Ok(()) }
+        if self.is_paused(kind, name) {
+            let message = format!("the {} `{name}` is paused: resume it first", kind.as_str());
+            return Err(Fault::new(FaultCode::WrongState, message).of_call());
+        }
+        Ok(())
     }
 
-    /// The wall times of the last pause; empty if there was none.
+    /// The wall times from the start to the end of the latest pause. The range ends at `u64::MAX` while the pause
+    /// lasts, and is empty if the work was never paused.
     pub(crate) fn span_ms(&self, kind: Pausable, name: &str) -> Range<u64> {
-        let span = |it: &StoredPause| it.since_ms..it.resumed_ms.unwrap_or(u64::MAX);
-        self.record.lock().1.last(kind, name).map_or(0..0, span)
+        let (_, record) = &*self.record.lock();
+        match record.last(kind, name) {
+            Some(pause) => pause.since_ms..pause.resumed_ms.unwrap_or(u64::MAX),
+            None => 0..0,
+        }
     }
 
-    /// The time since the last pause has ended. `limits.retry_period` begins anew then.
+    /// The time since the latest pause ended: zero while it lasts, and `Duration::MAX` if the work was never paused.
+    /// Failing work needs this time, since its `limits.retry_period` begins anew at the end of a pause.
     pub(crate) fn unpaused_for(&self, kind: Pausable, name: &str, now_ms: u64) -> Duration {
-        let ended = self.record.lock().1.last(kind, name).map(|it| it.resumed_ms.unwrap_or(now_ms));
-        ended.map_or(Duration::MAX, |ms| Duration::from_millis(now_ms.saturating_sub(ms)))
+        let (_, record) = &*self.record.lock();
+        let Some(pause) = record.last(kind, name) else { return Duration::MAX };
+        let ended_ms = pause.resumed_ms.unwrap_or(now_ms);
+        Duration::from_millis(now_ms.saturating_sub(ended_ms))
     }
 
-    /// Wakes `watch` at each change. It counts as written only if sends or schedules are resumed, which costs a scan.
+    /// Wakes `watch` at each change of the pauses, until the watch is dropped.
+    ///
+    /// The watch reports a written key only if the change resumes sends or a schedule. Such a report makes the
+    /// scheduler scan all waiting sends again, which is too costly for every change.
     pub(crate) fn report_to(&self, watch: &Arc<RecordWatch>) {
         let mut watches = self.watches.lock();
-        watches.retain(|it| it.strong_count() > 0);
+        watches.retain(|registered| registered.strong_count() > 0);
         watches.push(Arc::downgrade(watch));
     }
 
-    /// Reads what `node` has applied. A new owner of work does so before its first attempt.
+    /// Updates this copy from the record that `node` has applied. A node that takes over some work calls this before
+    /// its first attempt.
     pub(crate) fn refresh<'a>(&'a self, node: &'a NodeContext) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            let read = read::<PauseRecord>(&*node.journal, &StreamName::from_stored(KEY)).await?;
-            let mut known = self.record.lock();
-            let Some((offset, new)) = read.filter(|it| Some(it.0) > known.0) else { return Ok(()) };
-            let resumes_sends = known.1.pauses.iter().any(|it| {
-                let kind = Pausable::named(&it.kind).filter(|it| *it != Pausable::Subscriber);
-                it.resumed_ms.is_none()
-                    && kind.is_some_and(|kind| new.since_ms(kind, &it.name).is_none())
-            });
-            self.has_any
-                .store(new.pauses.iter().any(|it| it.resumed_ms.is_none()), Ordering::Release);
-            *known = (Some(offset), new);
-            for watch in self.watches.lock().iter().filter_map(Weak::upgrade) {
-                if resumes_sends { watch.written(KEY) } else { watch.deleted() }
+            let stored = read::<PauseRecord>(&*node.journal, &StreamName::from_stored(KEY)).await?;
+            if let Some((offset, record)) = stored {
+                self.update(offset, record);
             }
             Ok(())
         })
+    }
+
+    /// Adopts `record`, which was written at `offset`, and wakes the watches.
+    fn update(&self, offset: Offset, record: PauseRecord) {
+        let (known_offset, known_record) = &mut *self.record.lock();
+        // The record may be unchanged, or a concurrent refresh may have read a later one.
+        if Some(offset) <= *known_offset {
+            return;
+        }
+
+        let needs_scan = record.resumes_sends_or_schedule(known_record);
+        self.has_any.store(record.pauses.iter().any(StoredPause::is_active), Ordering::Release);
+        *known_offset = Some(offset);
+        *known_record = record;
+
+        for watch in self.watches.lock().iter().filter_map(Weak::upgrade) {
+            if needs_scan {
+                watch.written(KEY);
+            } else {
+                // Nothing is deleted. This call only wakes the watch without reporting a written key.
+                watch.deleted();
+            }
+        }
     }
 }

@@ -1,7 +1,14 @@
-//! The leader's side of effects that need no handler here. The effect of a peer goes in; its verdict comes out.
+//! Commits, on the leader, the effects that peers have made. No handler runs on the leader for them.
+//!
+//! There are two kinds. [`PeerEffects::order_for_peer`] takes the effect of a handler, a subscriber or a job that ran
+//! on a balanced follower. [`PeerEffects::commit_forwarded`] takes an effect that needs no handler at all, such as the
+//! opening of a session.
+//!
+//! [`reservations`] assigns a stream to one follower if the effects of several followers conflict on it.
 
 mod reservations;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,9 +21,9 @@ use self::reservations::Reservations;
 use crate::command::Commands;
 use crate::command::admission::saga_keys;
 use crate::command::forward::{
-    EncodedAnswer, ForwardResponse, OnConflict, Order, journal_fault_response,
+    EncodedAnswer, ForwardResponse, OnConflict, Order, OrderVerdict, journal_fault_response,
 };
-use crate::command::streams::queues::EffectDecision;
+use crate::command::streams::queues::{EffectDecision, StreamPermit};
 
 /// Commits the effects of peers.
 #[derive(Debug)]
@@ -25,82 +32,143 @@ pub(crate) struct PeerEffects {
     reservations: Reservations,
 }
 
+/// A stream to which an effect appends events under a condition. Commands on such a stream can conflict.
+struct CheckedStream {
+    name: StreamName,
+    /// The index of the effect's first condition on the stream.
+    condition: u32,
+}
+
 impl PeerEffects {
     pub(crate) fn new(commands: Arc<Commands>) -> Self {
         Self { commands, reservations: Reservations::default() }
     }
 
-    /// Commits the effect of the peer `from`, as the leader.
+    /// Commits the effect of the balanced follower `from`, and responds with the verdict.
     pub(crate) async fn order_for_peer(
         &self,
         from: &NodeName,
-        Order { effect, term, on_conflict }: Order,
+        order: Order,
         remaining: Duration,
     ) -> ForwardResponse {
+        let Order { mut effect, term, on_conflict } = order;
         let commands = &*self.commands;
-        let bytes = effect.events.iter().map(|event| event.payload.len()).sum();
+        let bytes = payload_bytes(&effect);
         let admitted =
             commands.admission.admit_of_peer(None, effect.id, bytes, remaining, Box::default());
         let mut call = match admitted.await {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
-        // Another leader may have committed effects that the handler has not seen.
+
+        // The handler started from the leader's head in `term`. If the term has changed, another leader may have
+        // committed effects that the handler has not seen.
         if commands.node.journal.term() != term {
             return ForwardResponse::not_leader(commands.node.journal.leadership());
         }
+        // Makes the journal check the term again when it appends the effect.
         call.term = Some(term);
-        let streams = decided_streams(&effect);
-        let now = commands.node.host.now();
-        let mut permits = Vec::new();
-        for (condition, stream) in &streams {
-            let reserved = self.reservations.check(stream, from, now);
-            let permit =
-                commands.streams.queues.try_get(stream).filter(|it| it.undecided().is_none());
-            // Reject the effect before it is logged: recording it would make all queued commands run again.
-            let queue_at = match on_conflict {
-                OnConflict::ToLeader if permit.is_none() => Some(commands.node.name.clone()),
-                OnConflict::ToPeer => reserved,
-                _ => None,
-            };
-            if queue_at.is_some() {
-                let verdict = Verdict::Conflict { condition: *condition, at: Offset::ZERO };
-                let committed = Committed::new(verdict, Offset::ZERO);
-                return ForwardResponse::Ordered { committed, queue_at };
-            }
-            permits.extend(permit);
-        }
+
+        let streams = checked_streams(&effect);
+        let permits = match self.take_permits(&streams, from, on_conflict) {
+            Ok(permits) => permits,
+            Err(conflict) => return ForwardResponse::Ordered(conflict),
+        };
+
         let attempt = commands.committer.next_attempt(effect.id);
-        let mut effect = effect;
         effect.attempt = attempt;
         commands.releases.add_tags(&mut effect.events);
         let proposal = match commands.committer.propose(&mut call, effect) {
             Ok(proposal) => proposal,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
-        let queued = permits.iter().map(|permit| permit.stream().clone()).collect();
+
+        // Announce the effect before the permits are released, so that the next local command on each stream waits for
+        // the verdict. The leader does not know the resulting states, so it passes none on.
+        let held_streams = permits.iter().map(|permit| permit.stream().clone()).collect();
         let decision =
-            EffectDecision::announce(&commands.streams.queues, attempt, queued, Vec::new());
+            EffectDecision::announce(&commands.streams.queues, attempt, held_streams, Vec::new());
         drop(permits);
+
         let committed = match commands.committer.wait_for_verdict(&mut call, proposal).await {
             Ok(committed) => committed,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
-        decision.decided(matches!(committed.verdict, Verdict::Counted { .. }));
-        let queue_at = match (committed.verdict, on_conflict) {
-            (Verdict::Conflict { .. }, OnConflict::ToLeader) => Some(commands.node.name.clone()),
-            (Verdict::Conflict { condition, .. }, OnConflict::ToPeer) => {
-                let failed = streams.iter().find(|(index, _)| *index == condition);
-                let now = commands.node.host.now();
-                let stream = failed.or(streams.first());
-                stream.and_then(|(_, stream)| self.reservations.reserve(stream, from, now))
+        let has_counted = matches!(committed.verdict, Verdict::Counted { .. });
+        decision.decided(has_counted);
+
+        let queue_at = match committed.verdict {
+            Verdict::Conflict { condition, .. } => {
+                self.queue_after_conflict(&streams, condition, from, on_conflict)
             }
             _ => None,
         };
-        ForwardResponse::Ordered { committed, queue_at }
+        ForwardResponse::Ordered(OrderVerdict { committed, queue_at })
     }
 
-    /// Commits a forwarded effect that needs no handler.
+    /// Takes the permit of each of `streams` that no other command is using on the leader. Never waits.
+    ///
+    /// # Errors
+    /// A conflict, if the command of `from` belongs in the queue of a stream on the leader or on a third node. The
+    /// effect is then not logged at all: if it were recorded, all commands in that queue would have to run again.
+    fn take_permits(
+        &self,
+        streams: &[CheckedStream],
+        from: &NodeName,
+        on_conflict: OnConflict,
+    ) -> Result<Vec<StreamPermit>, OrderVerdict> {
+        let commands = &*self.commands;
+        let now = commands.node.host.now();
+        let mut permits = Vec::new();
+        for stream in streams {
+            // Called whatever `on_conflict` says, since each effect of `from` renews its reservation.
+            let reserved_for = self.reservations.check(&stream.name, from, now);
+            // A stream whose last effect has no verdict yet is still in use, although its permit is free.
+            let permit = commands.streams.queues.try_get(&stream.name);
+            let permit = permit.filter(|permit| permit.undecided().is_none());
+
+            let queue_at = match on_conflict {
+                OnConflict::ToLeader if permit.is_none() => Some(commands.node.name.clone()),
+                OnConflict::ToPeer => reserved_for,
+                _ => None,
+            };
+            if queue_at.is_some() {
+                let verdict = Verdict::Conflict { condition: stream.condition, at: Offset::ZERO };
+                let committed = Committed::new(verdict, Offset::ZERO);
+                return Err(OrderVerdict { committed, queue_at });
+            }
+            if let Some(permit) = permit {
+                permits.push(permit);
+            }
+        }
+        Ok(permits)
+    }
+
+    /// Chooses the node at which the command of `from` queues up, after the condition with the index `condition` has
+    /// failed. None means that the command runs again on `from`.
+    fn queue_after_conflict(
+        &self,
+        streams: &[CheckedStream],
+        condition: u32,
+        from: &NodeName,
+        on_conflict: OnConflict,
+    ) -> Option<NodeName> {
+        let node = &self.commands.node;
+        match on_conflict {
+            OnConflict::Stay => None,
+            OnConflict::ToLeader => Some(node.name.clone()),
+            OnConflict::ToPeer => {
+                let conflicting = streams.iter().find(|stream| stream.condition == condition);
+                let now = node.host.now();
+                // The failed condition may be on something else, such as a tag. The first stream is reserved then.
+                let stream = conflicting.or(streams.first())?;
+                self.reservations.reserve(&stream.name, from, now)
+            }
+        }
+    }
+
+    /// Commits a forwarded effect that needs no handler. The response has the offset of the effect, and an empty
+    /// answer.
     pub(crate) async fn commit_forwarded(
         &self,
         effect: Effect,
@@ -108,52 +176,56 @@ impl PeerEffects {
     ) -> ForwardResponse {
         let commands = &*self.commands;
         let id = effect.id;
-        let bytes = effect.events.iter().map(|event| event.payload.len()).sum();
-        let mut call = match commands
-            .admission
-            .admit_of_peer(None, id, bytes, remaining, Box::default())
-            .await
-        {
+        let bytes = payload_bytes(&effect);
+        let admitted = commands.admission.admit_of_peer(None, id, bytes, remaining, Box::default());
+        let mut call = match admitted.await {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
         if let Err(fault) = saga_keys::admit_forwarded(&*commands.node.journal, &effect) {
             return journal_fault_response(&*commands.node.journal, fault);
         }
+
         let mut effect = commands.committer.restamped(&effect);
         commands.releases.add_tags(&mut effect.events);
-        match commands.committer.append_locally(&mut call, effect).await {
-            Ok(offset) => {
-                let refused = false;
-                let payload = Bytes::new();
-                let outcome = RecordedOutcome {
-                    message_id: id,
-                    refused,
-                    payload,
-                    code: None,
-                    version: None,
-                    tenant: None,
-                };
-                ForwardResponse::Completed(EncodedAnswer {
-                    outcome,
-                    offset: Some(offset),
-                    stages: None,
-                    build: 0,
-                })
-            }
-            Err(fault) => journal_fault_response(&*commands.node.journal, fault),
-        }
+        let offset = match commands.committer.append_locally(&mut call, effect).await {
+            Ok(offset) => offset,
+            Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
+        };
+
+        let outcome = RecordedOutcome {
+            message_id: id,
+            refused: false,
+            payload: Bytes::new(),
+            code: None,
+            version: None,
+            tenant: None,
+        };
+        ForwardResponse::Completed(EncodedAnswer {
+            outcome,
+            offset: Some(offset),
+            stages: None,
+            build: 0,
+        })
     }
 }
 
-/// The streams for which `effect` has both events and a condition, each with the index of its first condition.
-fn decided_streams(effect: &Effect) -> Vec<(u32, StreamName)> {
-    let mut changed: std::collections::HashSet<_> =
-        effect.events.iter().map(|event| &event.stream).collect();
-    let conditions = (0..).zip(&effect.conditions);
-    let streams = conditions.filter_map(|(index, condition)| Some((index, condition.stream()?)));
+/// The total size of the events of `effect`, by which admission weighs the effect.
+fn payload_bytes(effect: &Effect) -> usize {
+    effect.events.iter().map(|event| event.payload.len()).sum()
+}
+
+/// The streams for which `effect` has both events and a condition, in the order of the conditions.
+fn checked_streams(effect: &Effect) -> Vec<CheckedStream> {
+    let mut with_events: HashSet<_> = effect.events.iter().map(|event| &event.stream).collect();
+    let mut streams = Vec::new();
+    for (index, condition) in (0..).zip(&effect.conditions) {
+        // Removing the stream from the set skips any further condition on it.
+        if let Some(stream) = condition.stream()
+            && with_events.remove(stream)
+        {
+            streams.push(CheckedStream { name: stream.clone(), condition: index });
+        }
+    }
     streams
-        .filter(|(_, stream)| changed.remove(stream))
-        .map(|(i, name)| (i, name.clone()))
-        .collect()
 }

@@ -1,4 +1,14 @@
-//! The people whose data is encrypted: their keys in the journal, decryption and erasure.
+//! Decrypts personal data, and erases people.
+//!
+//! Each person has a key, which a record of the journal stores encrypted with a root key. A `Personal` value is
+//! encrypted with the key of its person. Erasing a person empties that record, so the events stay as they are, but
+//! their personal data can no longer be decrypted.
+//!
+//! 1. [`keys`] reads and creates the records with the keys.
+//! 2. [`blind_index`] hashes values, so that a view can find an encrypted value.
+//! 3. [`id_types`] and [`id_tenants`] report an id that two different people may share by accident.
+//! 4. [`comparing_cipher`] reports renamed fields within personal data.
+//! 5. [`unknown_reads`] counts the `Personal` values that the program deserializes itself.
 
 mod blind_index;
 pub(crate) mod comparing_cipher;
@@ -25,12 +35,13 @@ const LOG_TARGET: &str = "catga_runtime::command::people";
 
 /// Decrypts personal data, and erases people.
 ///
-/// A service gets it from [`Wiring::people`](crate::Wiring::people), other code from [`Node::people`](crate::Node::people).
+/// A service gets this handle from [`Wiring::people`](crate::Wiring::people), and other code from
+/// [`Node::people`](crate::Node::people).
 #[derive(Clone)]
 pub struct People(pub(crate) Late<dyn Running>);
 
 impl People {
-    /// Decrypts `data`; none once the person was erased.
+    /// Decrypts `data`. Returns `None` if its person was erased.
     ///
     /// # Errors
     /// When this node lacks a root key, the data cannot be decoded, or the shard that has encrypted it is down.
@@ -52,8 +63,8 @@ impl People {
     /// Erasing a person twice has no further effect. On a shard, it erases the person on all shards.
     ///
     /// # Errors
-    /// [`InvalidMessage`](FaultCode::InvalidMessage) if there is no data of such a person. A fault if the erasure was
-    /// not recorded, or not by each shard; repeat it then.
+    /// [`InvalidMessage`](FaultCode::InvalidMessage) if there is no data of such a person. Another fault if the
+    /// erasure was not recorded, or not on every shard. In that case, call `erase` again.
     ///
     /// # Cancel safety
     /// After dropping the future, the person may or may not be erased.
@@ -65,40 +76,54 @@ impl People {
 
 catga_core::format_by!(Debug for People, |_, f| f.write_str("People"));
 
-/// The people of all shards, as one of them reaches them.
+/// How one shard reaches the people of all shards. Each shard keeps its own key for a person.
 pub(crate) trait AllShards: std::fmt::Debug + Send + Sync {
+    /// The number of this shard.
     fn own(&self) -> u16;
-    /// The key that the shard of the encrypted `value` has for its person; none if erased.
+
+    /// Asks the shard that has encrypted `value` for its key of the person `id`; none if the person was erased.
     fn key_for<'a>(&'a self, id: &'a str, value: &'a [u8]) -> Asked<'a, Option<Bytes>>;
-    /// True if any shard has a record of the person. With a reason, each shard erases the person first.
+
+    /// True if any shard has a record of the person `id`. If `erasure` has a reason, each shard first erases the person
+    /// with that reason.
     fn ask_all<'a>(&'a self, id: &'a str, erasure: Option<&'a str>) -> Asked<'a, bool>;
 }
 
+/// The pending answer of one or all shards.
 pub(crate) type Asked<'a, T> = BoxFuture<'a, Result<T, Fault>>;
 
+/// Erases the person `id` in this journal, or on all shards if the application has shards.
 pub(crate) async fn erase(commands: &Commands, id: &str, reason: &str) -> Result<(), Fault> {
     if is_of_blind_index(id) {
         let message = format!("`{id}` is the key of a blind index, and no person");
         return Err(Fault::invalid(message).of_call());
     }
+
+    // Catch up first, so that a person who was just added through another node is found.
     commands.node.current_journal().await?;
     if !is_recorded(commands, id).await? {
         return Err(no_data(&person_record(id).key()));
     }
+
     match commands.people.shards.get() {
         Some(shards) => shards.ask_all(id, Some(reason)).await.map(drop),
         None => erase_here(commands, id, reason).await,
     }
 }
 
-/// True if this journal or any shard has the person `id`, even an erased one.
+/// True if this journal or any shard has a record of the person `id`. An erased person still has a record.
 pub(crate) async fn is_recorded(commands: &Commands, id: &str) -> Result<bool, Fault> {
     match (commands.people.recorded_person(id).await?, commands.people.shards.get()) {
-        (RecordedPerson::Unknown, Some(shards)) => shards.ask_all(id, None).await,
+        (RecordedPerson::Unknown, Some(shards)) => {
+            let no_erasure = None;
+            shards.ask_all(id, no_erasure).await
+        }
         (recorded, _) => Ok(!matches!(recorded, RecordedPerson::Unknown)),
     }
 }
 
+/// Erases the person `id` in this journal only. A person who has no record here is recorded as erased too, and so never
+/// gets a key in this journal.
 pub(crate) async fn erase_here(commands: &Commands, id: &str, reason: &str) -> Result<(), Fault> {
     if let RecordedPerson::Erased = commands.people.recorded_person(id).await? {
         return Ok(());
@@ -106,13 +131,14 @@ pub(crate) async fn erase_here(commands: &Commands, id: &str, reason: &str) -> R
     if let Some(tenants) = &commands.people.id_tenants {
         tenants.note(&commands.node, &id.into()).await;
     }
+
     let (event, records) = person_erased(id, reason.trim());
     commands.append_with_records(event, records).await?;
     tracing::info!(target: LOG_TARGET, person = id, "erased the data of a person");
     Ok(())
 }
 
-/// The person `id` who decrypts `value`; none if erased.
+/// Returns the person `id` with the key that decrypts `value`; none if the person was erased.
 pub(crate) async fn person(
     commands: &Commands,
     id: &str,
@@ -120,29 +146,34 @@ pub(crate) async fn person(
 ) -> Result<Option<Person>, Fault> {
     let with_key = |key| {
         let cipher = Arc::clone(commands.people.person_cipher()?);
-        Ok::<_, Fault>(Person::new(id.into(), key, cipher).on_shard(split_shard_mark(value).0))
+        let (shard, _ciphertext) = split_shard_mark(value);
+        Ok::<_, Fault>(Person::new(id.into(), key, cipher).on_shard(shard))
     };
+
     let mut recorded = commands.people.recorded_person(id).await?;
     if let Some(shards) = commands.people.shards.get() {
         match &recorded {
             RecordedPerson::Erased => {}
-            // Not by its mark, which a value lacks if it is older than the shards.
+            // The key of this shard is tried on the value. The value's shard mark cannot decide this, since a value
+            // that was encrypted before the application had shards has no mark.
             RecordedPerson::Known { key, .. }
                 if with_key(key.clone())?.decrypt_bytes(value).is_ok() => {}
+            // Another shard has encrypted the value.
             _ => return shards.key_for(id, value).await?.map(with_key).transpose(),
         }
     } else if matches!(recorded, RecordedPerson::Unknown) {
-        // This node may not have applied the effect that recorded the data yet.
+        // This node may lag behind the effect that has recorded the key. Catch up, and read the record again.
         commands.node.confirmed_head(commands.node.limits.visible_wait).await?;
         recorded = commands.people.recorded_person(id).await?;
     }
+
     let key = match recorded {
         RecordedPerson::Known { key, .. } => key,
         RecordedPerson::Erased => return Ok(None),
         RecordedPerson::Unknown => {
             let message = format!(
                 "the key of person `{id}` was never recorded: the command or delivery that encrypted the data \
-                     did not count"
+                 did not count"
             );
             return Err(Fault::new(FaultCode::Unreadable, message));
         }
@@ -150,6 +181,7 @@ pub(crate) async fn person(
     with_key(key).map(Some)
 }
 
+/// The fault for a request about a person who was never recorded.
 pub(crate) fn no_data(id: &str) -> Fault {
     Fault::invalid(format!("there is no data of a person `{id}`")).of_call()
 }

@@ -1,4 +1,7 @@
-//! Records events and requests that no handler has made.
+//! Commits effects that do not come from a handler.
+//!
+//! There are two kinds. The `append` functions record one event in its stream, as when the program publishes an event.
+//! The `request` functions commit writes for an operator or for the runtime itself, such as the record of a pause.
 
 use catga_core::{
     Condition, Context, Event, EventIdentity, Fault, FaultCode, NO_CONTEXT, NewEvent, Offset,
@@ -16,15 +19,18 @@ use super::streams::not_ended;
 use crate::base::context::Feature;
 
 impl Commands {
-    /// Appends an event from outside a handler to its stream, at any version that its aggregate accepts.
+    /// Appends a published event to its stream, at any version at which its aggregate accepts the event.
     pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
         self.streams.note_appended(EventIdentity::of::<E>());
         let (event, _) = new_event(event)?;
-        self.append_at(event, E::NAME, E::place_in_stream()).await
+        self.append_encoded(event, E::NAME, E::place_in_stream()).await
     }
 
-    /// Boxed, so that a program does not compile it for each of its events.
-    fn append_at(
+    /// The part of [`append`](Self::append) that does not depend on the type of the event. The future is boxed, so that
+    /// a program does not compile it again for each type.
+    ///
+    /// `place` says where in a stream the aggregate accepts the event, and is `None` if it never does.
+    fn append_encoded(
         &self,
         event: NewEvent,
         name: &'static str,
@@ -34,7 +40,9 @@ impl Commands {
             self.gate.admit_published(&event).await?;
             let stream = event.stream.clone();
             let place = place.ok_or_else(|| Fault::not_folded(&stream, name))?;
+
             if place == StreamPlace::First {
+                // The event creates the aggregate, so its stream must not exist yet.
                 let absent = vec![Condition::StreamAbsent { stream: stream.clone() }];
                 return match self.append_on(event, Vec::new(), absent).await {
                     Err(fault) if fault.code() == FaultCode::Contention => {
@@ -43,19 +51,22 @@ impl Commands {
                     appended => appended,
                 };
             }
+
             if place == StreamPlace::Later {
+                // The event needs an existing aggregate. A stream that has begun exists for good, so this check needs
+                // no condition in the effect.
                 let until = self.node.host.now() + self.node.limits.deadline;
-                let read = self
-                    .node
-                    .deadlines
-                    .by(until, Box::pin(has_begun(&*self.node.journal, &stream)));
-                if !read.await.map_err(|_| too_late())?? {
+                let read = Box::pin(has_begun(&*self.node.journal, &stream));
+                let stream_exists =
+                    self.node.deadlines.by(until, read).await.map_err(|_| too_late())??;
+                if !stream_exists {
                     return Err(Fault::stream_absent(&stream));
                 }
             }
-            // No stream can end before the engine has the scheduler.
-            let conditions =
-                Vec::from_iter(self.node.has(Feature::Jobs).then(|| not_ended(&stream)));
+
+            // Streams can end only once the cluster has an engine version that supports jobs.
+            let can_streams_end = self.node.has(Feature::Jobs);
+            let conditions = if can_streams_end { vec![not_ended(&stream)] } else { Vec::new() };
             match self.append_on(event, Vec::new(), conditions).await {
                 Err(fault) if fault.code() == FaultCode::Contention => {
                     Err(Fault::stream_ended(&stream))
@@ -65,7 +76,7 @@ impl Commands {
         })
     }
 
-    /// Appends an event to its stream, and writes `records` with it.
+    /// Appends an event to its stream, and writes `records` in the same effect.
     pub(crate) async fn append_with_records(
         &self,
         event: NewEvent,
@@ -74,7 +85,7 @@ impl Commands {
         self.append_on(event, records, Vec::new()).await
     }
 
-    /// As [`append_with_records`](Self::append_with_records); fails with `Contention` unless `conditions` hold.
+    /// Like [`append_with_records`](Self::append_with_records), but fails with `Contention` unless `conditions` hold.
     pub(crate) async fn append_on(
         &self,
         event: NewEvent,
@@ -88,7 +99,8 @@ impl Commands {
         self.append_to_stream(&mut call, writes, &context).await.map(drop)
     }
 
-    /// Commits `writes`, whose events belong to one stream, if the tenant of the call may use that.
+    /// Commits `writes` if the tenant of the call may use their stream. `writes` must have at least one event, and all
+    /// its events must belong to one stream.
     pub(super) async fn append_to_stream(
         &self,
         call: &mut AdmittedCommand<'_>,
@@ -97,39 +109,53 @@ impl Commands {
     ) -> Result<Offset, Fault> {
         let stream = &writes.events[0].stream;
         let tenant = context.tenant.as_deref();
-        if let Some(absent) = self.streams.tenants.admit(stream, tenant).await? {
-            let mut first = writes.clone();
-            first.conditions.push(absent);
-            let conflict = match self.committer.append_writes(call, first, context).await {
+        if let Some(stream_absent) = self.streams.tenants.admit(stream, tenant).await? {
+            // A stream belongs to the tenant that began it, and this node knows no event of this stream. So the tenant
+            // may append on the condition that the stream is still absent.
+            let mut first_writes = writes.clone();
+            first_writes.conditions.push(stream_absent);
+            let conflict = match self.committer.append_writes(call, first_writes, context).await {
                 Err(fault) if fault.code() == FaultCode::Contention => fault,
                 appended => return appended,
             };
-            // Another call may have begun the stream, also one that this node has not applied.
-            let admitted = async {
-                self.node.confirmed_head(call.until.saturating_sub(self.node.host.now())).await?;
+
+            // Another call may have begun the stream, even in an effect that this node has not applied yet. Catch up,
+            // and check the owner of the stream again.
+            let admit_again = async {
+                let remaining = call.until.saturating_sub(self.node.host.now());
+                self.node.confirmed_head(remaining).await?;
                 self.streams.tenants.admit(stream, tenant).await
             };
-            if admitted.await.map_err(|fault| fault.with_outcome(conflict.outcome()))?.is_some() {
+            let is_still_absent = admit_again
+                .await
+                .map_err(|fault| fault.with_outcome(conflict.outcome()))?
+                .is_some();
+            if is_still_absent {
+                // No other call has begun the stream, so the conflict came from one of the caller's own conditions.
                 return Err(conflict);
             }
         }
         self.committer.append_writes(call, writes, context).await
     }
 
-    /// Commits the request of an operator from any node.
+    /// Commits `writes` that an operator or the runtime itself requests. This works on any node, not only the leader.
     pub(crate) async fn request_writes(&self, writes: Writes) -> Result<(), Fault> {
         self.request_effect(writes).await.map(drop)
     }
 
-    /// As [`request_writes`](Self::request_writes), for a request that is a side effect of the handler which makes it.
+    /// Like [`request_writes`](Self::request_writes), for a request that a handler may make, such as cancelling a send.
+    /// The request counts as a side effect of that handler.
     pub(crate) async fn request_side_effect(&self, writes: Writes) -> Result<(), Fault> {
+        // The request is counted before it starts, since it may commit even if this future is dropped.
         count_side_effects(1);
         self.request_writes(writes).await.inspect_err(|fault| {
-            count_side_effects(-i32::from(fault.outcome() == Outcome::NotExecuted));
+            if fault.outcome() == Outcome::NotExecuted {
+                count_side_effects(-1);
+            }
         })
     }
 
-    /// As [`request_writes`](Self::request_writes); returns the offset of the effect.
+    /// Like [`request_writes`](Self::request_writes), and returns the offset of the effect.
     pub(crate) async fn request_effect(&self, writes: Writes) -> Result<Offset, Fault> {
         let mut call =
             self.admission.admit("a request", &[], PayloadHashes::default(), &NO_CONTEXT).await?;

@@ -1,6 +1,37 @@
-//! Keeps a newer release from writing events that an older release in the cluster cannot read.
+//! Keeps a newer release from writing events that an older release in the cluster cannot read, and reports changes
+//! between releases that would lose data silently. `docs/internals/releases.md` describes the rules.
 //!
-//! `docs/internals/releases.md` describes the rules.
+//! Suppose that a release raises `order.placed` from version 2 to 3. Before the first event of version 3, the journal
+//! gets a *registration*: a record that names the new schema. On an upgraded node, the schema has these states:
+//!
+//! | state | transition | next state |
+//! |---|---|---|
+//! | unregistered | a member cannot read the schema, and an older voter can lead in place of this node | held back |
+//! | held back | the last such member has stopped, or no older voter can lead | unregistered |
+//! | unregistered | this node is about to record an event of the schema | registered |
+//! | unregistered, held back | another node registers the schema | registered |
+//!
+//! A node that finds a registration of a schema that it cannot read is *outdated*: it runs no commands, views or jobs.
+//!
+//! These modules hold events back:
+//!
+//! 1. [`schema`] describes the event types and the commands of a release.
+//! 2. [`registrations`] reads and writes the registrations.
+//! 3. [`survey`] asks the members for their releases, and transfers the leadership to an older node.
+//! 4. [`assessment`] decides from the members' answers which schemas are held back.
+//! 5. [`gate`] delays or rejects an effect with an event that is held back.
+//!
+//! These modules report risky changes as findings in the node's health:
+//!
+//! 1. [`name_collisions`] lists the event types of the node, and reports names that may have two meanings.
+//! 2. [`twin_events`] reports two event types that are recorded under one name.
+//! 3. [`alike_variants`] reports an `untagged` enum that reads one variant as another.
+//! 4. [`moved_events`] reports events that a reader misses because their stream or tags have changed. It takes them
+//!    from an [`event_sample`].
+//! 5. [`added_tags`] adds or reports the tags that a running older release leaves out.
+//! 6. [`renamed_fields`] reports renamed fields in stored data, and [`peer_fields`] in the messages of peers.
+//! 7. [`field_probe`] and [`variant_probe`] find such fields and variants, by decoding edited copies of a
+//!    [`payload_tree`].
 
 mod added_tags;
 pub(crate) mod alike_variants;
@@ -10,6 +41,7 @@ pub(crate) mod field_probe;
 mod gate;
 mod moved_events;
 pub(crate) mod name_collisions;
+mod payload_tree;
 pub(crate) mod peer_fields;
 mod registrations;
 pub(crate) mod renamed_fields;
@@ -43,102 +75,122 @@ use crate::base::context::NodeContext;
 #[derive(Debug)]
 pub(crate) struct Releases {
     node: Arc<NodeContext>,
+    /// The release that this node runs.
     pub(crate) own: Release,
-    /// Set before the readers start.
+    /// The event types of this node, and the checks on them. Set before the readers of the journal start.
     pub(crate) name_collisions: OnceLock<NameCollisions>,
-    /// None without peers: no other node then writes a registration.
+    /// Watches for new registrations. None on a node without peers, since no other node writes one there, and on a
+    /// journal that cannot list records.
     registrations: Option<Registrations>,
-    /// Lets one task write a registration for all waiting tasks.
+    /// Held while a registration is written, so that one task writes it for all tasks that need it.
     registering: tokio::sync::Mutex<()>,
     /// True while a changed schema of this node has no registration.
     has_unregistered: AtomicBool,
-    /// Why this node cannot read the journal any further.
+    /// Set once the journal has a schema that this release cannot read. The fault names the schema.
     outdated: SetOnce<Fault>,
     state: Mutex<ReleasesState>,
-    /// Counts the changes of the assessment and of the registrations.
+    /// Counts the changes of `state`, so that the gate can wait for the next one.
     changes: Watermark,
-    /// Requests a new assessment before it is due.
+    /// Wakes the survey, so that it asks the members before its next round is due.
     wants_assessment: Notify,
 }
 
+/// What the node has last learned from the journal and from the members.
 #[derive(Debug, Default)]
 struct ReleasesState {
-    /// The schemas that may be in the journal.
+    /// The schemas that have a registration. The journal may have events of them.
     registered: Vec<Schema>,
-    /// The last assessment, with the term in which the members were asked.
-    assessment: Option<(u64, Arc<Assessment>)>,
+    /// The result of the last survey; none if the members' answers allowed no decision.
+    last_survey: Option<SurveyResult>,
+}
+
+/// An assessment, which is valid only in the term in which the members were asked.
+#[derive(Debug)]
+struct SurveyResult {
+    term: u64,
+    assessment: Arc<Assessment>,
 }
 
 impl Releases {
+    /// Reads the registrations for a node that runs the release `own`.
     pub(crate) async fn open(node: Arc<NodeContext>, own: Release) -> Result<Self, Fault> {
         let journal = &*node.journal;
         let has_peers = node.peers.is_some();
-        // A journal without journal time does not support range reads of records.
+        // Reading the registrations needs a range read of records. Only a journal that has a time supports that.
         let can_register = journal.time_ms().is_some();
         let registrations = (has_peers && can_register).then(|| Registrations::new(journal));
         let has_unregistered = can_register && own.schemas.iter().any(Schema::is_changed);
-        let this = Self {
+        let releases = Self {
             node,
             own,
             name_collisions: OnceLock::new(),
             registrations,
-            registering: ().into(),
-            has_unregistered: has_unregistered.into(),
+            registering: tokio::sync::Mutex::new(()),
+            has_unregistered: AtomicBool::new(has_unregistered),
             outdated: SetOnce::new(),
             state: Mutex::default(),
             changes: Watermark::default(),
             wants_assessment: Notify::new(),
         };
+
         if has_peers {
-            // The first reader hits the error again.
-            let _ = this.read_registrations(&*this.node.journal).await;
+            // An error need not fail the start: the first reader of the journal repeats this read, and gets the error.
+            let _ = releases.read_registrations(&*releases.node.journal).await;
         } else if can_register {
-            this.read_all_registrations(&*this.node.journal).await?;
+            releases.read_all_registrations(&*releases.node.journal).await?;
         }
-        Ok(this)
+        Ok(releases)
     }
 
-    /// Takes the event types of a node that starts at the offset `now`.
+    /// Stores the event types that the program has declared. `now` is the offset at which this node starts.
     pub(crate) fn start(&self, mut name_collisions: NameCollisions, now: Offset) {
-        name_collisions.renamed_fields.started = now;
+        name_collisions.started = now;
         self.name_collisions.get_or_init(|| name_collisions);
     }
 
-    /// Gives the events of a peer the tags that only this release has.
+    /// Adds to the `events` of a peer the tags that this release declares and the peer's release does not.
     pub(crate) fn add_tags(&self, events: &mut [NewEvent]) {
         if let Some(types) = self.name_collisions.get() {
             added_tags::add_missing(&self.node, types, events);
         }
     }
 
-    /// True if `offset` was recorded before this node started, so possibly by another release.
+    /// True if the effect at `offset` was recorded before this node started, so possibly by another release.
     pub(crate) fn is_before_start(&self, offset: Offset) -> bool {
-        self.name_collisions.get().is_some_and(|it| offset <= it.renamed_fields.started)
+        self.name_collisions.get().is_some_and(|types| offset <= types.started)
     }
 
-    /// The fault of this node, once the journal has a schema that this release cannot read.
+    /// The fault that says why this node is outdated: the journal has a schema that this release cannot read. None
+    /// until the node has read such a registration.
     pub(crate) fn outdated(&self) -> Option<&Fault> {
         self.outdated.get()
     }
 
-    /// Ready once this node is [outdated](Self::outdated).
+    /// Waits until this node is [outdated](Self::outdated).
     pub(crate) async fn until_outdated(&self) {
         self.outdated.wait().await;
     }
 
-    /// False if this node can read all schemas of the events that it has applied.
+    /// True if this node is outdated, or has registrations to read. False means that the node can read all events
+    /// that it has applied, so the caller can skip [`confirm_release`](Self::confirm_release).
     pub(crate) fn may_be_outdated(&self) -> bool {
-        // The order matters: a read of the registrations may finish between the two checks.
-        self.registrations.as_ref().is_some_and(|it| it.unread().is_some())
-            || self.outdated().is_some()
+        // Another task may finish reading the registrations between the two checks. It sets `outdated` before it marks
+        // them as read, so in this order one of the checks is true.
+        let registrations = self.registrations.as_ref();
+        let has_unread = registrations.is_some_and(|watched| watched.unread().is_some());
+        has_unread || self.outdated().is_some()
     }
 
+    /// True while a changed schema of this node has no registration.
     pub(crate) fn has_unregistered(&self) -> bool {
         self.has_unregistered.load(Ordering::Acquire)
     }
 
-    /// As [`Journal::page`], for readers that store their position. Fails if this node is
-    /// [outdated](Self::outdated), since `filter` would skip renamed events.
+    /// Reads a page like [`Journal::page`], for a reader that stores its position.
+    ///
+    /// # Errors
+    /// Also if this node is [outdated](Self::outdated). `filter` would then skip the events that a newer release has
+    /// renamed, and the reader would store a position after them.
     pub(crate) async fn page(
         &self,
         journal: &dyn Journal,
@@ -147,58 +199,69 @@ impl Releases {
         limit: usize,
     ) -> Result<Page, Fault> {
         let page = journal.page(after, filter, limit).await?;
-        if let (Filter::Names(_), Some(name_collisions)) = (filter, self.name_collisions.get()) {
-            name_collisions.check(&page.events);
+        if let Filter::Names(_) = filter
+            && let Some(types) = self.name_collisions.get()
+        {
+            types.check(&page.events);
             if self.node.peers.is_some() {
-                added_tags::note_missing(&self.node, name_collisions, &page.events);
+                added_tags::note_missing(&self.node, types, &page.events);
             }
         }
-        // A registration is in an earlier entry than its events, so its watch has been notified.
+
+        // A registration is in an earlier entry of the log than its events. So if the page has passed such an event,
+        // the watch of the registrations has been notified by now.
         self.read_registrations(journal).await?;
-        self.outdated().map_or(Ok(page), |fault| Err(fault.clone()))
+        match self.outdated() {
+            Some(fault) => Err(fault.clone()),
+            None => Ok(page),
+        }
     }
 
-    /// As [`check_release`](Self::check_release), but reads new registrations first. Call it between the reads of a
-    /// decision and its commit.
+    /// Reads new registrations, and then fails like [`check_release`](Self::check_release). Call it after the reads
+    /// on which a decision rests, and before the decision is committed.
     pub(crate) async fn confirm_release(&self) -> Result<(), Fault> {
         self.read_registrations(&*self.node.journal).await?;
         self.check_release()
     }
 
     /// Rejects a command on an outdated node, which would decide from incomplete state.
+    ///
+    /// # Errors
+    /// `NotLeader` while another node may run the command, so that it is retried there. Otherwise `UpgradePending`.
     pub(crate) fn check_release(&self) -> Result<(), Fault> {
         let Some(fault) = self.outdated() else { return Ok(()) };
+
         let assessment = self.assessment(self.node.journal.term());
-        match self.node.peers.is_none()
-            || self.node.leads() && assessment.is_some_and(|it| it.stand_ins.is_empty())
-        {
-            true => Err(fault.clone()),
-            false => Err(Fault::new(FaultCode::NotLeader, fault.message().to_owned())),
+        let has_no_stand_in = assessment.is_some_and(|assessment| assessment.stand_ins.is_empty());
+        if self.node.peers.is_none() || (self.node.leads() && has_no_stand_in) {
+            Err(fault.clone())
+        } else {
+            Err(Fault::new(FaultCode::NotLeader, fault.message().to_owned()))
         }
     }
 
-    /// Why this node should transfer the leadership; none if it can keep it.
+    /// Why this node should transfer the leadership: it is outdated, or holds a schema back. None if it can lead.
     pub(crate) fn reason_to_yield(&self) -> Option<String> {
         if let Some(fault) = self.outdated() {
             return Some(fault.message().to_owned());
         }
         let assessment = self.assessment(self.node.journal.term())?;
-        assessment.held.iter().find(|it| !self.is_registered(&it.schema)).map(ToString::to_string)
+        let held = assessment.held.iter().find(|held| !self.is_registered(&held.schema))?;
+        Some(held.to_string())
     }
 
-    /// The assessment, if the members were asked in `term`.
+    /// The last assessment, if the members were asked in `term`.
     fn assessment(&self, term: u64) -> Option<Arc<Assessment>> {
         let state = self.state.lock();
-        state
-            .assessment
-            .as_ref()
-            .filter(|(of, _)| *of == term)
-            .map(|(_, assessment)| assessment.clone())
+        let survey = state.last_survey.as_ref()?;
+        (survey.term == term).then(|| survey.assessment.clone())
     }
 
-    fn change(&self, change: impl FnOnce(&mut ReleasesState)) {
+    /// Changes the state, and wakes the tasks that wait at the gate.
+    fn change_state(&self, change: impl FnOnce(&mut ReleasesState)) {
         let mut state = self.state.lock();
         change(&mut state);
+        // The counter is read and advanced under the lock, so that two changes never get the same number.
         self.changes.advance(self.changes.get().next());
     }
 }

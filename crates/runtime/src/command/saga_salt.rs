@@ -1,6 +1,10 @@
-//! The salt of `saga.id`, which keeps two installations from giving a bank the same id for the same key.
+//! The salt that goes into the ids of `saga.id(…)`.
 //!
-//! A new journal records it once. Each saga copies it into its first event, so nothing changes the ids of an open saga.
+//! Suppose that two installations each run a saga with the key `order-17`, and both call one bank. Without a salt they
+//! would send the same id, and the bank would take the second payment for a retry of the first.
+//!
+//! A new journal records its salt once. Each saga copies the salt into its first event, so the ids of an open saga
+//! never change.
 
 use std::sync::OnceLock;
 
@@ -11,34 +15,38 @@ use catga_journal::Journal;
 use super::commit::Writes;
 use super::stored::{encode, read};
 
-/// A journal that an earlier build has created lacks this record, and has no salt.
+/// The key of the record with the salt. A journal that an earlier build has created lacks the record, and has no salt.
 const KEY: &str = "catga.journal/saga-id-salt";
 
-/// The salt for the sagas that this node begins, once it is known. Zero is no salt.
+/// The salt for the sagas that this node begins, once it is known. Zero means that there is no salt.
 #[derive(Debug, Default)]
 pub(crate) struct SagaSalt(OnceLock<u64>);
 
 impl SagaSalt {
-    /// Uses the salt of a setting in place of the journal's.
+    /// Uses `salt`, which comes from the node's settings, in place of the salt in the journal.
     pub(crate) fn choose(&self, salt: u64) {
         let _ = self.0.set(salt);
     }
 
-    /// The record is read once, since it is final by the time that a saga can begin.
+    /// The salt for a new saga. The record is read only once: by the time a saga can begin, the journal either has the
+    /// record or will never get it.
     pub(crate) async fn get(&self, journal: &dyn Journal) -> Result<u64, Fault> {
         if let Some(salt) = self.0.get() {
             return Ok(*salt);
         }
         let recorded = read(journal, &StreamName::from_stored(KEY)).await?;
-        Ok(*self.0.get_or_init(|| recorded.map_or(0, |(_, salt)| salt)))
+        let salt = recorded.map_or(0, |(_offset, salt)| salt);
+        Ok(*self.0.get_or_init(|| salt))
     }
 
-    /// Records the chosen salt or a random one, unless another leader has been first.
+    /// The writes that record the chosen salt, or else a random one. They do not commit if another leader has already
+    /// recorded a salt.
     pub(crate) fn writes(&self, host: &dyn Host) -> Writes {
         let mut writes = Writes::default();
         let key = StreamName::from_stored(KEY);
         writes.require(key.clone(), None);
-        writes.put(key, encode(&self.0.get().copied().unwrap_or_else(|| host.random())));
+        let salt = self.0.get().copied().unwrap_or_else(|| host.random());
+        writes.put(key, encode(&salt));
         writes
     }
 }

@@ -1,4 +1,10 @@
-//! Reads a stored command or its reply in the schema of this build.
+//! Converts a stored command, or its recorded reply, to the schema of this build.
+//!
+//! Suppose that a saga has stored a command of version 1, and the program has since raised the command to version 2.
+//! The payload is then *upcast*: decoded with the past schema that the program declares for version 1, and encoded
+//! again in the current schema.
+//!
+//! [`CommandSchemas`] has the schemas of one command and its reply. [`payload_schemas`] upcasts either kind of payload.
 
 mod payload_schemas;
 
@@ -9,13 +15,14 @@ pub(crate) use self::payload_schemas::PayloadSchemas;
 use super::stored::StoredCommand;
 use crate::command::payload_order::{PayloadOrder, tuples_differ};
 
-/// The current and the past schemas of a command.
+/// The current and the past schemas of a command and of its reply, without the command's type parameter.
 #[derive(Clone, Copy)]
 pub(crate) struct CommandSchemas {
     /// The version of the command in this build.
     pub(crate) version: u32,
+    /// Hashes an encoded payload, ignoring the order of its elements.
     pub(crate) digest: fn(&[u8]) -> u64,
-    /// None if the payload does not decode.
+    /// Hashes the order of the elements in an encoded command; none if the payload does not decode.
     pub(crate) order: fn(&[u8]) -> Option<PayloadOrder>,
     pub(crate) command: &'static PayloadSchemas,
     pub(crate) reply: &'static PayloadSchemas,
@@ -34,29 +41,35 @@ impl CommandSchemas {
         }
     }
 
-    /// The payload of a stored command in the current schema.
+    /// Upcasts the payload of a stored command to the current schema.
     pub(crate) fn payload_of(&self, command: &StoredCommand) -> Result<Bytes, String> {
         let StoredCommand { name, schema, payload } = command;
-        self.current(self.command, *schema, payload)
+        self.upcast_to_current(self.command, *schema, payload)
             .map_err(|why| format!("the stored command `{name}` {why}"))
     }
 
-    /// Upcasts a reply that was recorded under `version` of the command `name`.
+    /// Upcasts a reply that was recorded under `version` of the command `name`. If no version was recorded, the
+    /// schemas that decode the reply must agree on its value.
     pub(crate) fn reply_of(
         &self,
         name: &str,
         version: Option<u32>,
         reply: &Bytes,
     ) -> Result<Bytes, String> {
-        match version {
-            Some(version) => self.current(self.reply, version, reply),
+        let upcast = match version {
+            Some(version) => self.upcast_to_current(self.reply, version, reply),
             None => self.reply.unversioned(&self.reply.past_versions(), reply),
-        }
-        .map_err(|why| format!("the recorded reply of `{name}` {why}"))
+        };
+        upcast.map_err(|why| format!("the recorded reply of `{name}` {why}"))
     }
 
-    /// True if `stored` is the command `other` of the current schema, and has the same `order`. Fails if it cannot be
-    /// upcast.
+    /// True if the `stored` command equals `other`, which is a payload in the current schema.
+    ///
+    /// Both must have the same digest, and their elements must be in the same order. `order` chooses which hash of
+    /// [`PayloadOrder`] decides the latter.
+    ///
+    /// # Errors
+    /// When `stored` cannot be upcast.
     pub(crate) fn is_same(
         &self,
         stored: &StoredCommand,
@@ -66,20 +79,27 @@ impl CommandSchemas {
         let payload = self.payload_of(stored)?;
         let digest = (self.digest)(other);
         let has_digest = |payload: &[u8]| (self.digest)(payload) == digest;
-        let order = |payload: &[u8]| (self.order)(payload).map_or(0, order);
-        Ok((has_digest(&payload)
-            || self.command.upcast(None, &payload).is_ok_and(|it| has_digest(&it)))
-            && !tuples_differ(order(&payload), order(other)))
+        // The stored payload may lack a field that was added without a new version. Encoding it again fills in the
+        // default of that field.
+        let is_same_digest = has_digest(&payload)
+            || self.command.upcast(None, &payload).is_ok_and(|recoded| has_digest(&recoded));
+
+        let order_of = |payload: &[u8]| (self.order)(payload).map_or(0, order);
+        Ok(is_same_digest && !tuples_differ(order_of(&payload), order_of(other)))
     }
 
-    /// Upcasts a command from the past schema `version` and returns its digest; none if the upcast fails.
+    /// Upcasts a command from the past schema `version`, and returns the digest of the result. None if no past schema
+    /// applies, or if the upcast fails.
     pub(crate) fn upcast_digest(&self, version: u32, payload: &[u8]) -> Option<u64> {
-        self.command.upcast_stored(version, payload)?.ok().map(|payload| (self.digest)(&payload))
+        let upcast = self.command.upcast_stored(version, payload)?.ok()?;
+        Some((self.digest)(&upcast))
     }
 
-    fn current(
+    /// Upcasts a `payload` that was stored under the version `schema`. `schemas` are those of the command or those of
+    /// its reply. The payload stays as it is if no past schema applies.
+    fn upcast_to_current(
         &self,
-        past: &PayloadSchemas,
+        schemas: &PayloadSchemas,
         schema: u32,
         payload: &Bytes,
     ) -> Result<Bytes, String> {
@@ -89,7 +109,7 @@ impl CommandSchemas {
                 self.version
             ));
         }
-        let upcast = past.upcast_stored(schema, payload).unwrap_or_else(|| Ok(payload.clone()));
+        let upcast = schemas.upcast_stored(schema, payload).unwrap_or_else(|| Ok(payload.clone()));
         upcast.map_err(|why| format!("cannot be upcast from version {schema}: {why}"))
     }
 }
@@ -99,6 +119,8 @@ pub(crate) fn reply_since<M: Request>() -> u32 {
     current_since(M::VERSION, |past| M::past_reply(past).is_some())
 }
 
+/// The version after the last one below `version` that has a past schema; zero if none has one.
 fn current_since(version: u32, has_past: fn(u32) -> bool) -> u32 {
-    (1..version).rfind(|past| has_past(*past)).map_or(0, |past| past + 1)
+    let last_past = (1..version).rfind(|past| has_past(*past));
+    last_past.map_or(0, |past| past + 1)
 }

@@ -1,9 +1,9 @@
-//! The two keys of the hashes that no caller may compute.
+//! The two secret keys behind the ids and hashes that a caller must not be able to compute.
 //!
-//! | key | lives | is used for |
-//! |---|---|---|
-//! | of the process | in memory, from each start | `tx.new_id()` of the commands that are called on this node |
-//! | of the journal | in a record, so also in backups | `tx.new_id()` of subscribers, and the hashes of commands with `Private` fields |
+//! - The key **of the process** is random at each start, and is kept only in memory. `tx.new_id()` uses it in the
+//!   commands that are called on this node.
+//! - The key **of the journal** is stored in a record, so backups have it too. `tx.new_id()` uses it in subscribers.
+//!   It also keys the hashes of commands with `Private` fields.
 
 use std::sync::{Arc, OnceLock};
 
@@ -19,15 +19,17 @@ use crate::base::context::NodeContext;
 /// The record with the secret of the journal. The secret never changes, so a node reads it once.
 const RECORD: &str = "catga.journal/secret";
 
-/// The keys of one node.
+/// The secret keys, as one node knows them.
 #[derive(Debug)]
 pub(crate) struct Secrets {
     node: Arc<NodeContext>,
-    /// A forwarded command carries it, so that its handler gets the same ids on each node.
+    /// A forwarded command carries this key, so that its handler gets the same ids on whichever node it runs.
     pub(crate) of_process: HashKey,
+    /// Cached once its record has been found.
     of_journal: OnceLock<JournalSecret>,
 }
 
+/// The key of the journal, and the offset of the effect that has recorded it.
 #[derive(Clone, Copy, Debug)]
 struct JournalSecret {
     key: HashKey,
@@ -51,16 +53,17 @@ impl Secrets {
 
     /// The key for the ids of a subscriber that gets the event at `offset`.
     ///
-    /// None if the event is older than the secret. An earlier build may have delivered it, and a second delivery, as
-    /// after a restore, must have the ids of the first.
+    /// None if the event is older than the secret, or if there is no secret. An earlier build may have delivered such
+    /// an event with ids that use no key. A second delivery, such as after a restore, must get the same ids.
     pub(crate) async fn for_delivery(&self, offset: Offset) -> Result<Option<HashKey>, Fault> {
         let secret = self.of_journal().await?;
         Ok(secret.filter(|secret| secret.recorded_at < offset).map(|secret| secret.key))
     }
 
-    /// The key for the hashes of commands.
+    /// The key for the hash by which a retry is told from another command with the same idempotency key.
     ///
-    /// None while an older build may still run. That build would take the retry of a command for another command.
+    /// None while an older build may still run. That build hashes without a key, so it would mistake a retry for
+    /// another command.
     pub(crate) async fn for_hashes(&self) -> Result<Option<HashKey>, Fault> {
         if self.node.journal.engine().active < JOURNAL_SECRET {
             return Ok(None);
@@ -68,17 +71,20 @@ impl Secrets {
         Ok(self.of_journal().await?.map(|secret| secret.key))
     }
 
-    /// Records a secret for the journal if `engine_version` uses one, and the journal has none yet.
+    /// The writes that record a random secret for the journal. They are empty if `engine_version` uses no secret, or if
+    /// the journal already has one.
     pub(crate) async fn writes(&self, engine_version: u32) -> Result<Writes, Fault> {
         let mut writes = Writes::default();
         if engine_version >= JOURNAL_SECRET && self.of_journal().await?.is_none() {
             let record = StreamName::from_stored(RECORD);
+            // If another node has recorded a secret meanwhile, that one must stay.
             writes.require(record.clone(), None);
             writes.put(record, encode(&EncodedKey::from(random_key(&*self.node.host))));
         }
         Ok(writes)
     }
 
+    /// The secret of the journal; none while this node has applied no record of it.
     async fn of_journal(&self) -> Result<Option<&JournalSecret>, Fault> {
         if let Some(secret) = self.of_journal.get() {
             return Ok(Some(secret));
@@ -92,7 +98,7 @@ impl Secrets {
     }
 }
 
-/// A real host asks the operating system, and a simulated one its seed.
+/// Draws a key. A real host gets the random numbers from the operating system, and a simulated host from its seed.
 fn random_key(host: &dyn Host) -> HashKey {
     HashKey([host.random(), host.random()])
 }
@@ -100,7 +106,8 @@ fn random_key(host: &dyn Host) -> HashKey {
 catga_core::format_by!(Debug for EncodedKey, |_, f| f.write_str("EncodedKey(•••)"));
 
 impl From<HashKey> for EncodedKey {
-    fn from(HashKey([low, high]): HashKey) -> Self {
+    fn from(key: HashKey) -> Self {
+        let HashKey([low, high]) = key;
         Self { low, high }
     }
 }

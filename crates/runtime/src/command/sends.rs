@@ -1,6 +1,28 @@
-//! What a command knows of the sends of its transaction. The jobs know their records, and run them.
+//! Tracks causes: which event or job has led to a command. Also has the few facts about sends that a command needs.
+//!
+//! Sends are not stored or run here. The feature folder [`sends`](crate::sends) owns their records, their schedules,
+//! their retries and their dead letters. A command reaches that folder only through the function [`StageSends`].
+//!
+//! Most of this module is about causes, because each send records its cause, and the cause decides which events a saga
+//! gets. For example, a subscriber of `Placed` sends a command that begins a saga. That saga gets all events since
+//! `Placed`, however late it begins.
+//!
+//! - [`cause`] has [`Cause`], and explains chains, links and rounds. Read it first.
+//! - [`chain`] identifies all the work that goes back to one cause.
+//! - [`current_job`] passes a cause from a running job to the commands and sagas that its code calls.
+//! - [`passed_cause`] records a cause in an effect, for the subscribers of the effect's events.
+//! - [`remote_cause`] translates a cause into wall times, for another application.
+//! - [`got_events`] lists the events that sagas have already received, for another application.
+//!
+//! The other children are about the sends themselves:
+//!
+//! - [`ids`] derives the ids of sends, and the names of the streams of sagas.
+//! - [`names`] checks the named sends that a transaction replaces or removes.
+//! - [`count`] estimates the number of sends, for their limit.
+//! - [`forbidden`] reports a send that is dropped because it was rejected as `Forbidden`.
 
 mod cause;
+mod chain;
 mod count;
 mod current_job;
 mod forbidden;
@@ -12,7 +34,8 @@ mod remote_cause;
 
 use catga_core::{Context, Fault, MessageId, StagedSend};
 
-pub(crate) use self::cause::{Cause, Chain};
+pub(crate) use self::cause::Cause;
+pub(crate) use self::chain::Chain;
 pub(crate) use self::count::SendCount;
 pub(crate) use self::current_job::{CurrentJob, cause_of_call};
 pub(crate) use self::forbidden::report_forbidden;
@@ -23,17 +46,22 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 
 /// Makes the records for the sends of a transaction.
+///
+/// The function lies in the feature folder `sends`. It is passed in when the node starts, so that `command` does not
+/// depend on that folder.
 pub(crate) type StageSends = fn(&Commands, &[StagedSend], &SendOrigin<'_>) -> Result<Writes, Fault>;
 
 /// The command or delivery whose transaction has sends.
 pub(crate) struct SendOrigin<'a> {
     pub(crate) context: &'a Context,
+    /// The id that the sends record as their causation.
     pub(crate) id: MessageId,
-    /// The seed for the [`ids`] of its sends.
+    /// The seed for the [`ids`] of the sends.
     pub(crate) origin: String,
-    /// True if a send or a saga runs it.
+    /// True if a job, such as a send or a saga, runs the command.
     pub(crate) is_job: bool,
-    /// None if the transaction itself is the cause of its sends.
+    /// The cause that the sends pass on; none if the transaction itself is their cause.
     pub(crate) cause: Option<&'a Cause>,
+    /// The causes of the waiting sends that the transaction replaces; none if it has no named sends.
     pub(crate) replaced: Option<&'a names::Replaced>,
 }

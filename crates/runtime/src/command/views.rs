@@ -1,7 +1,24 @@
-//! How far the views of a service have folded. An offset goes in; the wait ends when all of them have reached it.
+//! Lets a command wait for the views of its service, and guards the decisions that a handler makes from views.
+//!
+//! A view is a projection or a table. It folds events after they are applied, so it may lag behind the journal. This
+//! file has [`Views`], which waits until the views of one service have reached an offset. The folds themselves are in
+//! the feature folder [`views`](crate::views).
+//!
+//! The children implement `Tx::require`, which makes a handler run again if its views lacked an event with a tag:
+//!
+//! - [`guard`] chooses the offset from which such events count.
+//! - [`all_views`] describes the views of the node for the guards.
+//! - [`reach`] works out which views the guard of each service covers, while the node is built.
+//! - [`tag_checks`] looks for mistakes in the required tags, with the help of the next three.
+//! - [`tags`] finds a required tag that matches no event.
+//! - [`void_guards`] watches the handlers that require a tag and do not record it.
+//! - [`claims`] makes two handlers conflict that claim the same value under different tags.
 
+mod all_views;
 mod claims;
 mod guard;
+mod reach;
+mod tag_checks;
 mod tags;
 mod void_guards;
 
@@ -10,37 +27,44 @@ use std::sync::Arc;
 use catga_core::Offset;
 use catga_journal::Watermark;
 
-pub(crate) use self::guard::{Gaps, Guard, GuardedViews, ViewReach};
+pub(crate) use self::all_views::Gaps;
+pub(crate) use self::guard::{Guard, GuardedViews};
+pub(crate) use self::reach::ViewReach;
 pub(crate) use self::tags::DeclaredTags;
 pub(crate) use self::void_guards::Decider;
 use crate::base::race::yield_now;
 
-/// The watermarks of the projections and tables that one service reads. Waits skip quarantined views.
+/// The projections and tables that one service reads.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Views {
+    /// How far each of the service's own views has folded.
     own: Arc<[Arc<Watermark>]>,
+    /// The views that `Tx::require` covers in the service. They include the views of the services that it asks.
     pub(crate) guarded: Arc<GuardedViews>,
 }
 
 impl Views {
+    /// Creates views that serve only for waiting. Their guard covers no view.
     pub(crate) fn new(watermarks: Vec<Arc<Watermark>>) -> Self {
         Self { own: watermarks.into(), guarded: Arc::default() }
     }
 
-    /// Waits until all views are folded up to `offset` or quarantined.
+    /// Waits until each view has folded up to `offset` or is quarantined.
     pub(crate) async fn reach(&self, offset: Offset) {
         for folded in &*self.own {
             folded.reach(offset).await;
         }
     }
 
-    /// True if all views are folded up to `offset`. A quarantined one may never be.
+    /// True if all views have folded up to `offset`. With a quarantined view, this may never become true.
     pub(crate) fn are_at(&self, offset: Offset) -> bool {
         self.own.iter().all(|folded| folded.get() >= offset)
     }
 
-    /// Like [`are_at`](Self::are_at), but yields once if not. The folds were woken before the caller and have
-    /// usually finished then, which is cheaper than waiting for them.
+    /// Like [`are_at`](Self::are_at), but if a view is behind, yields once and checks again.
+    ///
+    /// The tasks that fold the views were woken before the caller, so they have usually finished after one yield. That
+    /// is cheaper than waiting on their watermarks.
     pub(crate) async fn are_at_after_yield(&self, offset: Offset) -> bool {
         if self.are_at(offset) {
             return true;

@@ -1,8 +1,23 @@
-//! Imports and exports events. JSON lines go in and effects come out, and the reverse.
+//! Imports and exports events as JSON lines, one event in each line.
 //!
 //! An [`EventImport`] parses lines in the process that has the input, and submits them in batches to any node. The
-//! leader checks them against the types of the program. It records one effect for each line, since an effect has one
-//! time and one tenant. Each effect also moves the record of its import, by which a repeated import continues.
+//! leader checks each line against the event types of the program. It records one effect for each line, since an effect
+//! has only one time and one tenant. Each effect also updates the record of the import, which says how many lines are
+//! done. So an interrupted import can be repeated, and then continues after those lines.
+//!
+//! The format:
+//! - [`line`](mod@line): the fields of one line.
+//! - [`time`]: reads the many spellings of a time.
+//! - [`event_types`]: converts between the JSON of a line and the payload of an event.
+//!
+//! An import, in the order of its stages:
+//! - [`splitter`]: splits the input into lines.
+//! - [`import`]: skips the lines that are already recorded, and collects the others into batches.
+//! - [`batch`]: carries a batch to the leader, and its receipt back.
+//! - [`recording`]: checks the lines on the leader, and commits their effects.
+//! - [`personal`]: encrypts the personal data in a line.
+//!
+//! [`export`] writes the history as such lines.
 
 mod batch;
 mod event_types;
@@ -26,14 +41,21 @@ pub use self::import::{EventImport, ImportProgress};
 use crate::node::NodeInner;
 use crate::{Node, Unanswered};
 
-/// The question that carries a batch to the leader. Without a body, it asks whether a build knows imported events.
+/// The name of the question that carries a batch to the leader. With an empty body, the question only tests whether a
+/// member runs a build that knows imported events.
 pub(crate) const QUESTION: &str = "import-events";
 
-/// The declared types. The functions are pointers, so that a program without such types links none of them.
+/// The event types that the program has declared as *portable*, which means that they can be imported and exported.
+///
+/// The code of imports and exports is called through these function pointers. So a program that declares no portable
+/// events links none of that code.
 pub(crate) struct PortableEvents {
     pub(crate) types: EventTypes,
+    /// Passes a batch from this node to the leader.
     submit: fn(&Node, Bytes) -> BoxFuture<'_, Result<Bytes, Fault>>,
+    /// Records a batch that another node has passed to this one.
     answer: fn(&NodeInner, Bytes) -> BoxFuture<'_, Result<Bytes, Unanswered>>,
+    /// Reads one page of an export.
     export: fn(&EventExport) -> BoxFuture<'_, Result<ExportedPage, Fault>>,
 }
 
@@ -49,38 +71,45 @@ impl Default for PortableEvents {
 }
 
 impl PortableEvents {
+    /// The portable events of `node`. Fails if its program has declared none.
     fn of(node: &NodeInner) -> Result<&Self, Fault> {
-        node.portable.as_ref().ok_or_else(|| undeclared(node.context.name.as_str()))
+        node.program.portable.as_ref().ok_or_else(|| no_portable_events(node.context.name.as_str()))
     }
 }
 
 /// A node, or a connection to one, that takes the batches of an import.
 pub trait ImportTarget: Send {
-    /// Returns the encoded receipt for an encoded batch.
+    /// Has the leader record an encoded batch, and returns the encoded receipt.
     fn submit(&mut self, batch: Bytes) -> BoxFuture<'_, Result<Bytes, Fault>>;
 }
 
 impl ImportTarget for Node {
     fn submit(&mut self, batch: Bytes) -> BoxFuture<'_, Result<Bytes, Fault>> {
-        Box::pin(async { (PortableEvents::of(&self.0)?.submit)(self, batch).await })
+        Box::pin(async {
+            let portable = PortableEvents::of(&self.0)?;
+            (portable.submit)(self, batch).await
+        })
     }
 }
 
-/// Answers [`QUESTION`]. The answer is empty if the node has no portable events.
+/// Answers [`QUESTION`] by recording `batch`. The answer is empty if the question is empty, or if this node has no
+/// portable events.
 pub(crate) fn answer(node: &NodeInner, batch: Bytes) -> BoxFuture<'_, Result<Bytes, Unanswered>> {
-    match &node.portable {
+    match &node.program.portable {
         Some(portable) if !batch.is_empty() => (portable.answer)(node, batch),
         _ => Box::pin(std::future::ready(Ok(Bytes::new()))),
     }
 }
 
-fn undeclared(node: &str) -> Fault {
+/// The fault for an import or an export on a `node` whose program has declared no portable events.
+fn no_portable_events(node: &str) -> Fault {
     Fault::invalid(format!(
         "{node} has no portable events; call `.portable_events::<YourAggregate>()` on the builder of each node"
     ))
 }
 
-/// A fault with the code of `fault`, for the line or the event at `place`.
+/// Returns a fault with the code and the outcome of `fault`. Its message begins with `place`, which names a line or an
+/// event, and ends with `advice`.
 fn located(place: &str, fault: &Fault, advice: &str) -> Fault {
     Fault::new(fault.code(), format!("{place}: {}{advice}", fault.message()))
         .with_outcome(fault.outcome())

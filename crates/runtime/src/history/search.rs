@@ -1,4 +1,7 @@
-//! Searches the history for the first event that matters to a reader.
+//! Searches the history for the first event that matters to a view or a subscriber.
+//!
+//! For example, retention forgets an event only when no reader would need it after a restart. [`read_upto`] finds out
+//! which events one reader would need, by searching for the first event that it has not read.
 
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal};
@@ -6,25 +9,30 @@ use catga_journal::{Filter, Journal};
 use crate::base::misses::Wants;
 use crate::base::race::yield_now;
 
-/// The page size of the search for the first event that a reader needs.
+/// The page size of [`read_upto`], which needs only one event.
 const PAGE: usize = 16;
 
-/// Returns the offset before the first event after `stored` that the reader needs. The search stops once it reaches `needed`.
+/// Returns the offset up to which a reader needs no more events: the offset before its first unread event, or else the
+/// offset at which the search has stopped.
 ///
-/// Readers store their position rarely while no event matches their `filter`. `is_read` is true for the events after
-/// `stored` that the reader has processed.
+/// A reader stores its position rarely while no event matches its `filter`, so it may be much further than its stored
+/// position says. `range` begins at that stored position, and ends at the offset where the search may stop. `is_read`
+/// is true for the events in the range that the reader has processed or does not need.
 pub(crate) async fn read_upto(
     journal: &dyn Journal,
     range: (Offset, Offset),
     filter: &Filter,
     is_read: Wants<'_>,
 ) -> Result<Offset, Fault> {
-    let (found, upto) = find_event(journal, range, (filter, PAGE), &|it| !is_read(it)).await?;
-    Ok(found.map_or(upto, |event| Offset(event.meta.position.offset.0 - 1)))
+    let is_unread = |event: &RecordedEvent| !is_read(event);
+    let (unread, searched_upto) = find_event(journal, range, (filter, PAGE), &is_unread).await?;
+    Ok(unread.map_or(searched_upto, |event| Offset(event.meta.position.offset.0 - 1)))
 }
 
-/// Reads pages from `after` until one has an event that it `wants`, or reaches `upto`. The last page may go beyond
-/// that. Also returns the end of the pages without such an event.
+/// Finds the first event after the offset `after` that matches `filter` and that `wants` accepts.
+///
+/// The search reads pages of about `page_len` events, and stops once it has reached `upto`. The last page may go beyond
+/// `upto`, so the event may lie beyond it too. The returned offset is the end of the pages that had no such event.
 pub(crate) async fn find_event(
     journal: &dyn Journal,
     (mut after, upto): (Offset, Offset),
@@ -34,6 +42,7 @@ pub(crate) async fn find_event(
     while after < upto {
         let page = journal.page(after, filter, page_len).await?;
         let found = page.events.into_iter().find(wants);
+        // A page that makes no progress has reached the end of what this node has applied.
         if found.is_some() || page.upto <= after {
             return Ok((found, after));
         }

@@ -1,5 +1,8 @@
-//! Ends the leases of a holder whose record this node has seen unchanged for the holder's lease time. It uses only the
-//! monotonic clock of this node.
+//! The task that ends the leases of processes that have died, are paused or are cut off. Every node runs it.
+//!
+//! A holder renews its leases by rewriting its [`HolderRecord`]. If this node sees such a record unchanged for the
+//! holder's lease time, it deletes the record and the holder's leases. The node measures that time with its own
+//! monotonic clock only, so the wall clocks of the nodes need not agree.
 
 use std::time::Duration;
 
@@ -8,7 +11,7 @@ use catga_core::{Fault, FaultCode, Offset};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
 
-use super::holder::{self, HolderRecord};
+use super::holder_record::{self, HolderRecord};
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::commit::Writes;
@@ -20,42 +23,59 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::leases::expiry";
 
-/// The pause between two scans, since a holder may write thousands of times a second.
+/// The shortest pause between two scans of the holder records, since a holder may write thousands of times a second.
 const SCAN_PAUSE: Duration = Duration::from_millis(100);
 
-/// A longer lease time is reported, since nothing ends the leases of a dead holder earlier.
+/// A longer lease time raises a finding, since nothing ends the leases of a dead holder before that time is over.
 const USUAL_TIME_MAX: Duration = Duration::from_mins(10);
 
-/// The offset of each holder's record, and when it expires.
-type Holders = VecMap<u64, (Offset, Duration)>;
+/// The holders that the last scan has found, by their ids.
+type Holders = VecMap<u64, WatchedHolder>;
 
-/// Never ends. This node had applied `started_at` before it could hold a lease.
+/// What this node has seen of one holder.
+#[derive(Clone, Copy)]
+struct WatchedHolder {
+    /// The offset at which the holder record was last written. Each renewal changes it.
+    recorded_at: Offset,
+    /// When the holder's leases expire unless the record changes, by the monotonic clock of this node.
+    expires_at: Duration,
+}
+
+/// Watches the holder records, and expires each holder when its time is over. Runs until it is dropped, unless the
+/// journal supports no leases.
+///
+/// `started_at` is the offset that this node had applied before this process could hold a lease.
 pub(super) async fn run(scheduler: &Scheduler, started_at: Offset) {
     let node = &scheduler.node;
+    // A journal without journal time supports no jobs, and no leases either.
     if node.journal.time_ms().is_none() {
         return;
     }
-    let [renewals, resumed] = [holder::PREFIX, RESUMED].map(|key| node.journal.watch_records(key));
+
+    let renewals = node.journal.watch_records(holder_record::PREFIX);
+    let resumed = node.journal.watch_records(RESUMED);
     let mut holders = Holders::new();
+    // The task is registered with the supervisor only while its rounds fail.
     let mut work = None;
     loop {
-        if let Err(fault) = Box::pin(round(scheduler, started_at, &mut holders)).await {
-            let begin = || node.supervisor.work(WorkKind::Task, "expiry of leases");
-            let longest = (node.limits.lease_time / 30).max(SCAN_PAUSE);
-            node.host.sleep(work.get_or_insert_with(begin).failed(&fault).min(longest)).await;
+        if let Err(fault) = Box::pin(scan_and_expire(scheduler, started_at, &mut holders)).await {
+            let register = || node.supervisor.work(WorkKind::Task, "expiry of leases");
+            let pause_max = (node.limits.lease_time / 30).max(SCAN_PAUSE);
+            let pause = work.get_or_insert_with(register).failed(&fault).min(pause_max);
+            node.host.sleep(pause).await;
             continue;
         }
         work = None;
+
+        // The next round begins when a holder record changes, the journal is resumed, or the next holder is due.
         let changed = unless(renewals.changed(), resumed.changed());
-        let has_changed = match holders.values().map(|(_, at)| *at).min() {
-            Some(at) => {
-                let left = at.saturating_sub(node.host.now()).clamp(SCAN_PAUSE, USUAL_TIME_MAX);
-                timeout(&*node.host, left, changed).await.is_ok()
-            }
-            None => {
-                changed.await;
-                true
-            }
+        let next_expiry = holders.values().map(|holder| holder.expires_at).min();
+        let has_changed = if let Some(expires_at) = next_expiry {
+            let left = expires_at.saturating_sub(node.host.now());
+            timeout(&*node.host, left.clamp(SCAN_PAUSE, USUAL_TIME_MAX), changed).await.is_ok()
+        } else {
+            changed.await;
+            true
         };
         if has_changed {
             node.host.sleep(SCAN_PAUSE).await;
@@ -63,66 +83,85 @@ pub(super) async fn run(scheduler: &Scheduler, started_at: Offset) {
     }
 }
 
-async fn round(
+/// Runs one round: updates `holders` from the holder records, and expires each holder whose time is over.
+async fn scan_and_expire(
     scheduler: &Scheduler,
     started_at: Offset,
     holders: &mut Holders,
 ) -> Result<(), Fault> {
     let node = &scheduler.node;
-    let mut scan = RecordScan::new(&*node.journal, holder::PREFIX, "");
+    let mut scan = RecordScan::new(&*node.journal, holder_record::PREFIX, "");
     let mut found = Holders::new();
     while let Some(ScannedRecord { offset, record, .. }) = scan.next::<HolderRecord>().await? {
+        // After a restore, the time of a holder from the backup begins only when an operator resumes the journal.
         let is_of_backup = record.incarnation != node.journal.incarnation();
         if is_of_backup && scheduler.awaits_resume().await? {
             continue;
         }
-        // A node without peers has locked its directory, so its former process has ended.
+
+        // A node without peers has locked its data directory. So a holder from before its start was a former process of
+        // this node, which has ended, and the leases of that holder expire at once.
         let has_ended = node.peers.is_none() && offset <= started_at && !is_of_backup;
-        let time = Duration::from_millis(if has_ended { 0 } else { record.lease_time_ms });
-        if time > USUAL_TIME_MAX {
-            node.findings.warn(too_long(time));
+        let lease_time = Duration::from_millis(if has_ended { 0 } else { record.lease_time_ms });
+        if lease_time > USUAL_TIME_MAX {
+            node.findings.warn(long_lease_time_finding(lease_time));
         }
-        let known = holders.get(&record.id).copied().filter(|(seen, _)| *seen == offset);
-        found.insert(record.id, known.unwrap_or((offset, node.host.now().saturating_add(time))));
+
+        // A holder keeps its deadline while its record is unchanged. A renewal starts its lease time again.
+        let unchanged = holders.get(&record.id).copied().filter(|seen| seen.recorded_at == offset);
+        let expires_at = node.host.now().saturating_add(lease_time);
+        let renewed = WatchedHolder { recorded_at: offset, expires_at };
+        found.insert(record.id, unchanged.unwrap_or(renewed));
     }
     *holders = found;
-    for (&id, &(offset, at)) in &*holders {
-        if at <= node.host.now() {
-            expire(scheduler, id, offset).await?;
+
+    for (&id, holder) in &*holders {
+        if holder.expires_at <= node.host.now() {
+            expire(scheduler, id, holder.recorded_at).await?;
         }
     }
     Ok(())
 }
 
-fn too_long(time: Duration) -> Finding {
+fn long_lease_time_finding(lease_time: Duration) -> Finding {
     let message = format!(
         "a process holds leases with a `limits.lease_time` of {} minutes, and if it dies, its singletons stop for that \
          long; `leases` lists the holders. Lower the setting, and stop that node in order",
-        time.as_secs() / 60
+        lease_time.as_secs() / 60
     );
     FindingCode::LeaseTimeLong.finding(message)
 }
 
-/// Deletes the holder and its leases, unless it has renewed them. They do not change without its record.
-async fn expire(scheduler: &Scheduler, holder: u64, offset: Offset) -> Result<(), Fault> {
+/// Deletes the record of `holder` and the records of all its leases in one effect, on condition that the holder record
+/// is still the one written at `recorded_at`.
+///
+/// That one condition covers the leases too, since a lease changes only together with the record of its holder.
+async fn expire(scheduler: &Scheduler, holder: u64, recorded_at: Offset) -> Result<(), Fault> {
     let mut writes = Writes::default();
-    let mut of_node = String::new();
     if !Failpoint::ExpiryWithoutCondition.is_active() {
-        writes.require(HolderRecord::key(holder), Some(offset));
+        writes.require(HolderRecord::key(holder), Some(recorded_at));
     }
+
+    let mut holder_node = String::new();
     let mut scan = RecordScan::new(scheduler.journal(), leases::PREFIX, "");
     while let Some(ScannedRecord { name, record, .. }) = scan.next::<LeaseRecord>().await? {
         if record.holder == holder {
             writes.delete(LeaseRecord::key(&name));
-            of_node = record.node;
+            holder_node = record.node;
         }
     }
-    let leases = writes.records.len();
+    let lease_count = writes.records.len();
     writes.delete(HolderRecord::key(holder));
+
     match scheduler.commands.request_writes(writes).await {
         Ok(()) => {
-            tracing::info!(target: LOG_TARGET, node = of_node, leases, "the leases of a process have expired")
+            tracing::info!(target: LOG_TARGET,
+                node = holder_node,
+                leases = lease_count,
+                "the leases of a process have expired"
+            );
         }
+        // The holder has renewed or released its leases meanwhile, or another node has expired them first.
         Err(fault) if fault.code() == FaultCode::Contention => {}
         Err(fault) => return Err(fault),
     }

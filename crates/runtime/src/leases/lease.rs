@@ -1,3 +1,18 @@
+//! A lease that this process has acquired: [`Lease`] is the program's handle, and [`Grant`] has the state behind it.
+//!
+//! | state | meaning | event | next state |
+//! |---|---|---|---|
+//! | held | the program may act | a renewal commits in time | held |
+//! | | | no renewal commits in time, the node stops, or the run of a singleton ends | lost |
+//! | | | the program releases the lease, or drops its last clone | ended |
+//! | lost | the program must stop its work | the program releases the lease, or drops its last clone | ended |
+//! | | | the margin passes, which is a tenth of the lease time | ended |
+//! | ended | another process may get the lease | the holder task has deleted the record of the lease | released |
+//! | any | | the holder task finds that the lease has expired, or that task is dropped | released |
+//!
+//! No field stores the state: it follows from a deadline, the clock and three flags. So the program sees the loss of a
+//! lease even if the holder task, which renews it, is stuck.
+
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,37 +22,42 @@ use catga_host::{Host, timeout};
 use catga_journal::Watermark;
 use parking_lot::Mutex;
 
-use super::table::Table;
+use super::table::LeaseTable;
 use crate::scheduler::SIGNALLED;
 
 /// A lease that this process holds, from [`Node::lease`](crate::Node::lease). The node renews it until its last clone
 /// is dropped.
 ///
-/// A process that was paused may act although its lease has passed to another. So pass the [`token`](Self::token) to
-/// whatever the lease protects.
+/// A process that was paused may still act after its lease has passed to another process. So pass the
+/// [`token`](Self::token) to whatever the lease protects.
 #[derive(Clone)]
 #[must_use = "the lease is released when this is dropped"]
 pub struct Lease(Arc<Handle>);
 
+/// The part that the clones of a [`Lease`] share. It is dropped with the last clone, and then gives the lease up.
 struct Handle {
     grant: Arc<Grant>,
-    table: Arc<Table>,
+    table: Arc<LeaseTable>,
 }
 
-/// A lease, from its record to its release.
+/// The state of one acquired lease, from when it is recorded until it is released. The table of this process has a
+/// reference too, so a grant outlives the program's [`Lease`].
 pub(super) struct Grant {
     pub(super) name: Arc<str>,
     token: u64,
-    /// The clock is read under this lock, so that a lease that was seen as lost is never extended.
+    /// When the lease is lost, by the monotonic clock. The clock is read under this lock, so that a lease that one
+    /// thread has seen as lost is never extended by another.
     valid_until: Mutex<Duration>,
+    /// Signalled when the lease is revoked, to wake the callers of [`Lease::lost`].
     revoked: Watermark,
-    /// True if the program no longer acts under it.
+    /// True once the program has released the lease or dropped its last clone. It needs no time to stop then.
     is_given_up: AtomicBool,
+    /// Signalled when the lease reaches the state *released*.
     released: Watermark,
 }
 
 impl Lease {
-    pub(super) fn new(grant: Arc<Grant>, table: Arc<Table>) -> Self {
+    pub(super) fn new(grant: Arc<Grant>, table: Arc<LeaseTable>) -> Self {
         Self(Arc::new(Handle { grant, table }))
     }
 
@@ -46,8 +66,8 @@ impl Lease {
         &self.0.grant.name
     }
 
-    /// The fencing token. It is greater than that of each earlier holder of this lease. After a restore, that needs
-    /// clocks that have passed the time of the last grant.
+    /// The fencing token. It is greater than the token of each earlier holder of this lease. After a restore, this is
+    /// true only if the wall clocks have passed the time of the last grant.
     pub fn token(&self) -> u64 {
         self.0.grant.token
     }
@@ -61,23 +81,24 @@ impl Lease {
     /// stops, or a clone has released it. The program has the last tenth to stop its work. A lost lease stays lost.
     ///
     /// # Panics
-    /// Outside of a runtime of tokio. A plain thread asks [`is_held`](Self::is_held).
+    /// Outside of a tokio runtime. On a plain thread, call [`is_held`](Self::is_held) instead.
     ///
     /// # Cancel safety
     /// Cancel safe.
     pub async fn lost(&self) {
         let grant = &self.0.grant;
         let host = &*self.0.table.host;
+        // A renewal may extend the lease during the wait, so the time is checked again after each timeout.
         while let Some(left) = grant.time_left(host) {
             let _ = timeout(host, left, grant.revoked.reach(SIGNALLED)).await;
         }
     }
 
-    /// Releases the lease for all its clones, and waits until that is recorded, for at most `limits.deadline`.
-    /// Dropping the last clone releases it too, without waiting.
+    /// Releases the lease for all its clones, and waits until the release is recorded, for at most `limits.deadline`.
+    /// Dropping the last clone releases the lease too, without waiting.
     ///
     /// # Panics
-    /// Outside of a runtime of tokio. A plain thread drops its clone.
+    /// Outside of a tokio runtime. On a plain thread, drop the lease instead.
     ///
     /// # Cancel safety
     /// After the first poll, the lease is released in the background.
@@ -87,7 +108,8 @@ impl Lease {
         let _ = timeout(&*table.host, table.deadline, grant.released()).await;
     }
 
-    /// Makes it lost. It passes on once its last clone is dropped, or the time to stop is over.
+    /// Makes the lease lost for all its clones. It is released once its last clone is dropped, or once the margin in
+    /// which the program may stop its work is over.
     pub(crate) fn revoke(&self) {
         self.0.grant.revoke(&*self.0.table.host);
         self.0.table.changed.notify_one();
@@ -101,7 +123,9 @@ impl fmt::Debug for Lease {
 }
 
 impl Handle {
-    /// It does not lock the table, whose owner may drop a lease.
+    /// Ends the lease, and wakes the holder task to release it.
+    ///
+    /// This must not lock the table, because [`LeaseTable::hand_out`] may drop a lease while it holds that lock.
     fn give_up(&self) {
         self.grant.revoke(&*self.table.host);
         self.grant.is_given_up.store(true, Ordering::Release);
@@ -117,19 +141,27 @@ impl Drop for Handle {
 
 impl Grant {
     pub(super) fn new(name: Arc<str>, token: u64, valid_until: Duration) -> Self {
-        let (revoked, is_given_up, released) = Default::default();
-        Self { name, token, valid_until: Mutex::new(valid_until), revoked, is_given_up, released }
+        Self {
+            name,
+            token,
+            valid_until: Mutex::new(valid_until),
+            revoked: Watermark::default(),
+            is_given_up: AtomicBool::new(false),
+            released: Watermark::default(),
+        }
     }
 
-    /// None if it is lost.
+    /// How long the lease is still held without another renewal. None if the lease is no longer held.
     pub(super) fn time_left(&self, host: &dyn Host) -> Option<Duration> {
         let valid_until = self.valid_until.lock();
-        // In a test with virtual time, a plain thread reads another clock.
+        // `revoke` also moves `valid_until` to the present, but that is not enough in a test with virtual time. There,
+        // a plain thread reads a different clock than the tasks do.
         let is_revoked = self.revoked.get() >= SIGNALLED;
-        valid_until.checked_sub(host.now()).filter(|left| !left.is_zero() && !is_revoked)
+        let left = valid_until.saturating_sub(host.now());
+        if is_revoked || left.is_zero() { None } else { Some(left) }
     }
 
-    /// Has no effect on a lost lease.
+    /// Extends the lease after a renewal. Has no effect on a lost lease, since the program may have seen the loss.
     pub(super) fn extend(&self, host: &dyn Host, until: Duration) {
         let mut valid_until = self.valid_until.lock();
         if host.now() < *valid_until {
@@ -137,6 +169,7 @@ impl Grant {
         }
     }
 
+    /// Makes the lease lost now, unless it was lost earlier, and wakes the callers of [`Lease::lost`].
     pub(super) fn revoke(&self, host: &dyn Host) {
         let mut valid_until = self.valid_until.lock();
         *valid_until = host.now().min(*valid_until);
@@ -144,19 +177,22 @@ impl Grant {
         self.revoked.advance(SIGNALLED);
     }
 
-    /// When another process may get it, if the program has `margin` to stop after the loss.
+    /// When the lease ends, so that another process may get it. That is `margin` after the loss, which lets the program
+    /// stop its work. A lease that the program has given up has ended already.
     pub(super) fn ends_at(&self, margin: Duration) -> Duration {
-        match self.is_given_up.load(Ordering::Acquire) {
-            true => Duration::ZERO,
-            false => self.valid_until.lock().saturating_add(margin),
+        if self.is_given_up.load(Ordering::Acquire) {
+            return Duration::ZERO;
         }
+        self.valid_until.lock().saturating_add(margin)
     }
 
+    /// Marks the lease as released. It is revoked first, in case the program still holds it.
     pub(super) fn set_released(&self, host: &dyn Host) {
         self.revoke(host);
         self.released.advance(SIGNALLED);
     }
 
+    /// Waits until the lease is released.
     pub(super) async fn released(&self) {
         self.released.reach(SIGNALLED).await;
     }

@@ -1,11 +1,13 @@
-//! What programs see of leases: the request for one, and the [`singleton`] tasks that run under one.
+//! [`LeaseRequest`], with which a program acquires a lease: it either waits for the lease, or tries once.
 
 use catga_core::Fault;
 
 use super::Leases;
+use super::table::Patience;
 use crate::Lease;
 
-/// The lease with one name, from [`Node::lease`](crate::Node::lease). It does not keep the node running.
+/// A request for the lease with one name, from [`Node::lease`](crate::Node::lease). The request does not keep the node
+/// running.
 #[derive(Clone)]
 #[must_use = "a lease is held only after `acquire`"]
 pub struct LeaseRequest {
@@ -14,8 +16,8 @@ pub struct LeaseRequest {
 }
 
 impl LeaseRequest {
-    /// Waits until this process holds the lease, also through an outage of the journal. Waiters have no order, and a
-    /// second task of the holder waits like any other.
+    /// Waits until this process holds the lease, also through an outage of the journal. Waiters have no order. If
+    /// another task of this process holds the lease, the caller waits as it would for another process.
     ///
     /// # Errors
     /// `invalid-message` for an empty name or one of more than 255 bytes, `overloaded` if the process holds or waits
@@ -24,12 +26,14 @@ impl LeaseRequest {
     /// # Cancel safety
     /// Dropping the future releases the lease if it was granted meanwhile.
     pub async fn acquire(self) -> Result<Lease, Fault> {
-        let lease = self.leases.acquire(&self.name, true).await?;
+        let lease = self.leases.acquire(&self.name, Patience::Patient).await?;
         Ok(lease.expect("a patient waiter is never refused"))
     }
 
-    /// Acquires the lease, or returns none if it is held. If its holder is overdue, it waits for up to the lease time
-    /// until that has expired.
+    /// Acquires the lease, or returns `None` if the lease is already held.
+    ///
+    /// If the holder is overdue with its renewal, it has probably died. The call then waits for the lease to expire,
+    /// which takes up to the lease time.
     ///
     /// # Errors
     /// As [`acquire`](Self::acquire), and when the journal cannot grant the lease now.
@@ -37,8 +41,10 @@ impl LeaseRequest {
     /// # Cancel safety
     /// As [`acquire`](Self::acquire).
     pub async fn try_acquire(self) -> Result<Option<Lease>, Fault> {
-        self.leases.acquire(&self.name, false).await
+        self.leases.acquire(&self.name, Patience::Impatient).await
     }
 }
 
-catga_core::format_by!(Debug for LeaseRequest, |it, f| f.debug_tuple("LeaseRequest").field(&it.name).finish());
+catga_core::format_by!(Debug for LeaseRequest, |request, f| {
+    f.debug_tuple("LeaseRequest").field(&request.name).finish()
+});

@@ -1,3 +1,5 @@
+//! Lists the leases of the whole cluster from their records in the journal, so that operators see who holds them.
+
 use catga_core::{Fault, Timestamp};
 use catga_journal::Journal;
 use serde::Serialize;
@@ -6,20 +8,21 @@ use crate::Listing;
 use crate::command::leases::{self, LeaseRecord};
 use crate::scheduler::listing::RecordScan;
 
-/// A lease that a process holds, or has held and that has not expired yet.
+/// A lease that is recorded in the journal. Its holder may have died, since such a lease is listed until it expires.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct LeaseStatus {
-    /// Its name.
+    /// The name of the lease.
     pub name: String,
     /// The node of the holder.
     pub node: String,
-    /// Its fencing token.
+    /// The fencing token of the holder.
     pub token: u64,
-    /// When it was acquired, by the clock of that node.
+    /// When the lease was acquired, by the clock of the holder's node.
     pub since: Timestamp,
 }
 
+/// Lists at most `limit` leases in the order of their names, beginning at the name `from`.
 pub(crate) async fn list(
     journal: &dyn Journal,
     from: &str,

@@ -1,6 +1,11 @@
-//! Spreads a lease that several processes keep asking for. The leader sees a release first, and would win each time.
+//! Lets processes take turns at a lease that several of them keep asking for.
 //!
-//! So a process that has used a name for a while pauses before it asks again, and the others ask after random delays.
+//! The leader sees each release before the other nodes do, so without these rules it would win the lease every time:
+//! - A process that has been using a lease for [`TURN_TIME`] pauses after its next release, before it asks again.
+//! - A process that has waited for another holder asks only after a short random delay, so the waiters have equal
+//!   chances.
+//!
+//! Each process applies the rules on its own. Nothing about turns is recorded.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,55 +13,73 @@ use std::time::Duration;
 use catga_core::sorted::VecMap;
 use catga_host::Host;
 
-/// How long a process may take one lease again and again without a pause.
-const TURN: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(100);
+/// How long a process may acquire one lease again and again without a pause. It is also the longest pause.
+const TURN_TIME: Duration = Duration::from_secs(1);
 
-/// The longest delay of a process that has waited for another one.
+/// The shortest pause after a turn.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+
+/// The longest random delay of a process that has waited for another holder.
 const DELAY_MAX: Duration = Duration::from_millis(40);
 
-/// The names that this process has used lately.
+/// The turns of this process at the leases that it has used lately, by the name of the lease.
 #[derive(Default)]
-pub(super) struct Turns(VecMap<Arc<str>, Turn>);
+pub(super) struct Turns(VecMap<Arc<str>, LeaseTurn>);
 
+/// The turn of this process at one lease. All times are those of the monotonic clock.
 #[derive(Default)]
-struct Turn {
-    /// The first grant since the last pause.
-    began: Option<Duration>,
+struct LeaseTurn {
+    /// When the turn began: the first grant since the last pause, or since another process held the lease.
+    began_at: Option<Duration>,
+    /// This process does not ask for the lease before this time.
     not_before: Duration,
-    /// True if another process held the lease at the last look.
+    /// True if this process has seen another holder of the lease, and has not drawn its random delay yet.
     has_waited: bool,
+    /// When this process last held or wanted the lease.
     used_at: Duration,
 }
 
 impl Turns {
-    /// Forgets all names that are not `used`, once their pause is over.
-    pub(super) fn keep<'a>(&mut self, used: impl Iterator<Item = &'a Arc<str>>, now: Duration) {
-        used.for_each(|name| self.of(name).used_at = now);
-        self.0.retain(|_, turn| now < turn.not_before.max(turn.used_at + PAUSE));
+    /// Keeps the turns at the leases that are `in_use`. The turn at any other lease is forgotten once its pause is over
+    /// and the lease has been unused for [`PAUSE_MIN`].
+    pub(super) fn retain<'a>(&mut self, in_use: impl Iterator<Item = &'a Arc<str>>, now: Duration) {
+        for name in in_use {
+            self.turn_at(name).used_at = now;
+        }
+        self.0.retain(|_, turn| now < turn.not_before.max(turn.used_at + PAUSE_MIN));
     }
 
-    pub(super) fn granted(&mut self, name: &Arc<str>, now: Duration) {
-        self.of(name).began.get_or_insert(now);
+    /// Notes that this process has acquired the lease `name`. That begins a turn, unless one is running.
+    pub(super) fn note_granted(&mut self, name: &Arc<str>, now: Duration) {
+        self.turn_at(name).began_at.get_or_insert(now);
     }
 
-    /// The others need longer for their effects if the release `took` long.
-    pub(super) fn released(&mut self, name: &Arc<str>, took: Duration, now: Duration) {
-        let turn = self.of(name);
+    /// Notes that this process has released the lease `name`, by an effect that took `commit_time`. If the turn has
+    /// lasted for [`TURN_TIME`], it ends and a pause begins.
+    pub(super) fn note_released(&mut self, name: &Arc<str>, commit_time: Duration, now: Duration) {
+        let turn = self.turn_at(name);
         turn.used_at = now;
-        if turn.began.take_if(|began| now >= *began + TURN).is_some() {
-            turn.not_before = now + PAUSE.max(took * 2).min(TURN);
+
+        let is_turn_over = turn.began_at.is_some_and(|began_at| now >= began_at + TURN_TIME);
+        if is_turn_over {
+            turn.began_at = None;
+            // If the journal is slow, the other processes need a longer pause to commit their effects.
+            let pause = PAUSE_MIN.max(commit_time * 2).min(TURN_TIME);
+            turn.not_before = now + pause;
         }
     }
 
-    pub(super) fn held_by_other(&mut self, name: &Arc<str>) {
-        let turn = self.of(name);
-        (turn.began, turn.has_waited) = (None, true);
+    /// Notes that another process holds the lease `name`, which ends the turn of this process.
+    pub(super) fn note_held_by_other(&mut self, name: &Arc<str>) {
+        let turn = self.turn_at(name);
+        turn.began_at = None;
+        turn.has_waited = true;
     }
 
-    /// When this process may ask for the lease `name`, which is free.
+    /// Returns when this process may ask for the lease `name`, which is free. The first call after a wait for another
+    /// holder draws the random delay.
     pub(super) fn next_try(&mut self, name: &Arc<str>, host: &dyn Host) -> Duration {
-        let turn = self.of(name);
+        let turn = self.turn_at(name);
         if std::mem::take(&mut turn.has_waited) {
             let delay = Duration::from_micros(host.random() % DELAY_MAX.as_micros() as u64);
             turn.not_before = turn.not_before.max(host.now() + delay);
@@ -64,7 +87,7 @@ impl Turns {
         turn.not_before
     }
 
-    fn of(&mut self, name: &Arc<str>) -> &mut Turn {
+    fn turn_at(&mut self, name: &Arc<str>) -> &mut LeaseTurn {
         self.0.entry(name.clone()).or_default()
     }
 }

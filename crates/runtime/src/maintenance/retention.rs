@@ -27,6 +27,7 @@ use crate::FindingCode;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::streams::retention_queue::{QUEUES, RetentionQueue};
+use crate::sagas::SagaRuntime;
 use crate::scheduler::Scheduler;
 use crate::views::copies::ViewCopies;
 
@@ -45,6 +46,8 @@ const HELD_FOR_COPIES_MAX: u32 = 500_000;
 /// The task that forgets events. It runs on every node.
 pub(crate) struct Retention {
     pub(crate) scheduler: Arc<Scheduler>,
+    /// A saga that waits for an event keeps its stream from being forgotten.
+    pub(crate) sagas: Arc<SagaRuntime>,
     pub(crate) readers: Readers,
     pub(crate) view_copies: Arc<ViewCopies>,
 }

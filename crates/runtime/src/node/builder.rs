@@ -1,14 +1,12 @@
 //! Collects the services, layers and options of a node, checks them, and starts it.
 
 mod applications;
-mod assembly;
-mod balancing;
+pub(super) mod assembly;
 mod features;
 mod help;
 mod module;
 mod overrides;
 mod shards;
-mod standing_down;
 mod start;
 mod unused_layers;
 mod wiring;

@@ -166,7 +166,7 @@ impl<'n> Trails<'n> {
         event: &RecordedEvent,
         command: Option<&str>,
     ) -> (Option<Offset>, Option<&'static str>) {
-        sagas::result_in(event, command, &self.0.0.scheduler.catalog).unwrap_or_default()
+        sagas::result_in(event, command, &self.0.0.jobs.scheduler.catalog).unwrap_or_default()
     }
 
     /// The saga with this stream; none if it has ended.

@@ -46,7 +46,7 @@ async fn next_status(node: &Node, last: Option<&ClusterStatus>) -> Option<Cluste
             leadership_changed(journal, changes).await;
         }
     };
-    unless(unless(node.0.scheduler.draining(), node.failed()), changed).await
+    unless(unless(node.0.jobs.scheduler.draining(), node.failed()), changed).await
 }
 
 impl Stream for ClusterChanges {

@@ -113,17 +113,17 @@ impl Node {
 
     /// Lists the open sagas, and finds one by the name of its command.
     pub fn sagas(&self) -> Sagas<'_> {
-        Sagas(&self.0.scheduler)
+        Sagas(&self.0.jobs.sagas)
     }
 
     /// The sagas of this node, with the outlines of their functions.
     pub fn saga_outlines(&self) -> &[crate::SagaOutline] {
-        &self.0.outlines
+        &self.0.program.outlines
     }
 
     /// Shows the sends that have not run, and retries or discards them.
     pub fn sends(&self) -> Sends<'_> {
-        Sends(&self.0.scheduler)
+        Sends(&self.0.jobs.sends)
     }
 
     /// Pauses, resumes and runs schedules, subscribers and sends.
@@ -176,7 +176,7 @@ impl Node {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn schedules(&self) -> Result<Vec<ScheduleStatus>, Fault> {
-        Schedules(&self.0.scheduler).list().await
+        Schedules(&self.0.jobs.sends).list().await
     }
 
     /// Removes the record of a schedule that the program does not have any more.
@@ -184,7 +184,7 @@ impl Node {
     /// # Errors
     /// `not-found`, or `wrong-state` if this node has the schedule.
     pub async fn remove_schedule(&self, name: &str) -> Result<(), Fault> {
-        Schedules(&self.0.scheduler).remove(name).await
+        Schedules(&self.0.jobs.sends).remove(name).await
     }
 
     /// Lets the sends, schedules and sagas of a restored backup run, and leases be granted. They are held until then.
@@ -198,8 +198,8 @@ impl Node {
     /// # Errors
     /// When the request was not recorded.
     pub async fn resume_restored(&self) -> Result<(), Fault> {
-        Box::pin(adopt(&self.0.scheduler)).await?;
-        self.0.scheduler.resume_restored().await
+        Box::pin(adopt(&self.0.jobs.calls)).await?;
+        self.0.jobs.scheduler.resume_restored().await
     }
 
     /// For `catga-testkit`: records an encoded event.

@@ -1,6 +1,7 @@
 //! What a node tells about itself: its health, the state of its views and modules, and its metrics. Each part reports
 //! its own findings; this module collects and dates them.
 
+pub(crate) mod balance;
 pub(crate) mod checks;
 pub(crate) mod disk_space;
 pub(crate) mod memory;
@@ -17,13 +18,11 @@ use catga_journal::FillLevel;
 use catga_telemetry::NodeTracer;
 use prometheus_client::registry::Registry;
 
-use self::disk_space::disk_space_warning;
 use self::unstarted::Unstarted;
-use crate::node::NodeInner;
-use crate::node::modules::module_warnings;
-use crate::{
-    CertificateStatus, Finding, FindingCode, ModuleStatus, Node, NodeState, ProjectionStatus,
-};
+use crate::base::context::NodeContext;
+use crate::base::part::Part;
+use crate::node::{Monitoring, NodeInner};
+use crate::{Finding, FindingCode, ModuleStatus, Node, NodeState, ProjectionStatus};
 
 /// How often a node checks itself, so that a finding has its start time even if no probe asks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -53,7 +52,10 @@ impl Node {
         let mut findings: Vec<_> = unreadiness(self).collect();
         findings.extend(degradations(self));
         findings.iter_mut().for_each(|it| self.0.context.error_texts.show(&mut it.message));
-        self.0.checks.date(&mut findings, Timestamp::from_millis(self.0.context.host.wall_ms()));
+        self.0
+            .monitoring
+            .checks
+            .date(&mut findings, Timestamp::from_millis(self.0.context.host.wall_ms()));
         let messages = |is_blocking: bool| -> Vec<String> {
             let chosen = findings.iter().filter(|finding| finding.is_blocking == is_blocking);
             chosen.map(|finding| finding.message.clone()).collect()
@@ -67,7 +69,7 @@ impl Node {
     ///
     /// `check` returns its current findings, and none once its subject no longer exists. It must not block.
     pub fn register_check(&self, check: impl Fn() -> Option<Vec<Finding>> + Send + Sync + 'static) {
-        self.0.checks.add(Arc::new(check));
+        self.0.monitoring.checks.add(Arc::new(check));
     }
 
     /// The status of each projection, and then of each table.
@@ -79,16 +81,16 @@ impl Node {
 
     /// The status of each module, in the order in which they were added.
     pub fn modules(&self) -> Vec<ModuleStatus> {
-        self.0.modules.iter().map(|module| module.status(self)).collect()
+        self.0.program.modules.iter().map(|module| module.status(self)).collect()
     }
 
     /// The fill levels of all bounded tables and queues. Without load, they return to their idle level.
     pub fn held(&self) -> Vec<FillLevel> {
-        let mut held = self.0.commands.held();
-        held.extend(self.0.context.journal.held());
-        held.push(self.0.leases.held());
-        held.extend(self.0.gauges.tables());
-        held
+        let mut levels = Vec::new();
+        for part in self.parts() {
+            part.held(&mut levels);
+        }
+        levels
     }
 
     /// Adds an external table to health and metrics, such as the connections of a server.
@@ -100,17 +102,17 @@ impl Node {
         held: impl Fn() -> Option<(usize, usize)> + Send + Sync + 'static,
     ) {
         let held = move || held().map(|(count, most)| FillLevel::new(what, count, most));
-        self.0.gauges.tables.lock().push(Box::new(held));
+        self.0.monitoring.gauges.tables.lock().push(Box::new(held));
     }
 
     /// Writes the node's metrics as OpenMetrics text.
     pub fn metrics_text(&self) -> String {
-        self.0.gauges.text(self)
+        self.0.monitoring.gauges.text(self)
     }
 
     /// Registers custom metrics in the node's registry.
     pub fn register_metrics(&self, register: impl FnOnce(&mut Registry)) {
-        self.0.metrics.register(register);
+        self.0.monitoring.metrics.register(register);
     }
 
     /// The tracer, if the node has started with telemetry.
@@ -121,7 +123,7 @@ impl Node {
 
     /// As [`register_metrics`](Self::register_metrics), without the prefix `catga_` before their names.
     pub fn register_unprefixed_metrics(&self, register: impl FnOnce(&mut Registry)) {
-        let registry = &self.0.metrics.telemetry.unprefixed;
+        let registry = &self.0.monitoring.metrics.telemetry.unprefixed;
         register(&mut registry.lock());
     }
 }
@@ -146,67 +148,24 @@ fn unreadiness(node: &Node) -> impl Iterator<Item = Finding> {
     [state, behind, superseded, outdated].into_iter().flatten()
 }
 
+/// The problems that do not keep the node from serving.
 fn degradations(node: &Node) -> Vec<Finding> {
-    let inner = &node.0;
-    let commands = &node.0.commands;
-    let mut findings = Vec::from_iter(module_warnings(node));
-    findings.extend(
-        inner.context.journal.degraded().map(|why| FindingCode::JournalDegraded.finding(why)),
-    );
-    findings.extend(disk_space_warning(node).map(|why| FindingCode::DiskSpaceLow.finding(why)));
-    findings.extend(memory::findings(node));
-    findings.extend(nearly_full::findings(node));
-    findings.extend(inner.projections.warnings());
-    findings.extend(inner.tables.warnings(inner.context.host.now()));
-    findings
-        .extend(commands.releases.name_collisions.get().into_iter().flat_map(|it| it.findings()));
-    findings.extend(commands.indexes.findings());
-    findings.extend(inner.dependencies.warnings());
-    findings.extend(inner.subscriptions.warnings());
-    findings.extend(inner.subscriptions.ownerless_findings(&inner.commands));
-    findings.extend(inner.scheduler.health_warnings());
-    findings.extend(commands.node.supervisor.findings());
-    super::pauses::report(inner, &mut findings);
-    findings
-        .extend(commands.clock.clock_warning().map(|why| FindingCode::ClockDiffers.finding(why)));
-    let held = commands.releases.warnings(inner.context.journal.term()).into_iter();
-    findings.extend(held.map(|why| FindingCode::EventSchemaHeld.finding(why)));
-    findings.extend(inner.context.findings.current());
-    findings.extend(balance_warnings(node));
-    let untraced = inner.context.tracer.as_deref().and_then(NodeTracer::export_failure);
-    findings.extend(
-        untraced.map(|why| FindingCode::TracesOff.finding(format!("traces are off: {why}"))),
-    );
-    let refusal = inner.context.tracer.as_deref().and_then(NodeTracer::export_refusal);
-    let dropped =
-        |why| FindingCode::SpansDropped.finding(format!("the collector takes no spans: {why}"));
-    findings.extend(refusal.map(dropped));
-    let certificate = commands.node.peers.as_ref().and_then(|peers| peers.certificate());
-    findings.extend(certificate.iter().flat_map(CertificateStatus::warnings));
-    findings.extend(inner.checks.run());
-    findings
+    let mut found = Vec::new();
+    for part in node.parts() {
+        part.findings(&node.0.context, &mut found);
+    }
+    found
 }
 
-fn balance_warnings(node: &Node) -> Vec<Finding> {
-    let (Some(balance), Some(leader)) =
-        (&node.0.commands.balancer.balance, node.0.context.journal.leadership().leader)
-    else {
-        return Vec::new();
-    };
-    let directory = &balance.directory;
-    let sagas = directory.saga_warning(&node.0.context.name, &leader);
-    let mut warnings = Vec::from_iter(sagas.map(|why| FindingCode::SagaMissing.finding(why)));
-    // A leader that announces no handlers may have any handler.
-    if leader == node.0.context.name || directory.knows(&leader) {
-        let missing = node.0.remote_commands.iter().filter(|it| !directory.has_handler(it));
-        warnings.extend(missing.map(|command| {
-            let message = format!(
-                "no running node has a handler for `{command}`: start a node with its service"
-            );
-            FindingCode::HandlerMissing.finding(message).with("command", command)
-        }));
+/// The checks and the tables that the program and its server have registered.
+impl Part for Monitoring {
+    fn findings(&self, _: &NodeContext, found: &mut Vec<Finding>) {
+        found.extend(self.checks.run());
     }
-    warnings
+
+    fn held(&self, levels: &mut Vec<FillLevel>) {
+        levels.extend(self.gauges.tables());
+    }
 }
 
 /// Checks the health of `node` now and then, until it is dropped.

@@ -58,7 +58,7 @@ pub(crate) struct ReaderVisitor<'a>(&'a mut Inventory, (&'static str, &'static s
 impl Inventory {
     /// The declarations of `node`.
     pub fn of(node: &Node) -> &Self {
-        &node.0.inventory
+        &node.0.program.inventory
     }
 
     pub(crate) fn add_request<M: Request>(&mut self, handler: &'static str, owner: Option<&str>) {

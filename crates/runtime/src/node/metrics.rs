@@ -130,7 +130,7 @@ impl Gauges {
             counter.inner().fetch_max(seconds.to_bits(), Ordering::Relaxed);
         }
         let Some(memory) = Memory::of(node) else { return };
-        let add = |name, help| node.0.metrics.add(name, help, Some(Unit::Bytes));
+        let add = |name, help| node.0.monitoring.metrics.add(name, help, Some(Unit::Bytes));
         let [resident, limit] = self.memory.get_or_init(|| {
             [
                 add("memory_resident", "Resident memory of the process"),
@@ -145,7 +145,7 @@ impl Gauges {
     }
 
     pub(crate) fn text(&self, node: &Node) -> String {
-        let metrics = &node.0.metrics;
+        let metrics = &node.0.monitoring.metrics;
         self.applied.set(gauge_value(node.position().offset.0));
         self.work.update(&node.0.commands.node.supervisor, &node.health().findings);
         for projection in node.projections() {

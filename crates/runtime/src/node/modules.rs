@@ -69,10 +69,12 @@ impl ModuleParts {
     }
 }
 
-pub(crate) fn module_warnings(node: &Node) -> impl Iterator<Item = Finding> {
-    let degraded = node.modules().into_iter().filter(|module| !module.degraded.is_empty());
-    degraded.map(|it| {
-        let message = format!("module `{}` is degraded: {}", it.name, it.degraded.join(", "));
-        FindingCode::ModuleDegraded.finding(message).with("module", it.name)
-    })
+/// Adds one finding for each module that has a degraded part.
+pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {
+    for ModuleStatus { name, degraded } in node.modules() {
+        if !degraded.is_empty() {
+            let message = format!("module `{name}` is degraded: {}", degraded.join(", "));
+            found.push(FindingCode::ModuleDegraded.finding(message).with("module", name));
+        }
+    }
 }

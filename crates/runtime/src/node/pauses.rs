@@ -101,7 +101,7 @@ impl<'a> Pauses<'a> {
         self.ask_members(kind, name, if kind == Pausable::Subscriber { name } else { "" }).await?;
         self.0.0.commands.pauses.check_unpaused(kind, name)?;
         match kind {
-            Pausable::Schedule => Schedules(&self.0.0.scheduler).request_extra(name).await,
+            Pausable::Schedule => Schedules(&self.0.0.jobs.sends).request_extra(name).await,
             _ => Ok(()),
         }
     }
@@ -198,16 +198,17 @@ pub(crate) fn answer(node: &NodeInner, body: Bytes) -> BoxFuture<'_, Result<Byte
         let (kind, woken) = body.split_once('/').unwrap_or_default();
         node.subscriptions.wake(woken);
         let names: Vec<_> = match Pausable::named(kind).ok_or(Unanswered::OlderBuild)? {
-            Pausable::Schedule => node.scheduler.schedules.iter().map(|it| &*it.name).collect(),
+            Pausable::Schedule => node.jobs.sends.schedules.iter().map(|it| &*it.name).collect(),
             Pausable::Subscriber => node.subscriptions.all().iter().map(|it| it.name()).collect(),
-            Pausable::Sends => node.scheduler.catalog.handlers().map(|it| it.0).collect(),
+            Pausable::Sends => node.jobs.scheduler.catalog.handlers().map(|it| it.0).collect(),
         };
         Ok(names.join("\n").into())
     })
 }
 
 /// Replaces the failures of paused work by one finding for each pause, which the leader reports.
-pub(crate) fn report(node: &NodeInner, findings: &mut Vec<Finding>) {
+pub(crate) fn report(node: &Node, findings: &mut Vec<Finding>) {
+    let node = &*node.0;
     for Pause { kind, name, by, reason, since } in applied(node) {
         let kind = kind.as_str();
         let colon = if reason.is_empty() { "" } else { ": " };

@@ -56,7 +56,7 @@ impl<'n> Questions<'n> {
 
     /// Lets `responder` answer the questions to this node until it is dropped, unless an earlier one still does.
     pub fn answer_with(self, responder: Weak<dyn Responder>) {
-        let mut all = self.0.0.responder.0.lock();
+        let mut all = self.0.0.serving.responder.0.lock();
         all.retain(|earlier| earlier.strong_count() > 0);
         all.push(responder);
     }
@@ -92,7 +92,7 @@ pub(crate) async fn answer(
     if !node.context.lifecycle.is_running() {
         return Err(Unanswered::Stopping);
     }
-    let responder = node.responder.0.lock().iter().find_map(Weak::upgrade);
+    let responder = node.serving.responder.0.lock().iter().find_map(Weak::upgrade);
     let answer = match question.name.as_str() {
         event_lines::QUESTION => event_lines::answer(node, question.body),
         view_copies::QUESTION => node.view_copies.answer(question.body),

@@ -18,11 +18,10 @@ use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload};
 use crate::command::releases::peer_fields;
 use crate::command::views::Views;
-use crate::sagas::call_saga;
-use crate::scheduler::Scheduler;
+use crate::sagas::{SagaRuntime, call_saga};
 
 pub(crate) struct RemoteDispatch<E> {
-    pub(crate) scheduler: Arc<Scheduler>,
+    pub(crate) sagas: Arc<SagaRuntime>,
     pub(crate) edge: Arc<E>,
     /// All views of the node, since no local service declares which views the callers read.
     pub(crate) views: Views,
@@ -39,7 +38,7 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let node = &*self.scheduler.commands.node;
+            let node = &*self.sagas.scheduler.node;
             let observed = ObservedCall::begin(&self.metrics, node, &mut envelope);
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let mut report = None;
@@ -82,13 +81,13 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
 
     async fn proceed(self) -> Self::Outcome {
         let Self {
-            dispatch: RemoteDispatch { scheduler, views, versions, .. },
+            dispatch: RemoteDispatch { sagas, views, versions, .. },
             message,
             context,
             report,
             stopwatch,
         } = self;
-        let commands = &scheduler.commands;
+        let commands = &sagas.scheduler.commands;
         if commands
             .balancer
             .balance
@@ -96,7 +95,7 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
             .is_some_and(|balance| balance.directory.is_saga(M::NAME))
         {
             stopwatch.inspect(|stopwatch| stopwatch.set_saga());
-            return call_saga(scheduler, views, message, context, report).await;
+            return call_saga(sagas, views, message, context, report).await;
         }
         check(&message)?;
         if let Some(seen) = context.after {

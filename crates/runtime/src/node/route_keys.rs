@@ -77,7 +77,7 @@ impl RouteKeys {
     pub fn new(node: &Node, route: &str, command: &'static str) -> Self {
         let prefix = format!("{PREFIX}{:016x}/", payload_hash(route.as_bytes()));
         let record = StreamName::from_stored([&prefix, command].concat());
-        let mut served = node.0.routes.served.lock();
+        let mut served = node.0.serving.routes.served.lock();
         if !served.contains(&record) {
             served.push(record.clone());
         }
@@ -140,7 +140,7 @@ impl RouteKeys {
 
     /// The command of another release that has recorded the key of the call.
     async fn other_with_key(&self, context: &Context) -> Result<Option<String>, Fault> {
-        let routes = &self.node.0.routes;
+        let routes = &self.node.0.serving.routes;
         let others: Vec<String> = {
             let stored = routes.stored(&*self.node.0.context.journal).await?;
             stored[stored.partition_point(|it| it.as_str() < self.prefix.as_str())..]

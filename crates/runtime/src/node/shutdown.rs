@@ -1,13 +1,13 @@
+//! Shuts a node down: takes its parts through each [`Phase`], and does the steps between the phases.
+
 use std::time::Duration;
 
 use catga_host::{BoxFuture, timeout};
 
 use super::Node;
+use crate::base::part::{Phase, Shutdown};
 
 const LOG_TARGET: &str = "catga_runtime::node::shutdown";
-
-/// How long a stopping leader waits for its successor. A normal election is faster than that.
-const LEADER_TRANSFER_WAIT: Duration = Duration::from_secs(5);
 
 /// How long a stopping node waits for its aborted tasks. A task that blocks its thread ignores the abort.
 const ABORT_WAIT: Duration = Duration::from_secs(5);
@@ -38,58 +38,68 @@ impl Node {
         Box::pin(self.drain_and_stop())
     }
 
-    /// Ends the deliveries that may call a saga, while sagas still run.
-    async fn stop_callers_of_sagas(&self) {
-        let inner = &self.0;
-        let context = &self.0.context;
-        let until = context.host.now().saturating_add(context.limits.drain_wait / 2);
-        inner.subscriptions.stop_owned().await;
-        if inner.scheduler.catalog.sagas().next().is_some() {
-            let stopped = inner.subscriptions.stop_durable_node_subscribers();
-            // A slower delivery must not delay the transfer of the leadership.
-            let left = until.saturating_sub(context.host.now());
-            let _ = timeout(&*context.host, left, stopped).await;
+    async fn drain_and_stop(&self) -> bool {
+        let node = &*self.0.context;
+        let mut shutdown = Shutdown::new(node);
+        // While the node still takes calls, since the handlers of exports may call it.
+        if self.is_running() {
+            self.stop_parts(Phase::StopExports, &shutdown).await;
+        }
+        // Another call shuts the node down.
+        if !node.lifecycle.drain() {
+            return true;
+        }
+        tracing::info!(target: LOG_TARGET, node = %node.name, "draining");
+        shutdown.restart_wait();
+        let shutdown = &shutdown;
+
+        // Sends, steps and deliveries may need the admission of commands, so they end first.
+        let idle = async {
+            let deliveries = self.stop_parts(Phase::FinishDeliveries, shutdown);
+            self.0.jobs.scheduler.stop(deliveries).await;
+            self.stop_parts(Phase::FinishCommands, shutdown).await;
+        };
+        if timeout(&*node.host, node.limits.drain_wait, idle).await.is_err() {
+            shutdown.note_incomplete();
+        }
+        node.lifecycle.leave();
+        self.stop_parts(Phase::Release, shutdown).await;
+
+        // Last, so that they get the latest events and a slow delivery delays nothing else.
+        let stopped = async {
+            self.stop_parts(Phase::FinishNodeDeliveries, shutdown).await;
+            self.stop_parts(Phase::CloseAdmission, shutdown).await;
+        };
+        if timeout(&*node.host, shutdown.time_left(), stopped).await.is_err() {
+            shutdown.note_incomplete();
+        }
+        drop(self.take_listener().await);
+        self.abort_tasks(shutdown).await;
+
+        // After the tasks, so that no cursor and no view changes while it is written.
+        self.stop_parts(Phase::Flush, shutdown).await;
+        self.stop_parts(Phase::Close, shutdown).await;
+        node.journal.shutdown().await;
+        node.lifecycle.stop();
+
+        let drained = shutdown.is_complete();
+        tracing::info!(target: LOG_TARGET, node = %node.name, drained, "stopped");
+        drained
+    }
+
+    /// Takes the parts through `phase`, one after the other.
+    async fn stop_parts(&self, phase: Phase, shutdown: &Shutdown<'_>) {
+        for part in self.parts() {
+            if let Some(stopping) = part.stop(phase, shutdown) {
+                stopping.await;
+            }
         }
     }
 
-    async fn drain_and_stop(&self) -> bool {
-        let inner = &self.0;
-        let mut has_answered = true;
-        if let Some(server) = inner.applications.server.as_ref().filter(|_| self.is_running()) {
-            has_answered =
-                timeout(&*inner.context.host, inner.context.limits.drain_wait, server.drain())
-                    .await
-                    .is_ok();
-        }
-        if !inner.context.lifecycle.drain() {
-            return true;
-        }
-        tracing::info!(target: LOG_TARGET, node = %inner.context.name, "draining");
-        let until = inner.context.host.now().saturating_add(inner.context.limits.drain_wait);
-        // Sends, steps and deliveries may need the admission of commands, so they end first.
-        let idle = async {
-            inner.scheduler.stop(self.stop_callers_of_sagas()).await;
-            inner.commands.admission.idle().await;
-        };
-        let drained =
-            timeout(&*inner.context.host, inner.context.limits.drain_wait, idle).await.is_ok();
-        inner.context.lifecycle.leave();
-        inner.leases.close().await;
-        if let Some(peers) = &inner.commands.node.peers
-            && timeout(&*inner.context.host, LEADER_TRANSFER_WAIT, peers.hand_over()).await.is_err()
-        {
-            tracing::warn!(target: LOG_TARGET, node = %inner.context.name, "leadership was not transferred within {LEADER_TRANSFER_WAIT:?}");
-        }
-        // Last, so that they get the latest events and a slow delivery delays nothing else.
-        let left = until.saturating_sub(inner.context.host.now());
-        let stopped = async {
-            inner.subscriptions.stop_node_subscribers().await;
-            inner.commands.admission.close().await;
-        };
-        let stopped = timeout(&*inner.context.host, left, stopped).await;
-        drop(self.take_listener().await);
-        let mut drained = has_answered && drained && stopped.is_ok();
-        let tasks = std::mem::take(&mut *inner.tasks.lock());
+    /// Aborts the background tasks, and waits a bounded time until they have ended.
+    async fn abort_tasks(&self, shutdown: &Shutdown<'_>) {
+        let node = shutdown.node;
+        let tasks = std::mem::take(&mut *self.0.tasks.lock());
         for task in &tasks {
             task.abort();
         }
@@ -98,25 +108,9 @@ impl Node {
                 task.await;
             }
         };
-        if timeout(&*inner.context.host, ABORT_WAIT, ended).await.is_err() {
-            tracing::error!(target: LOG_TARGET, node = %inner.context.name, "a subscriber or a fold blocks its thread: the node stops without it");
-            drained = false;
+        if timeout(&*node.host, ABORT_WAIT, ended).await.is_err() {
+            tracing::error!(target: LOG_TARGET, node = %node.name, "a subscriber or a fold blocks its thread: the node stops without it");
+            shutdown.note_incomplete();
         }
-        let left = until.saturating_sub(inner.context.host.now());
-        if let Some(server) = &inner.applications.server
-            && !server.flush(&*inner.context.host, left).await
-        {
-            tracing::warn!(target: LOG_TARGET, node = %inner.context.name, "answers to other applications were not sent");
-            drained = false;
-        }
-        inner.backups.erasures.finish().await;
-        inner.subscriptions.finish(&inner.context.host).await;
-        inner.projections.finish(&inner.context.host).await;
-        inner.tables.close(&inner.context.host).await;
-        inner.commands.node.supervisor.stop();
-        inner.context.journal.shutdown().await;
-        inner.context.lifecycle.stop();
-        tracing::info!(target: LOG_TARGET, node = %inner.context.name, drained, "stopped");
-        drained
     }
 }

@@ -1,6 +1,22 @@
+//! The circuit breaker, which stops the calls to a system that keeps failing. [`Breaker`] has its settings, and
+//! [`Circuit`] is its state machine. A *probe* is the single attempt that tests whether the system is back.
+//!
+//! | state | event | next state |
+//! |---|---|---|
+//! | closed: admits all calls | the system answers | closed, and the count of failures is reset |
+//! | | an attempt fails | closed; but open for `open_for` if the count has reached `failures` |
+//! | open: refuses all calls | a call arrives after the open time | probing, with that call as the probe |
+//! | probing: refuses other calls | the system answers the probe | closed |
+//! | | the probe fails | open for `open_for` |
+//! | | the probe is abandoned | open, and the next call becomes the probe |
+//! | | a call arrives after the probe's timeout and [`PROBE_GRACE`] | probing, with that call as a new probe |
+//!
+//! The code does not distinguish open from probing. In both states, `probe_at` is the time of the next probe.
+
 use std::time::Duration;
 
-/// How long a probe blocks other calls beyond its timeout, so that the timeout is recorded first.
+/// How long a probe keeps other calls out after its timeout. If the probe times out, that failure is then recorded
+/// before the next probe can begin.
 const PROBE_GRACE: Duration = Duration::from_secs(1);
 
 /// The settings of [`Outside::breaker_with`](crate::Outside::breaker_with). The default is 5 failures and 60 s.
@@ -14,7 +30,7 @@ impl Breaker {
     /// A circuit breaker that opens after `failures` failures in a row, for the time `open_for`.
     ///
     /// # Panics
-    /// If one of them is zero.
+    /// If `failures` or `open_for` is zero.
     #[track_caller]
     pub fn new(failures: u32, open_for: Duration) -> Self {
         assert!(
@@ -34,20 +50,22 @@ impl Default for Breaker {
 /// The state of a circuit breaker.
 #[derive(Debug, Default)]
 pub(super) struct Circuit {
-    /// The failures since the last answer.
+    /// The number of failures in a row.
     pub(super) failures: u32,
     /// When the next probe is admitted; none while the breaker is closed.
     probe_at: Option<Duration>,
-    /// Changes with the state and with each probe. The result of a call of an earlier epoch is ignored.
+    /// Increases with each transition. The result of an attempt that was admitted in an earlier epoch is ignored. For
+    /// example, a slow attempt from before the outage cannot close the breaker.
     epoch: u64,
 }
 
-/// The permission for one attempt.
+/// The permission for one attempt, with the epoch in which the attempt was admitted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ticket {
     epoch: u64,
 }
 
+/// A change of state that the result of an attempt has caused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Transition {
     Opened,
@@ -56,62 +74,73 @@ pub(super) enum Transition {
 }
 
 impl Circuit {
+    /// True unless the breaker is closed. So it is also true while a probe runs.
     pub(super) fn is_open(&self) -> bool {
         self.probe_at.is_some()
     }
 
     /// The time until a call is admitted; none if calls are admitted now.
-    pub(super) fn wait(&self, now: Duration) -> Option<Duration> {
-        self.probe_at.filter(|at| *at > now).map(|at| at - now)
+    pub(super) fn time_until_admission(&self, now: Duration) -> Option<Duration> {
+        let probe_at = self.probe_at?;
+        (probe_at > now).then(|| probe_at - now)
     }
 
     /// Admits an attempt that ends within `timeout`, or returns the time until one may be admitted.
     pub(super) fn admit(&mut self, now: Duration, timeout: Duration) -> Result<Ticket, Duration> {
-        if let Some(wait) = self.wait(now) {
+        if let Some(wait) = self.time_until_admission(now) {
             return Err(wait);
         }
         if self.is_open() {
-            self.enter(Some(now.saturating_add(timeout).saturating_add(PROBE_GRACE)));
+            // This attempt is the probe. No other call is admitted while the probe may still be running.
+            let probe_end = now.saturating_add(timeout).saturating_add(PROBE_GRACE);
+            self.begin_epoch(Some(probe_end));
         }
         Ok(Ticket { epoch: self.epoch })
     }
 
+    /// Records that the system has answered an attempt, which closes an open breaker.
     pub(super) fn record_answer(&mut self, ticket: Ticket) -> Option<Transition> {
         if ticket.epoch != self.epoch {
             return None;
         }
         self.failures = 0;
-        self.is_open().then(|| {
-            self.enter(None);
-            Transition::Closed
-        })
+        if !self.is_open() {
+            return None;
+        }
+        self.begin_epoch(None);
+        Some(Transition::Closed)
     }
 
+    /// Records that an attempt has failed. Returns the transition if that opens the breaker, or keeps it open.
     pub(super) fn record_failure(
         &mut self,
         ticket: Ticket,
-        breaker: Breaker,
+        settings: Breaker,
         now: Duration,
     ) -> Option<Transition> {
         if ticket.epoch != self.epoch {
             return None;
         }
         self.failures = self.failures.saturating_add(1);
-        let transition = if self.is_open() { Transition::ProbeFailed } else { Transition::Opened };
-        (self.is_open() || self.failures >= breaker.failures).then(|| {
-            self.enter(Some(now.saturating_add(breaker.open_for)));
-            transition
-        })
+        let transition = if self.is_open() {
+            Transition::ProbeFailed
+        } else if self.failures >= settings.failures {
+            Transition::Opened
+        } else {
+            return None;
+        };
+        self.begin_epoch(Some(now.saturating_add(settings.open_for)));
+        Some(transition)
     }
 
     /// Ends an attempt without a result. If it was the probe, the next call becomes the probe.
     pub(super) fn abandon(&mut self, ticket: Ticket) {
         if ticket.epoch == self.epoch && self.is_open() {
-            self.enter(Some(Duration::ZERO));
+            self.begin_epoch(Some(Duration::ZERO));
         }
     }
 
-    fn enter(&mut self, probe_at: Option<Duration>) {
+    fn begin_epoch(&mut self, probe_at: Option<Duration>) {
         self.probe_at = probe_at;
         self.epoch += 1;
     }

@@ -1,9 +1,20 @@
-//! The path of one call: circuit breaker, concurrency limit, rate limit, timeout, retry.
+//! Takes one call to an external system through the protections of its guard.
+//!
+//! Each attempt passes the circuit breaker, the concurrency limit and the rate limit, and then runs with a timeout.
+//! What follows a refusal or a failure depends on the [`CallSite`], the kind of code that calls:
+//!
+//! | the caller is | after a failed attempt | if the breaker or a limit refuses |
+//! |---|---|---|
+//! | a query, or a command without a `Tx` | the guard retries, if it has `.retry` | the call fails |
+//! | a *job*: a delivery, a send or a step | the node retries the job | the call fails, and the job is postponed |
+//! | a handler with a `Tx` | never makes an attempt | |
+//!
+//! A postponed job runs again when a call is possible, and its failure does not use up one of its attempts.
 
 use std::fmt;
 use std::time::Duration;
 
-use catga_core::{CallSite, Context, Fault, FaultCode};
+use catga_core::{CallSite, Context, ErrorChain, Fault, FaultCode};
 use catga_host::{Backoff, timeout};
 use tokio::sync::SemaphorePermit;
 
@@ -12,22 +23,34 @@ use super::{Outside, OutsideError};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::outside::call";
 
-/// How long a delivery, a send or a step sleeps for a token. For a longer wait it is rescheduled.
+/// How long the first call of a job waits for a token of the rate limit. If the wait would be longer, the job is
+/// postponed.
 const TOKEN_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// The longest random delay of a job after the open time of a breaker.
+/// The longest random delay that is added when a job is postponed at an open breaker.
 const PROBE_SPREAD: Duration = Duration::from_secs(1);
 
+/// The permits and the timeout of one attempt that may run.
+struct AttemptPermit<'a> {
+    /// The attempt's place within the concurrency limit.
+    concurrency: SemaphorePermit<'a>,
+    /// None if the guard does not use the circuit breaker.
+    breaker: Option<BreakerPermit<'a>>,
+    /// The guard's timeout, or less if the caller's deadline is nearer.
+    timeout: Duration,
+}
+
 impl<E: fmt::Display> Outside<E> {
-    /// Calls the other system; `call` makes one attempt. All attempts end within a deadline that the caller of the
-    /// current handler has set.
+    /// Calls the other system. The closure `call` makes one attempt. If the caller of the current handler has set a
+    /// deadline, all attempts end within it.
     ///
-    /// A delivery, a send or a step that fails after [`NotCalled`](OutsideError::NotCalled), or after a failure that
-    /// leaves the circuit breaker open, runs again when a call is possible. That does not count as an attempt, except
-    /// at an open breaker for a step with a retry policy of its own.
+    /// Suppose that a delivery, a send or a step fails after it got [`NotCalled`](OutsideError::NotCalled), or after a
+    /// failure that leaves the circuit breaker open. The node then runs it again when a call is possible, and does not
+    /// count the failed attempt. The exception is a step with its own retry policy, which counts attempts at an open
+    /// breaker too.
     ///
     /// # Errors
-    /// The error of the last attempt, or why there was none.
+    /// The error of the last attempt, or the reason why no attempt was made.
     ///
     /// # Cancel safety
     /// Dropping the future drops the running attempt, which may have had an effect.
@@ -38,8 +61,9 @@ impl<E: fmt::Display> Outside<E> {
         let site = CallSite::current();
         let host = self.dependency.host();
         if site == CallSite::Transaction {
-            return Err(OutsideError::NotCalled(self.in_transaction()));
+            return Err(OutsideError::NotCalled(self.fault_in_transaction()));
         }
+
         let deadline = Context::current().deadline.map(|left| host.now().saturating_add(left));
         let mut attempts = 0;
         let mut last_error = None;
@@ -51,58 +75,68 @@ impl<E: fmt::Display> Outside<E> {
                 },
                 Err(fault) => {
                     if let Some(wait) = fault.retry_after() {
-                        self.postpone(wait);
+                        self.postpone_job(wait);
                     }
-                    // An earlier attempt may have had an effect.
+                    // `NotCalled` promises that nothing has happened, but an earlier attempt may have had an effect.
                     return Err(last_error.unwrap_or(OutsideError::NotCalled(fault)));
                 }
             };
             attempts += 1;
-            let delay = self.retry_delay(&error, attempts);
-            let delay =
-                delay.filter(|delay| site == CallSite::Other && *delay < self.left(deadline));
-            let Some(delay) = delay else { return Err(error) };
+
+            let Some(delay) = self.retry_delay(&error, attempts) else { return Err(error) };
+            // The node retries a job by itself. For other callers, a retry must begin before the deadline.
+            let may_retry = site == CallSite::Other && delay < self.time_left(deadline);
+            if !may_retry {
+                return Err(error);
+            }
             tracing::debug!(target: LOG_TARGET, name = self.dependency.name, attempts, %error, "retrying a call in {delay:?}");
             last_error = Some(error);
             host.sleep(delay).await;
         }
     }
 
+    /// Waits until one attempt may run. Fails if the breaker, a limit or the `deadline` does not allow one.
     async fn admit(
         &self,
         site: CallSite,
         deadline: Option<Duration>,
     ) -> Result<AttemptPermit<'_>, Fault> {
         let dependency = &*self.dependency;
-        // Checked before queueing too, so that an outage is reported at once.
+        // The breaker admits the attempt only after all waiting. This early check reports an outage at once.
         if let Some(wait) = self.breaker_wait() {
-            return Err(dependency.breaker_is_open(wait));
+            return Err(dependency.refuse_at_breaker(wait));
         }
-        let permit = dependency.acquire(self.timeout.min(self.left(deadline))).await?;
+        let concurrency = dependency.acquire(self.timeout.min(self.time_left(deadline))).await?;
+
         let token_wait_max = match site {
-            // A rescheduled attempt would spend each new token on its first call, and never reach this call.
+            // This job has made a call already, so it waits as long as necessary. If it were postponed, it would run
+            // again from its beginning, spend the next token on its first call, and never get past this one.
             CallSite::Attempt if CallSite::has_called() => {
-                dependency.wait_for_token(self.left(deadline)).await;
+                dependency.wait_for_token(self.time_left(deadline)).await;
                 Duration::MAX
             }
             CallSite::Attempt => TOKEN_WAIT_MAX,
             CallSite::Other | CallSite::Transaction => Duration::ZERO,
         };
-        let token_wait_max = token_wait_max.min(self.left(deadline));
-        let wait = dependency.reserve_token(token_wait_max, site == CallSite::Attempt)?;
-        if !wait.is_zero() {
-            dependency.host().sleep(wait).await;
+        let token_wait_max = token_wait_max.min(self.time_left(deadline));
+        let is_job = site == CallSite::Attempt;
+        let token_wait = dependency.reserve_token(token_wait_max, is_job)?;
+        if !token_wait.is_zero() {
+            dependency.host().sleep(token_wait).await;
         }
-        let timeout = self.timeout.min(self.left(deadline));
+
+        let timeout = self.timeout.min(self.time_left(deadline));
         if timeout.is_zero() {
             let message = format!("the deadline passed before `{}` was called", dependency.name);
             return Err(Fault::new(FaultCode::DeadlineBeforeStart, message));
         }
-        let breaker = self.is_outage.as_ref().map(|_| dependency.admit(timeout)).transpose()?;
+        let breaker =
+            if self.uses_breaker() { Some(dependency.pass_breaker(timeout)?) } else { None };
         CallSite::note_call();
-        Ok(AttemptPermit { permit, breaker, timeout })
+        Ok(AttemptPermit { concurrency, breaker, timeout })
     }
 
+    /// Runs one attempt, and records its result in the metrics and in the circuit breaker.
     async fn attempt<T>(
         &self,
         permit: AttemptPermit<'_>,
@@ -110,76 +144,89 @@ impl<E: fmt::Display> Outside<E> {
     ) -> Result<T, OutsideError<E>> {
         let dependency = &self.dependency;
         let metrics = &self.dependency.metrics;
-        let AttemptPermit { permit: _permit, breaker, timeout: time } = permit;
-        let (result, counter) = match timeout(dependency.host(), time, call).await {
+        let AttemptPermit { concurrency: _concurrency, breaker, timeout: time_limit } = permit;
+        let (result, counter) = match timeout(dependency.host(), time_limit, call).await {
             Ok(Ok(value)) => (Ok(value), &metrics.succeeded),
             Ok(Err(error)) => (Err(OutsideError::Failed(error)), &metrics.failed),
             Err(_) => {
-                let message = format!("`{}` did not answer within {time:?}", dependency.name);
+                let message = format!("`{}` did not answer within {time_limit:?}", dependency.name);
                 let fault = Fault::new(FaultCode::DeadlineInDoubt, message);
                 (Err(OutsideError::TimedOut(fault)), &metrics.timed_out)
             }
         };
         counter.inc();
+
         let Some((breaker, is_outage)) = breaker.zip(self.is_outage.as_ref()) else {
             return result;
         };
         match &result {
-            // The short deadline of one caller must not open the breaker for all.
-            Err(OutsideError::TimedOut(_)) if time < self.timeout => {}
-            Err(OutsideError::Failed(error)) if !is_outage(error) => breaker.answered(),
-            Ok(_) => breaker.answered(),
+            // The caller's deadline has shortened this attempt. One impatient caller must not open the breaker for all.
+            Err(OutsideError::TimedOut(_)) if time_limit < self.timeout => {}
+            // An error such as a declined card shows that the system is up.
+            Err(OutsideError::Failed(error)) if !is_outage(error) => breaker.record_answer(),
+            Ok(_) => breaker.record_answer(),
             Err(error) => {
-                breaker.failed(&error.to_string());
-                // Otherwise the failed probes of a long outage would use up the attempts of a delivery.
+                breaker.record_failure(&ErrorChain::of_display(error).text);
+                // If the breaker is open now, the job is postponed. Otherwise the failed probes of a long outage would
+                // use up the attempts of a delivery.
                 if let Some(wait) = self.breaker_wait() {
-                    self.postpone(wait);
+                    self.postpone_job(wait);
                 }
             }
         }
         result
     }
 
-    /// Jobs return to an open breaker in a random order, so that one that always fails does not make each probe.
-    fn postpone(&self, wait: Duration) {
-        let spread = self.breaker_wait().map_or(Duration::ZERO, |_| {
-            PROBE_SPREAD.min(wait) * (self.dependency.host().random() % 1000) as u32 / 1000
-        });
+    /// Postpones the current job by `wait`. Has no effect on a caller that is not a job.
+    ///
+    /// At an open breaker, a random delay is added, so that the jobs return in a random order. Otherwise a job that
+    /// always fails could be the probe every time, and keep the breaker open.
+    fn postpone_job(&self, wait: Duration) {
+        let spread = if self.breaker_wait().is_some() {
+            let thousandths = (self.dependency.host().random() % 1000) as u32;
+            PROBE_SPREAD.min(wait) * thousandths / 1000
+        } else {
+            Duration::ZERO
+        };
         CallSite::postpone(wait.saturating_add(spread));
     }
 
-    /// The delay before the next attempt; none if the call is not retried.
+    /// The delay before the next attempt, after `attempts` attempts of which the last has ended in `error`.
+    ///
+    /// Returns none if the guard does not retry, the attempts are used up, the error is not transient, or the breaker
+    /// is open.
     fn retry_delay(&self, error: &OutsideError<E>, attempts: u32) -> Option<Duration> {
-        let (retry, is_transient) = self.retry.as_ref()?;
-        let is_final = matches!(error, OutsideError::Failed(error) if !is_transient(error));
-        let (first, longest) = retry.delays_after(attempts)?;
-        (!is_final && self.breaker_wait().is_none()).then(|| {
-            Backoff::new(first, longest).delay(attempts - 1, self.dependency.host().random())
-        })
+        let policy = self.retry.as_ref()?;
+        let is_final =
+            matches!(error, OutsideError::Failed(error) if !(policy.is_transient)(error));
+        let (first_delay, longest_delay) = policy.settings.delays_after(attempts)?;
+        if is_final || self.breaker_wait().is_some() {
+            return None;
+        }
+        let backoff = Backoff::new(first_delay, longest_delay);
+        Some(backoff.delay(attempts - 1, self.dependency.host().random()))
     }
 
+    fn uses_breaker(&self) -> bool {
+        self.is_outage.is_some()
+    }
+
+    /// The time until the circuit breaker admits a call. None if it admits one now, or if this guard does not use it.
     fn breaker_wait(&self) -> Option<Duration> {
-        self.is_outage.as_ref().and_then(|_| self.dependency.breaker_wait())
+        if self.uses_breaker() { self.dependency.breaker_wait() } else { None }
     }
 
-    fn left(&self, deadline: Option<Duration>) -> Duration {
+    /// The time until `deadline`, which is a reading of the host's clock. Unlimited without a deadline.
+    fn time_left(&self, deadline: Option<Duration>) -> Duration {
         deadline.map_or(Duration::MAX, |at| at.saturating_sub(self.dependency.host().now()))
     }
 
     #[cold]
-    fn in_transaction(&self) -> Fault {
+    fn fault_in_transaction(&self) -> Fault {
         Fault::internal(format!(
             "a handler with a `Tx` cannot call `{}`, since it runs again after each conflict; call it in a \
              subscriber, in a step of a saga, or in a command without a `Tx` that the handler sends with `tx.send`",
             self.dependency.name
         ))
     }
-}
-
-/// The permits and the timeout of a running attempt.
-struct AttemptPermit<'a> {
-    permit: SemaphorePermit<'a>,
-    /// None without a circuit breaker.
-    breaker: Option<BreakerPermit<'a>>,
-    timeout: Duration,
 }

@@ -1,7 +1,12 @@
+//! The state of one external system on one node: its concurrency limit, its rate limit and its circuit breaker.
+//!
+//! All guards with the same name share one [`Dependency`]. For example, if two services call `n.outside("bank")`, at
+//! most 100 of their attempts run at once in total. [`call`](super::call) applies the protections in their order.
+
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
+use catga_core::{Fault, FaultCode, FaultReason};
 use catga_host::{Host, TokioHost, timeout};
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
@@ -9,66 +14,77 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::breaker::{Breaker, Circuit, Ticket, Transition};
 use super::metrics::DependencyMetrics;
-use super::rate::TokenBucket;
-use crate::Rate;
+use super::rate::{Rate, TokenBucket};
 use crate::base::context::NodeContext;
-use crate::base::error_marks::{AT_CONCURRENCY, AT_RATE};
 use crate::base::error_texts::{ErrorWatch, shortened};
+use crate::base::retry_hints::text::{AT_CONCURRENCY, AT_RATE};
 use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::outside::dependency";
 
-/// The default limits for running and for waiting attempts.
-const CONCURRENCY: (u32, u32) = (100, 1000);
+const DEFAULT_CONCURRENCY: Concurrency = Concurrency { running: 100, waiting: 1000 };
 
-/// The retry delay after a rejection by the concurrency limit.
+/// How long a caller should wait before it tries again, after the concurrency limit has refused its call.
 const BUSY_WAIT: Duration = Duration::from_secs(1);
 
-/// The longest time for which the rate limit postpones an attempt behind others.
+/// The longest time for which a job is postponed because other jobs are ahead of it at the rate limit.
 const BACKLOG_MAX: Duration = Duration::from_secs(600);
+
+/// The concurrency limit of one system.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct Concurrency {
+    /// How many attempts may run at once.
+    pub(super) running: u32,
+    /// How many further attempts may wait until they can run.
+    pub(super) waiting: u32,
+}
 
 /// The state that all guards with the same name share on a node.
 pub(super) struct Dependency {
     pub(super) name: &'static str,
     pub(super) metrics: DependencyMetrics,
-    /// Set when the node starts.
+    /// Set when the node starts. A guard without a node sets it at its first call.
     host: OnceLock<Arc<dyn Host>>,
+    /// Set when the node starts. It is weak, so that a guard does not keep its node alive.
     node: OnceLock<Weak<NodeContext>>,
+    /// Has one permit for each attempt that may run at once.
     running: Semaphore,
-    /// The queue of the attempts that wait for a token; `running` bounds it.
-    next_token: Semaphore,
+    /// Has a single permit, and so queues the attempts in [`wait_for_token`](Self::wait_for_token). That queue is
+    /// bounded, since each of these attempts holds a permit of `running`.
+    token_queue: Semaphore,
     state: Mutex<State>,
 }
 
+/// The settings of a system, and the state of its breaker and its rate limit. A setting is none until a guard sets it.
 #[derive(Default)]
 struct State {
     breaker: Option<Breaker>,
     rate: Option<Rate>,
-    concurrency: Option<(u32, u32)>,
-    /// The settings that were given conflicting values.
+    concurrency: Option<Concurrency>,
+    /// The names of the settings to which two guards have given different values. They prevent the start of the node.
     conflicts: Vec<&'static str>,
     circuit: Circuit,
+    /// The error that has last opened the breaker or kept it open, for the finding.
     last_error: String,
     bucket: TokenBucket,
-    /// The retry time of the last attempt that the rate limit postponed.
+    /// The time at which the job that the rate limit has postponed last will run again.
     backlog_until: Duration,
 }
 
 impl Dependency {
     pub(super) fn new(name: &'static str, metrics: DependencyMetrics) -> Self {
-        let running = Semaphore::new(CONCURRENCY.0 as usize);
-        let (host, node) = Default::default();
         Self {
             name,
             metrics,
-            host,
-            node,
-            running,
-            next_token: Semaphore::new(1),
+            host: OnceLock::new(),
+            node: OnceLock::new(),
+            running: Semaphore::new(DEFAULT_CONCURRENCY.running as usize),
+            token_queue: Semaphore::new(1),
             state: Mutex::default(),
         }
     }
 
+    /// Connects this system to the starting `node`.
     pub(super) fn start(&self, node: &Arc<NodeContext>) {
         self.host.get_or_init(|| node.host.clone());
         self.node.get_or_init(|| Arc::downgrade(node));
@@ -78,6 +94,7 @@ impl Dependency {
         self.node.get()?.upgrade()
     }
 
+    /// The host of the node. Without a node, it is the tokio runtime of the first call.
     pub(super) fn host(&self) -> &dyn Host {
         &**self.host.get_or_init(|| Arc::new(TokioHost::current()))
     }
@@ -90,13 +107,16 @@ impl Dependency {
         self.set("rate", rate, |state| &mut state.rate);
     }
 
-    pub(super) fn set_concurrency(&self, running: u32, waiting: u32) {
-        let former = self.set("concurrency", (running, waiting), |state| &mut state.concurrency);
-        let former = former.unwrap_or(CONCURRENCY).0;
-        self.running.add_permits(running.saturating_sub(former) as usize);
-        self.running.forget_permits(former.saturating_sub(running) as usize);
+    pub(super) fn set_concurrency(&self, limit: Concurrency) {
+        let former = self.set("concurrency", limit, |state| &mut state.concurrency);
+        let former = former.unwrap_or(DEFAULT_CONCURRENCY);
+        // The semaphore grows or shrinks by the difference. At most one of these two numbers is not zero.
+        self.running.add_permits(limit.running.saturating_sub(former.running) as usize);
+        self.running.forget_permits(former.running.saturating_sub(limit.running) as usize);
     }
 
+    /// Stores `value` in the `field` of one setting, and returns the former value. If that value was different, notes a
+    /// conflict under the name `setting`.
     fn set<T: Copy + PartialEq>(
         &self,
         setting: &'static str,
@@ -111,16 +131,21 @@ impl Dependency {
         former
     }
 
+    /// Takes the names of the settings to which two guards have given different values.
     pub(super) fn take_conflicts(&self) -> Vec<&'static str> {
         std::mem::take(&mut self.state.lock().conflicts)
     }
 
-    /// Waits at most `wait_max` until an attempt may run. Permits are granted in FIFO order.
+    /// Waits until the concurrency limit lets an attempt run. Permits are granted in FIFO order. Fails at once if the
+    /// queue is full, and otherwise after `wait_max`.
     pub(super) async fn acquire(&self, wait_max: Duration) -> Result<SemaphorePermit<'_>, Fault> {
         if let Ok(permit) = self.running.try_acquire() {
             return Ok(permit);
         }
-        let (running, waiting) = self.state.lock().concurrency.unwrap_or(CONCURRENCY);
+
+        let Concurrency { running, waiting } =
+            self.state.lock().concurrency.unwrap_or(DEFAULT_CONCURRENCY);
+        // `inc` returns the former value, which is the number of attempts ahead of this one.
         let ahead = self.metrics.waiting.inc();
         let _queued = QueueGuard(&self.metrics.waiting);
         if ahead < i64::from(waiting)
@@ -128,74 +153,92 @@ impl Dependency {
         {
             return Ok(permit);
         }
+
         self.metrics.rejected_by_concurrency.inc();
         let why = format!("{running}{AT_CONCURRENCY}{ahead} are waiting");
-        Err(self.unavailable(&why, BUSY_WAIT))
+        Err(self.unavailable(&why, BUSY_WAIT).with_reason(FaultReason::Queued))
     }
 
-    /// Waits in FIFO order until a token is due, unless that takes more than `wait_max`. It reserves none: attempts
-    /// that time out would leave their tokens unused, and their retries would wait ever longer.
+    /// Waits in FIFO order until the rate limit has a token, unless that takes more than `wait_max`. The caller then
+    /// takes the token with [`reserve_token`](Self::reserve_token).
+    ///
+    /// This does not reserve the token in advance. An attempt that timed out while waiting would leave its token
+    /// unused, and each of its retries would have to wait longer.
     pub(super) async fn wait_for_token(&self, wait_max: Duration) {
         let Some(rate) = self.state.lock().rate else { return };
-        let turn = async {
-            let _first = self.next_token.acquire().await;
-            let wait = self.state.lock().bucket.wait(rate, self.host().now());
+        let wait_in_queue = async {
+            let _first_in_queue = self.token_queue.acquire().await;
+            let wait = self.state.lock().bucket.time_until_token(rate, self.host().now());
             if !wait.is_zero() && wait < wait_max {
                 self.host().sleep(wait).await;
             }
         };
-        // After a timeout, the reservation fails.
-        let _ = timeout(self.host(), wait_max, turn).await;
+        // A timeout needs no handling here, since the caller's reservation then fails.
+        let _ = timeout(self.host(), wait_max, wait_in_queue).await;
     }
 
-    /// Reserves a token that is available within `wait_max`, and returns the wait for it.
+    /// Reserves a token of the rate limit, and returns how long the caller must wait before using it. If that would be
+    /// longer than `wait_max`, returns a fault that says when to try again.
     ///
-    /// With `come_back`, rejected calls get staggered retry times, so that they do not all retry at once.
+    /// `is_job` is true if the node will run the caller again at that time. Such callers get times that are one token
+    /// apart, so that they do not all return at once.
     pub(super) fn reserve_token(
         &self,
         wait_max: Duration,
-        come_back: bool,
+        is_job: bool,
     ) -> Result<Duration, Fault> {
         let mut state = self.state.lock();
         let Some(rate) = state.rate else { return Ok(Duration::ZERO) };
         let now = self.host().now();
-        state.bucket.reserve(rate, now, wait_max).map_err(|mut wait| {
-            if come_back {
-                let backlog = (state.backlog_until + rate.interval()).saturating_sub(now);
-                wait = wait.max(backlog.min(BACKLOG_MAX));
-                state.backlog_until = now + wait;
-            }
-            self.metrics.rejected_by_rate.inc();
-            self.unavailable(AT_RATE, wait)
-        })
+        let mut retry_after = match state.bucket.reserve(rate, now, wait_max) {
+            Ok(wait) => return Ok(wait),
+            Err(wait) => wait,
+        };
+
+        if is_job {
+            let behind_backlog = (state.backlog_until + rate.interval()).saturating_sub(now);
+            retry_after = retry_after.max(behind_backlog.min(BACKLOG_MAX));
+            state.backlog_until = now + retry_after;
+        }
+        self.metrics.rejected_by_rate.inc();
+        Err(self.unavailable(AT_RATE, retry_after).with_reason(FaultReason::Queued))
     }
 
-    /// The time until the circuit breaker admits a call; none if it does now.
+    /// The time until the circuit breaker admits a call; none if it admits one now.
     pub(super) fn breaker_wait(&self) -> Option<Duration> {
         let state = self.state.lock();
-        state.circuit.is_open().then(|| state.circuit.wait(self.host().now()))?
+        // A closed breaker is the common case, and needs no reading of the clock.
+        if !state.circuit.is_open() {
+            return None;
+        }
+        state.circuit.time_until_admission(self.host().now())
     }
 
-    /// Passes the circuit breaker with an attempt that ends within `timeout`.
-    pub(super) fn admit(&self, timeout: Duration) -> Result<BreakerPermit<'_>, Fault> {
-        let ticket = self.state.lock().circuit.admit(self.host().now(), timeout);
-        let ticket = ticket.map_err(|wait| self.breaker_is_open(wait))?;
-        let watch = self.node().map(|node| node.error_texts.watch_ongoing(node.host.now()));
-        Ok(BreakerPermit { dependency: self, ticket, watch })
+    /// Asks the circuit breaker to admit an attempt that ends within `timeout`.
+    pub(super) fn pass_breaker(&self, timeout: Duration) -> Result<BreakerPermit<'_>, Fault> {
+        let admitted = self.state.lock().circuit.admit(self.host().now(), timeout);
+        let ticket = admitted.map_err(|wait| self.refuse_at_breaker(wait))?;
+        let error_watch = self.node().map(|node| node.error_texts.watch_ongoing(node.host.now()));
+        Ok(BreakerPermit { dependency: self, ticket, error_watch })
     }
 
-    pub(super) fn breaker_is_open(&self, wait: Duration) -> Fault {
+    /// Counts a call that the open breaker refuses, and returns its fault. The breaker admits a call after `wait`.
+    pub(super) fn refuse_at_breaker(&self, wait: Duration) -> Fault {
         self.metrics.rejected_by_breaker.inc();
         self.unavailable("its circuit breaker is open", wait)
     }
 
-    fn unavailable(&self, why: &str, wait: Duration) -> Fault {
+    /// The fault of a refused call.
+    fn unavailable(&self, why: &str, retry_after: Duration) -> Fault {
         let message = format!("`{}` was not called: {why}; try again later", self.name);
-        Fault::new(FaultCode::DependencyUnavailable, message).with_retry_after(wait)
+        Fault::new(FaultCode::DependencyUnavailable, message).with_retry_after(retry_after)
     }
 
+    /// The findings of this system: one while its breaker is open, and one while its queue is at least 80% full.
     pub(super) fn warnings(&self) -> Vec<Finding> {
-        let (name, state, mut warnings) = (self.name, self.state.lock(), Vec::new());
+        let name = self.name;
+        let state = self.state.lock();
+        let mut warnings = Vec::new();
         if state.circuit.is_open() {
             let message = format!(
                 "the circuit breaker of `{name}` is open after {} failures in a row; last error: {}",
@@ -203,8 +246,9 @@ impl Dependency {
             );
             warnings.push(FindingCode::BreakerOpen.finding(message).with("system", name));
         }
+
         let waiting = self.metrics.waiting.get();
-        let limit = state.concurrency.unwrap_or(CONCURRENCY).1;
+        let limit = state.concurrency.unwrap_or(DEFAULT_CONCURRENCY).waiting;
         if waiting > 0 && waiting * 5 >= i64::from(limit) * 4 {
             let message = format!("{waiting} calls of `{name}` are waiting; the limit is {limit}");
             warnings.push(FindingCode::CallsWaiting.finding(message).with("system", name));
@@ -213,7 +257,7 @@ impl Dependency {
     }
 }
 
-/// Decrements the queue length on drop.
+/// Decrements the length of the queue when it is dropped, so that a cancelled call leaves the queue too.
 struct QueueGuard<'a>(&'a Gauge);
 
 impl Drop for QueueGuard<'_> {
@@ -222,15 +266,20 @@ impl Drop for QueueGuard<'_> {
     }
 }
 
-/// An attempt that has passed the circuit breaker. It is abandoned if it is dropped without a result.
+/// An attempt that the circuit breaker has admitted, and whose result the breaker expects.
+///
+/// If the permit is dropped without a result, the attempt counts neither as an answer nor as a failure.
 pub(super) struct BreakerPermit<'a> {
     dependency: &'a Dependency,
     ticket: Ticket,
-    watch: Option<ErrorWatch>,
+    /// Marks the beginning of the attempt. The attempt's error may quote personal data, and with this mark the node
+    /// notices if a person was erased meanwhile. None for a guard without a node.
+    error_watch: Option<ErrorWatch>,
 }
 
 impl BreakerPermit<'_> {
-    pub(super) fn answered(self) {
+    /// Records that the system has answered. That closes the breaker if this attempt was the probe.
+    pub(super) fn record_answer(self) {
         let Dependency { name, metrics, .. } = self.dependency;
         let mut state = self.dependency.state.lock();
         if state.circuit.record_answer(self.ticket).is_some() {
@@ -240,22 +289,28 @@ impl BreakerPermit<'_> {
         }
     }
 
-    pub(super) fn failed(self, error: &str) {
+    /// Records that the attempt has failed with `error`. If that opens the breaker or keeps it open, logs the error and
+    /// keeps it for the finding.
+    pub(super) fn record_failure(self, error: &str) {
         let Dependency { name, metrics, .. } = self.dependency;
-        let (now, mut state) = (self.dependency.host().now(), self.dependency.state.lock());
-        let breaker = state.breaker.unwrap_or_default();
-        let Some(transition) = state.circuit.record_failure(self.ticket, breaker, now) else {
+        let now = self.dependency.host().now();
+        let mut state = self.dependency.state.lock();
+        let settings = state.breaker.unwrap_or_default();
+        let Some(transition) = state.circuit.record_failure(self.ticket, settings, now) else {
             return;
         };
-        let error = match self.dependency.node().zip(self.watch) {
-            Some((node, watch)) => node.error_texts.clean(watch, error),
-            None => error.to_owned(),
+
+        // The text may quote personal data, so a node with root keys encrypts it before it is kept or logged.
+        let error = match (self.dependency.node(), self.error_watch) {
+            (Some(node), Some(watch)) => node.error_texts.clean(watch, error),
+            _ => error.to_owned(),
         };
         state.last_error = shortened(&error);
         metrics.breaker_open.set(1);
         let failures = state.circuit.failures;
-        let wait = state.circuit.wait(now).unwrap_or_default();
+        let wait = state.circuit.time_until_admission(now).unwrap_or_default();
         drop(state);
+
         if transition == Transition::Opened {
             tracing::error!(target: LOG_TARGET, name, failures, error, "circuit breaker opened: no calls for {wait:?}");
         } else {
@@ -270,7 +325,8 @@ impl BreakerPermit<'_> {
 
 impl Drop for BreakerPermit<'_> {
     fn drop(&mut self) {
-        // After a result this changes nothing: a probe has begun a new epoch.
+        // This matters only for a probe without a result. The result of a probe begins a new epoch, after which the
+        // circuit ignores this ticket.
         self.dependency.state.lock().circuit.abandon(self.ticket);
     }
 }

@@ -1,10 +1,13 @@
+//! The error of a guarded call to an external system, and its conversion into a fault, which lets a handler use `?`.
+
 use std::fmt;
 
-use catga_core::{Failure, Fault, Outcome};
+use catga_core::{ErrorChain, Failure, Fault, Outcome};
 
 /// Why a [call](crate::Outside::call) of another system has no result.
 ///
-/// In a handler, `?` converts it into a fault. Match [`Failed`](Self::Failed) first for errors that are rejections.
+/// In a handler, `?` converts this error into a fault. If some errors of the other system should become rejections,
+/// such as a declined card, match them in [`Failed`](Self::Failed) first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OutsideError<E> {
@@ -20,14 +23,18 @@ impl<E: fmt::Display> fmt::Display for OutsideError<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Failed(error) => error.fmt(f),
-            Self::TimedOut(fault) | Self::NotCalled(fault) => f.write_str(fault.message()),
+            Self::TimedOut(fault) | Self::NotCalled(fault) => {
+                // Only the message is printed. This lets a caller that collects the causes still find the fault.
+                fault.report_to_chain();
+                f.write_str(fault.message())
+            }
         }
     }
 }
 
 impl<E: std::error::Error> std::error::Error for OutsideError<E> {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        // `Display` shows the error itself, so the source is the next one.
+        // `Display` already prints the wrapped error. Returning that error here would print it twice in a chain.
         match self {
             Self::Failed(error) => error.source(),
             Self::TimedOut(_) | Self::NotCalled(_) => None,
@@ -39,8 +46,11 @@ impl<E: fmt::Display> From<OutsideError<E>> for Fault {
     fn from(error: OutsideError<E>) -> Self {
         match error {
             OutsideError::Failed(error) => {
-                Self::internal(format!("a call of another system failed: {error}"))
-                    .with_outcome(Outcome::Unknown)
+                let chain = ErrorChain::of_display(&format_args!(
+                    "a call of another system failed: {error:#}"
+                ));
+                // The other system was called, so the call may have had an effect.
+                Self::from_chain(chain).with_outcome(Outcome::Unknown)
             }
             OutsideError::TimedOut(fault) | OutsideError::NotCalled(fault) => fault,
         }

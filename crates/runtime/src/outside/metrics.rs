@@ -1,3 +1,5 @@
+//! The metrics of calls to external systems, such as `outside_attempts`. Each has the name of the system as a label.
+
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
@@ -13,7 +15,8 @@ pub(super) struct MetricFamilies {
     waiting: Family<Gauge>,
 }
 
-/// The metrics of one system.
+/// The metrics of one system. The first three count attempts, and the `rejected_by_` counters count calls that a
+/// protection has refused.
 #[derive(Debug)]
 pub(super) struct DependencyMetrics {
     pub(super) succeeded: Counter,
@@ -22,16 +25,19 @@ pub(super) struct DependencyMetrics {
     pub(super) rejected_by_breaker: Counter,
     pub(super) rejected_by_rate: Counter,
     pub(super) rejected_by_concurrency: Counter,
+    /// 1 while the circuit breaker is open, and otherwise 0.
     pub(super) breaker_open: Gauge,
-    /// The length of the queue, which its limit is checked against.
+    /// The number of calls that wait at the concurrency limit. This gauge is not only reported: the limit of the queue
+    /// is checked against it.
     pub(super) waiting: Gauge,
 }
 
 impl MetricFamilies {
-    pub(super) fn of(&self, name: &'static str) -> DependencyMetrics {
-        let name = ("name", name);
-        let attempts = |outcome| self.attempts.get_or_create(&[name, ("outcome", outcome)]);
-        let rejected = |reason| self.rejected.get_or_create(&[name, ("reason", reason)]);
+    /// The metrics with the label of the system `name`.
+    pub(super) fn of_system(&self, name: &'static str) -> DependencyMetrics {
+        let name_label = ("name", name);
+        let attempts = |outcome| self.attempts.get_or_create(&[name_label, ("outcome", outcome)]);
+        let rejected = |reason| self.rejected.get_or_create(&[name_label, ("reason", reason)]);
         DependencyMetrics {
             succeeded: attempts("ok"),
             failed: attempts("error"),
@@ -39,11 +45,12 @@ impl MetricFamilies {
             rejected_by_breaker: rejected("breaker"),
             rejected_by_rate: rejected("rate"),
             rejected_by_concurrency: rejected("concurrency"),
-            breaker_open: self.breaker_open.get_or_create(&[name]),
-            waiting: self.waiting.get_or_create(&[name]),
+            breaker_open: self.breaker_open.get_or_create(&[name_label]),
+            waiting: self.waiting.get_or_create(&[name_label]),
         }
     }
 
+    /// Adds the families to the metrics of the node.
     pub(super) fn register(&self, registry: &mut Registry) {
         let help = "Attempts to call another system";
         registry.register("outside_attempts", help, self.attempts.clone());

@@ -1,3 +1,7 @@
+//! The rate limit of calls to an external system: its setting, [`Rate`], and the [`TokenBucket`] that enforces it.
+//!
+//! For example, `Rate::per_minute(30)` admits 30 attempts at once after a quiet minute, and then one every 2 s.
+
 use std::fmt;
 use std::time::Duration;
 
@@ -74,26 +78,34 @@ impl fmt::Display for Rate {
     }
 }
 
-/// A token bucket, stored as the time at which it is full again. A new one is full.
+/// A token bucket. Each attempt takes one token, and the bucket regains one in each [`Rate::interval`], up to the
+/// burst.
+///
+/// The bucket does not count its tokens. It stores only the time at which it is full again, and taking a token moves
+/// that time one interval ahead. A new bucket is full.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TokenBucket {
     full_at: Duration,
 }
 
 impl TokenBucket {
-    /// The time until the next token is available.
-    pub(crate) fn wait(self, rate: Rate, now: Duration) -> Duration {
-        (self.full_at.saturating_sub(now) + rate.interval()).saturating_sub(rate.refill_time())
+    /// The time until the next token is available; zero if the bucket has one now.
+    pub(crate) fn time_until_token(self, rate: Rate, now: Duration) -> Duration {
+        // After one more token is taken, the bucket needs this long to become full. An empty bucket needs the refill
+        // time, so any time beyond that must pass before the token exists.
+        let until_full = self.full_at.saturating_sub(now) + rate.interval();
+        until_full.saturating_sub(rate.refill_time())
     }
 
-    /// Reserves a token that is available within `wait_max`, and returns the wait for it.
+    /// Reserves the next token, and returns how long the caller must wait before using it. If that is longer than
+    /// `wait_max`, reserves nothing and returns the wait as the error.
     pub(crate) fn reserve(
         &mut self,
         rate: Rate,
         now: Duration,
         wait_max: Duration,
     ) -> Result<Duration, Duration> {
-        let wait = self.wait(rate, now);
+        let wait = self.time_until_token(rate, now);
         if wait > wait_max {
             return Err(wait);
         }

@@ -1,3 +1,8 @@
+//! The external systems of one node.
+//!
+//! While the node is built, each guard looks its name up here, so that all guards named "bank" get the same
+//! [`Dependency`]. The start then checks their settings for conflicts, and the node's health reads their findings.
+
 use std::sync::Arc;
 
 use catga_core::sorted::{VecMap, VecSet};
@@ -9,50 +14,59 @@ use crate::StartFault;
 use crate::base::context::NodeContext;
 use crate::base::metrics::Metrics;
 
-/// The systems that a node calls, by name.
+/// The external systems that a node calls, by name.
 #[derive(Default)]
 pub(crate) struct Dependencies {
     all: VecMap<&'static str, Arc<Dependency>>,
-    /// The names that the services of the current module have asked for.
+    /// The names that services have asked for since the last [`take_requested`](Self::take_requested).
     requested: VecSet<&'static str>,
     metrics: MetricFamilies,
 }
 
 impl Dependencies {
+    /// Returns the state of the system `name`, and creates it for the first guard with that name.
     pub(super) fn named(&mut self, name: &'static str) -> Arc<Dependency> {
         self.requested.insert(name);
-        let new = || Arc::new(Dependency::new(name, self.metrics.of(name)));
-        self.all.entry(name).or_insert_with(new).clone()
+        let create = || Arc::new(Dependency::new(name, self.metrics.of_system(name)));
+        self.all.entry(name).or_insert_with(create).clone()
     }
 
     /// Adds a fault for each setting to which two guards of one name have given different values.
     pub(crate) fn check(&self, faults: &mut Vec<StartFault>) {
         for (name, dependency) in &self.all {
-            faults.extend(dependency.take_conflicts().into_iter().map(|setting| {
+            for setting in dependency.take_conflicts() {
                 let why = format!(
                     "guards with this name share their settings, but set different values with `.{setting}(…)`; \
                      set it once, or give the guards different names"
                 );
-                StartFault::BadOption { option: "outside", value: (*name).to_owned(), why }
-            }));
+                let value = (*name).to_owned();
+                faults.push(StartFault::BadOption { option: "outside", value, why });
+            }
         }
     }
 
+    /// Connects all systems to the starting `node`. A node that calls no system registers none of these metrics.
     pub(crate) fn start(&self, node: &Arc<NodeContext>, metrics: &Metrics) {
-        self.all.values().for_each(|dependency| dependency.start(node));
+        for dependency in self.all.values() {
+            dependency.start(node);
+        }
         if !self.all.is_empty() {
             metrics.register(|registry| self.metrics.register(registry));
         }
     }
 
+    /// Returns the names that services have asked for since the last call. The builder uses this to learn which systems
+    /// each module of the program calls.
     pub(crate) fn take_requested(&mut self) -> VecSet<&'static str> {
         std::mem::take(&mut self.requested)
     }
 
+    /// True if the system `name` has a finding: its circuit breaker is open, or its queue is nearly full.
     pub(crate) fn is_degraded(&self, name: &str) -> bool {
         self.all.get(name).is_some_and(|dependency| !dependency.warnings().is_empty())
     }
 
+    /// The findings of all systems, for the health of the node.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = Finding> {
         self.all.values().flat_map(|dependency| dependency.warnings())
     }

@@ -34,20 +34,19 @@ use self::open_steps::{OpenSteps, awaited_in};
 use self::remote_calls::RemoteCalls;
 use self::run::Run;
 use self::signals::Signals;
-use super::EventWaits;
 use super::records::event::SagaChange;
 use super::records::instance::Instance;
 use super::records::record::Blocker;
 use super::replay::function::Function;
 use super::waits::dropped_children::answer_holds_event;
-use crate::base::error_marks::cancel_reason::BY_DEADLINE;
-use crate::base::error_marks::{QUOTE, split_quote};
+use super::{EventWaits, SagaRuntime};
 use crate::base::error_texts::ErrorWatch;
+use crate::base::stored_texts::cancel_reason::BY_DEADLINE;
+use crate::base::stored_texts::{QUOTE, split_quote};
 use crate::base::supervisor::{Interrupted, Work};
 use crate::command::catalog::AttemptResult;
 use crate::command::commit::changed_meanwhile;
 use crate::command::stored::StoredCommand;
-use crate::scheduler::Scheduler;
 use crate::scheduler::time::{Clock, Time};
 
 /// The size of pending events above which an effect is committed before the saga continues.
@@ -69,12 +68,14 @@ pub(crate) struct Machine {
 
 impl Machine {
     /// Boxed, since it passes between a caller and workers.
-    pub(super) fn new(scheduler: &Arc<Scheduler>, saga: Instance) -> Box<Self> {
+    pub(super) fn new(sagas: &Arc<SagaRuntime>, saga: Instance) -> Box<Self> {
+        let scheduler = &sagas.scheduler;
         let now = scheduler.now();
         Box::new(Self {
             error_watch: scheduler.node.error_texts.watch(),
             run: Run {
                 scheduler: Arc::clone(scheduler),
+                sagas: Arc::clone(sagas),
                 context: saga.history.began.context.to_context(),
                 open: OpenSteps::of(&saga),
                 signals: Signals::of(&saga.history, now),
@@ -139,7 +140,7 @@ impl Machine {
         }
         let saga = &mut self.run.saga;
         let function = self.function.as_deref_mut();
-        let results = self.run.signals.read((&self.run.scheduler, watcher), saga, function).await?;
+        let results = self.run.signals.read(&self.run.sagas, watcher, saga, function).await?;
         self.attempts.results.extend(results);
         Ok(())
     }

@@ -1,8 +1,7 @@
 //! The replay.
 
+pub(crate) mod check;
 pub(crate) mod function;
-pub(crate) mod guard;
 pub(crate) mod id_names;
-pub(crate) mod rehearsal;
 pub(crate) mod stand_ins;
 pub(crate) mod unclaimed;

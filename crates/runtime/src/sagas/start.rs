@@ -1,6 +1,5 @@
 //! The start.
 
-pub(crate) mod by_send;
 pub(crate) mod dispatch;
 pub(crate) mod local_start;
 pub(crate) mod of_job;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use catga_core::saga::{AttemptError, StepResult};
+use catga_core::saga::StepResult;
 use catga_core::{CatchPanic, Context, Failure, Fault, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
@@ -15,20 +15,21 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tracing::Instrument;
 
-use super::hook::Moment;
+use super::hook::{Moment, SagaHook};
 use super::machine::Machine;
 use super::records::event::SagaEvent;
 use super::records::instance::Instance;
+use super::resting::RestingSagas;
 use super::start::local_start::AnswerWithOffset;
 use super::start::unawaited;
-use super::{EventWaits, RestingSagas, SagaId};
+use super::{EventWaits, SagaId, SagaRuntime};
+use crate::base::job_error::JobError;
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::{Attempt, Interrupted};
 use crate::command::commit::{JoinedJob, changed_meanwhile};
 use crate::command::stored::{StoredCommand, unreadable};
 use crate::scheduler::Scheduler;
 use crate::scheduler::workers::Mailbox;
-use crate::sends::schedules::Occurrence;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::worker";
 
@@ -39,26 +40,27 @@ const LINGER: Duration = Duration::from_secs(1);
 const LONG_REPLAY_STEPS: usize = 32;
 
 /// Runs the saga of `mailbox`.
-pub(crate) async fn run(
-    scheduler: &Arc<Scheduler>,
+pub(super) async fn run(
+    sagas: &Arc<SagaRuntime>,
     event_waits: &EventWaits,
     resting: &RestingSagas,
     mailbox: &Mailbox,
 ) -> Result<(), Fault> {
+    let scheduler = &*sagas.scheduler;
     let id = SagaId::of_job(&mailbox.job);
     let journal = scheduler.journal();
     let mut may_run_ahead = true;
     let mut interrupted = None;
-    let mut occurrence = None;
-    if !scheduler.schedules.is_empty()
-        && let Some((command, key)) = mailbox.job.split_once('/')
+    let mut report_to_schedule = None;
+    if let Some((command, key)) = mailbox.job.split_once('/')
+        && sagas.sends.has_schedule(command)
     {
-        occurrence = Occurrence::find(scheduler, command, key).await?;
+        report_to_schedule = sagas.sends.find_schedule(command, key).await?;
     }
     loop {
-        let (mut machine, caller) = match scheduler.handovers.take(&id, journal).await? {
-            Some(handover) => (handover.machine, Some(handover.answer)),
-            None => (load(scheduler, resting, &id, mailbox).await?, None),
+        let (mut machine, caller) = match sagas.local_starts.take(&id, journal).await? {
+            Some(start) => (start.machine, Some(start.answer)),
+            None => (load(sagas, resting, &id, mailbox).await?, None),
         };
         if !machine.run.saga.has_ended()
             && scheduler.holds(machine.run.saga.record.incarnation).await?
@@ -81,6 +83,7 @@ pub(crate) async fn run(
         let machine = Mutex::new(machine);
         let mut worker = Worker {
             scheduler,
+            hook: sagas.hook.as_deref(),
             event_waits,
             mailbox,
             machine,
@@ -93,10 +96,10 @@ pub(crate) async fn run(
         match ran {
             Ok(()) => {
                 let machine = worker.machine.into_inner();
-                if let Some(occurrence) = occurrence
+                if let Some(report) = report_to_schedule
                     && let Some(answer) = machine.run.saga.history.answer()
                 {
-                    Box::pin(occurrence.answered(answer.is_success(), "`sagas show`")).await;
+                    report(answer.is_success()).await;
                 } else if let Some(failed) =
                     unawaited::Failed::of(&machine.run.saga.history, &scheduler.catalog)
                 {
@@ -129,12 +132,12 @@ pub(crate) async fn run(
 }
 
 async fn load(
-    scheduler: &Arc<Scheduler>,
+    sagas: &Arc<SagaRuntime>,
     resting: &RestingSagas,
     id: &SagaId,
     mailbox: &Mailbox,
 ) -> Result<Box<Machine>, Fault> {
-    let journal = scheduler.journal();
+    let journal = sagas.scheduler.journal();
     if let Some(machine) = resting.take(id.job())
         && machine.run.saga.is_current(journal).await?
     {
@@ -143,7 +146,7 @@ async fn load(
     let missing = || unreadable(id.stream(), "it has a pointer and no record");
     // Each child may leave a wake-up for an ended saga. Only a worker that has missed its own end needs the answer.
     let saga = Instance::load_into(journal, id, mailbox.has_failed.load(Ordering::Relaxed), None);
-    Ok(Machine::new(scheduler, saga.await?.ok_or_else(missing)?))
+    Ok(Machine::new(sagas, saga.await?.ok_or_else(missing)?))
 }
 
 /// Why a saga must be loaded again.
@@ -162,6 +165,7 @@ impl From<Fault> for Stop {
 
 struct Worker<'a> {
     scheduler: &'a Scheduler,
+    hook: Option<&'a dyn SagaHook>,
     event_waits: &'a EventWaits,
     mailbox: &'a Mailbox,
     /// Shared by the futures of one task, so the lock is never contended.
@@ -170,7 +174,7 @@ struct Worker<'a> {
     may_run_ahead: bool,
     /// The pointers from the mailbox since the last effect.
     pointers: Vec<StreamName>,
-    /// The caller that has handed the saga over, until it has the answer.
+    /// The caller of a local start, until it has the answer.
     caller: Option<oneshot::Sender<AnswerWithOffset>>,
 }
 
@@ -242,7 +246,7 @@ impl Worker<'_> {
     }
 
     async fn call_hook(&self, moment: Moment) -> Result<(), Fault> {
-        let Some(hook) = &self.scheduler.hook else { return Ok(()) };
+        let Some(hook) = self.hook else { return Ok(()) };
         self.while_calling(pin!(hook.at(moment))).await
     }
 
@@ -328,7 +332,7 @@ impl Worker<'_> {
             (Err(error), _) => {
                 let attempted = match error {
                     Failure::Fault(fault) if fault.is_permanent() => Ok(StepResult::Fault(fault)),
-                    error => Err(AttemptError::Transient(error.to_string())),
+                    error => Err(JobError::transient(error)),
                 };
                 self.machine().finish(step, attempted);
             }

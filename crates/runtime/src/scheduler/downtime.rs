@@ -16,7 +16,7 @@ use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
 pub(crate) use self::uncounted::report_if_uncounted;
-use super::pointer::JobKind;
+use super::job::Queue;
 use super::time::{Clock, Now, Time};
 use crate::base::context::NodeContext;
 use crate::command::Commands;
@@ -41,7 +41,7 @@ const ROUNDING_MS: u64 = 4;
 const CONFIRMATION_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(super) struct Reading {
+pub(crate) struct Reading {
     #[prost(uint64, tag = "1")]
     journal_ms: u64,
     #[prost(uint64, tag = "2")]
@@ -66,7 +66,7 @@ struct Downtime {
 
 /// The timers that were set between two downtimes, and the downtime that they count.
 #[derive(Clone, Debug)]
-pub(super) struct Cohort {
+pub(crate) struct Cohort {
     pub(super) set_after: Range<u64>,
     pub(super) downtime_ms: u64,
 }
@@ -110,7 +110,7 @@ impl Downtimes {
         time
     }
 
-    pub(super) fn cohorts(&self) -> Vec<Cohort> {
+    pub(crate) fn cohorts(&self) -> Vec<Cohort> {
         let cohort = |index: usize| Cohort {
             set_after: self.all[..index].last().map_or(0, |former| former.offset)
                 ..self.all[index].offset,
@@ -122,11 +122,11 @@ impl Downtimes {
 
 impl LastReading {
     /// Must be called before this node runs handlers, since their timers replace the reading.
-    pub(crate) async fn read(node: &NodeContext) -> Option<Self> {
+    pub(crate) async fn read(node: &NodeContext, queues: &[&Queue]) -> Option<Self> {
         let journal = &*node.journal;
         journal.time_ms()?;
         let found = async {
-            let had_timers = has_jobs(journal, &[Clock::Journal]).await?;
+            let had_timers = has_pointers(journal, queues, |_| &[Clock::Journal]).await?;
             let term = journal.term();
             let found = read(journal, &StreamName::from_stored(READING)).await?;
             Ok(found.map(|(offset, reading)| Self { offset, reading, term, had_timers }))
@@ -135,7 +135,7 @@ impl LastReading {
     }
 
     /// Records the downtime since the reading, if this node has led since its start. Otherwise another node was running.
-    pub(super) async fn count(self, commands: &Commands) -> Result<(), Fault> {
+    pub(super) async fn count(self, commands: &Commands, queues: &[&Queue]) -> Result<(), Fault> {
         let journal = &*commands.node.journal;
         let is_first_leader = commands.node.runs_here()
             && journal.term() == self.term
@@ -143,7 +143,7 @@ impl LastReading {
         let Some(ms) = self.downtime_ms(commands).filter(|_| is_first_leader) else {
             return Ok(());
         };
-        if !has_jobs(journal, &Clock::ALL).await? {
+        if !has_pointers(journal, queues, clocks_with_timers).await? {
             return uncounted::dismiss(commands, ms).await;
         }
         if timeout(&*commands.node.host, CONFIRMATION_WAIT, commands.clock.confirm_wall())
@@ -181,13 +181,25 @@ impl LastReading {
     }
 }
 
-/// True if a send waits for a duration, or a saga on one of `clocks`. A saga that runs has only a ready pointer.
-async fn has_jobs(journal: &dyn Journal, clocks: &[Clock]) -> Result<bool, Fault> {
-    let sagas: Vec<_> = clocks.iter().map(|clock| JobKind::Saga.prefix(*clock)).collect();
-    for prefix in sagas.iter().chain(&[JobKind::Send.prefix(Clock::Journal)]) {
-        let page = journal.records(prefix, prefix, 1).await?;
-        if !page.records.is_empty() || page.next.is_some() {
-            return Ok(true);
+/// The clocks on which a job of `queue` has a pointer while one of its timers is pending. A saga that runs, for
+/// example, has only a ready pointer.
+fn clocks_with_timers(queue: &Queue) -> &'static [Clock] {
+    if queue.has_inner_timers { &Clock::ALL } else { &[Clock::Journal] }
+}
+
+/// True if one of the `queues` has a pointer on one of the clocks that `clocks_of` returns for it.
+async fn has_pointers(
+    journal: &dyn Journal,
+    queues: &[&Queue],
+    clocks_of: fn(&Queue) -> &'static [Clock],
+) -> Result<bool, Fault> {
+    for queue in queues {
+        for clock in clocks_of(queue) {
+            let prefix = queue.prefix(*clock);
+            let page = journal.records(&prefix, &prefix, 1).await?;
+            if !page.records.is_empty() || page.next.is_some() {
+                return Ok(true);
+            }
         }
     }
     Ok(false)

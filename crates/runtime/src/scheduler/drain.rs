@@ -1,7 +1,8 @@
 //! Stops the scheduler without cutting an attempt short.
 //!
-//! A draining node begins no send and no step. But a running delivery, send or step may call a saga, and would be
-//! repeated without its answer. So sagas go on while such a call waits.
+//! A draining node begins no attempt. But a running attempt, such as a delivery, may wait for the answer of a job, such
+//! as a saga, and would be repeated without that answer. So the jobs of an [awaited](super::job::Queue::is_awaited)
+//! kind go on while such a call waits.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,16 +19,16 @@ pub(super) struct Drain {
     callers_released: Watermark,
     attempts_released: Watermark,
     begun: Watermark,
-    /// Signalled when no delivery needs a saga any more.
+    /// Signalled when no delivery needs a job any more.
     pub(super) delivered: Watermark,
     pub(super) stopped: Watermark,
-    /// The calls of sagas that attempts wait for.
+    /// The calls of jobs that attempts wait for.
     calls: AtomicUsize,
     /// Notified when the first of these begins, and when the last ends.
     pub(super) calls_changed: Notify,
 }
 
-/// A call of a saga by an attempt, until it is dropped.
+/// A call of a job by an attempt, until it is dropped.
 pub(crate) struct AwaitedCall<'a>(&'a Drain);
 
 impl Drain {
@@ -57,7 +58,7 @@ impl Scheduler {
         }
     }
 
-    /// Fails unless the current code may call a saga.
+    /// Fails unless the current code may call a job and wait for its answer.
     pub(crate) fn admit_caller(&self) -> Result<Option<AwaitedCall<'_>>, Fault> {
         let drain = &self.drain;
         if CallSite::current() != CallSite::Attempt || drain.attempts_released.get() >= SIGNALLED {
@@ -73,7 +74,7 @@ impl Scheduler {
         self.drain.callers_released.advance(SIGNALLED);
     }
 
-    /// Ready once the current code must stop waiting for the answers of sagas.
+    /// Ready once the current code must stop waiting for the answers of jobs.
     pub(crate) async fn callers_released(&self) {
         self.drain.callers_released.reach(SIGNALLED).await;
         if CallSite::current() == CallSite::Attempt {
@@ -81,7 +82,7 @@ impl Scheduler {
         }
     }
 
-    /// True if sagas begin no step: the node drains, and no attempt waits for a saga.
+    /// True if even awaited jobs begin nothing more: the node drains, and no attempt waits for a job.
     pub(crate) fn is_draining(&self) -> bool {
         self.drain.has_begun() && self.drain.calls.load(Ordering::SeqCst) == 0
     }

@@ -1,11 +1,15 @@
+//! The record of the failed attempts at a send or a step, and the time of its next attempt.
+
 use std::time::Duration;
 
 use prost::Message;
 
 use super::time::{Now, Time};
-use crate::base::error_marks::{self, Marks, Reason};
 use crate::base::error_texts::shortened;
 use crate::base::job_error::JobError;
+use crate::base::retry_hints::record::RetryHintsRecord;
+use crate::base::retry_hints::{Reason, RetryHints};
+use crate::base::stored_texts;
 use crate::base::supervisor::{BACKOFF, Setback};
 use crate::command::Commands;
 
@@ -27,6 +31,9 @@ pub(crate) struct Failures {
     /// True if the attempts have ended the process.
     #[prost(bool, tag = "5")]
     pub(crate) is_by_crash: bool,
+    /// What `last_error` says about the next attempt. None if an earlier build has written the record.
+    #[prost(message, optional, boxed, tag = "6")]
+    stored_hints: Option<Box<RetryHintsRecord>>,
 }
 
 impl Failures {
@@ -44,43 +51,49 @@ impl Failures {
         commands: &Commands,
     ) -> bool {
         let now = Now::of(commands);
-        if self.attempts == 0 || error.marks.is_awaited() || self.marks().is_awaited() {
+        if self.attempts == 0 || error.hints().is_awaited() || self.hints().is_awaited() {
             self.since_ms = now.journal_ms;
         }
-        self.next_attempt = now.after(wait.max(error.marks.wait));
+        self.next_attempt = now.after(wait.max(error.hints().wait()));
         self.attempts = self.attempts.saturating_add(1);
-        self.last_error = shortened(&error.to_string());
+        self.set_last_error(&error.to_string(), error.hints());
         let failing = Duration::from_millis(now.journal_ms.saturating_sub(self.since_ms));
         failing < commands.node.limits.retry_period
     }
 
     /// Schedules the next attempt without counting a failure.
     pub(crate) fn postpone(&mut self, error: &JobError, wait: Duration, commands: &Commands) {
-        self.next_attempt = Now::of(commands).after(wait.max(error.marks.wait));
+        self.next_attempt = Now::of(commands).after(wait.max(error.hints().wait()));
         // This wait is no failure, and the dependency has its own finding.
-        self.last_error = shortened(&error_marks::without_wait(&error.to_string()));
+        let text = stored_texts::without_wait(&error.to_string());
+        self.set_last_error(&text, error.hints().with_wait(Duration::ZERO));
     }
 
-    /// The last attempt, for the streak of its send or step. The census sees these failures only if `are_recorded`.
+    pub(super) fn set_last_error(&mut self, text: &str, hints: RetryHints) {
+        self.last_error = shortened(text);
+        self.stored_hints = Some(Box::new(hints.into()));
+    }
+
+    /// The last attempt, for the streak of its send or step. The count of jobs sees these failures only if `are_recorded`.
     pub(crate) fn setback(&self, postponed_for: Duration, are_recorded: bool) -> Setback<'_> {
         let error = &self.last_error;
-        let is_reported = (are_recorded && self.are_many()) || self.marks().is_awaited();
+        let is_reported = (are_recorded && self.are_many()) || self.hints().is_awaited();
         Setback { error, postponed_for, is_reported }
     }
 
-    /// What the record keeps of the last error.
-    pub(crate) fn marks(&self) -> Marks {
-        Marks::of(&self.last_error)
+    /// What the last error says about the next attempt.
+    pub(crate) fn hints(&self) -> RetryHints {
+        RetryHints::of_record(self.stored_hints.as_deref(), &self.last_error)
     }
 
     pub(crate) fn are_many(&self) -> bool {
         // Long attempts, and long waits between them, must not delay the warning.
-        let Marks { wait, reason, .. } = self.marks();
-        let waited = wait.saturating_mul(self.attempts);
+        let hints = self.hints();
+        let waited = hints.wait().saturating_mul(self.attempts);
         self.attempts >= WARN_ATTEMPTS
             || waited > BACKOFF.longest(u32::MAX)
-            || reason == Some(Reason::TimedOut)
+            || hints.reason == Some(Reason::TimedOut)
             // A handler with a `Tx` hangs only until its deadline, which an election may use up once.
-            || (self.attempts > 1 && reason == Some(Reason::MissedDeadline))
+            || (self.attempts > 1 && hints.reason == Some(Reason::MissedDeadline))
     }
 }

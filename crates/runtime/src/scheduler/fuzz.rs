@@ -1,19 +1,25 @@
-use bytes::Bytes;
-use catga_core::{Offset, Position, StreamName};
+//! Fuzzes the keys of pointers, and the record of failed attempts.
+
 use catga_fuzz::Choices;
 use prost::Message;
 
-use super::downtime::{Downtimes, Reading};
-use super::pointer::{JobKind, PointerValue, nonce_of, parse};
+use super::failures::Failures;
+use super::job::Queue;
+use super::pointer::{nonce_of, parse};
 use super::time::{Clock, Time};
-use crate::command::stored::{decode, encode};
-use crate::sagas::records::event::SagaEvent;
-use crate::sagas::records::run_history::RunHistory;
-use crate::sagas::{SagaRecord, SagasSeen};
-use crate::sends::SendRecord;
-use crate::sends::concurrency::Place;
-use crate::sends::schedules::ScheduleRecord;
-use crate::sends::stored::SendFailures;
+use crate::base::retry_hints::RetryHints;
+use crate::base::supervisor::WorkKind;
+
+const QUEUE: Queue = Queue {
+    name: "job",
+    records: &[],
+    work: WorkKind::Task,
+    running_max: |_| 1,
+    workload: None,
+    pausable: None,
+    has_inner_timers: false,
+    is_awaited: false,
+};
 
 #[test]
 fn pointers_round_trip_and_sort_by_time() {
@@ -23,7 +29,7 @@ fn pointers_round_trip_and_sort_by_time() {
             let ms = choices.number();
             let job = choices.text(40);
             let nonce = choices.number();
-            let key = JobKind::Saga.pointer(Time::new(Clock::Journal, ms), nonce, &job);
+            let key = QUEUE.pointer(Time::new(Clock::Journal, ms), nonce, &job);
             assert_eq!(nonce_of(key.as_str()), Some(nonce));
             assert_eq!(parse(key.as_str()), Some((ms, job.as_str())));
             (ms, key)
@@ -32,60 +38,21 @@ fn pointers_round_trip_and_sort_by_time() {
     });
 }
 
-fn decoded<T: Message + Default + PartialEq>(bytes: &[u8]) -> Option<T> {
-    let key = StreamName::from_stored("key");
-    assert!(decode::<T>(&key, &Bytes::from([&[5], bytes].concat())).is_err(), "a newer format");
-    let value: T = decode(&key, &Bytes::from([&[1], bytes].concat())).ok()?;
-    assert!(decode::<T>(&key, &encode(&value)).is_ok_and(|again| again == value));
-    Some(value)
-}
-
 #[test]
-fn records_and_events_of_the_scheduler_round_trip_or_are_rejected() {
-    catga_fuzz::target!(500, 256, |input: &[u8]| {
-        let mut history = RunHistory::default();
-        for bytes in input.chunks(2).chain(input.chunks(6)).chain([input]) {
-            decoded::<SendRecord>(bytes);
-            decoded::<SendFailures>(bytes);
-            decoded::<Place>(bytes);
-            decoded::<SagaRecord>(bytes);
-            decoded::<Reading>(bytes);
-            PointerValue::read(&Bytes::copy_from_slice(bytes));
-            if let Some(downtimes) = decoded::<Downtimes>(bytes) {
-                let mut time = Time::new(Clock::Journal, 1000);
-                time.set_after = Some(0);
-                let shortened = downtimes.apply(time);
-                assert!(shortened.ms <= time.ms && downtimes.apply(shortened) == shortened);
-                downtimes.cohorts();
-            }
-            decoded::<ScheduleRecord>(bytes);
-            decoded::<crate::command::pause_gate::PauseRecord>(bytes);
-            if let Some(pass) = decoded::<crate::PassRecord>(bytes) {
-                assert_eq!(crate::PassRecord::id_of(&pass.hash).len(), 16);
-            }
-            if let Some(event) = decoded::<SagaEvent>(bytes) {
-                RunHistory::default().apply_remaining(event.clone());
-                history.apply(event);
-            }
-        }
-    });
-}
-
-#[test]
-fn what_an_operator_has_seen_round_trips_or_is_rejected() {
-    catga_fuzz::target!(2_000, 64, |input: &[u8]| {
+fn failures_keep_the_hints_of_their_last_error_or_are_rejected() {
+    catga_fuzz::target!(2_000, 256, |input: &[u8]| {
         let mut choices = Choices::new(input);
-        let incarnation = choices.number();
-        let offset = Offset(choices.number());
-        let text =
-            format!("{}.{}", Position { incarnation, partition: 0, offset }, choices.number());
-        assert_eq!(text.parse::<SagasSeen>().map(|seen| seen.to_string()), Ok(text.clone()));
-        let mut bytes = text.into_bytes();
+        let hints = RetryHints::arbitrary(&mut choices);
+        let mut failures = Failures::default();
+        failures.set_last_error(&choices.text(40), hints);
+        let read = |bytes: &[u8]| Failures::decode(bytes).ok();
+        let mut bytes = failures.encode_to_vec();
+        assert_eq!(read(&bytes).map(|failures| failures.hints()), Some(hints));
+
         choices.change(&mut bytes);
-        let text = String::from_utf8_lossy(&bytes);
-        match text.parse::<SagasSeen>() {
-            Ok(seen) => assert_eq!(seen.to_string().parse(), Ok(seen)),
-            Err(fault) => assert!(fault.to_string().contains("expected the `seen`"), "{fault}"),
+        if let Some(changed) = read(&bytes) {
+            let again = read(&changed.encode_to_vec());
+            assert_eq!(again.map(|failures| failures.hints()), Some(changed.hints()));
         }
     });
 }

@@ -1,25 +1,22 @@
-//! Counts the open jobs for health, metrics and `limits.sends`.
+//! Counts the open jobs on the leader, and reports those with a problem as findings.
+//!
+//! Each kind of job reads its own records in [`Job::count`](super::job::Job::count). This file decides when to count,
+//! and turns all jobs with the same [`Problem`] into one finding, such as "stuck sagas: 3, such as …".
 
+use std::future::poll_fn;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 
 use catga_core::sorted::VecMap;
 use catga_core::{Fault, Timestamp};
-use catga_journal::failpoints::Failpoint;
+use catga_host::BoxFuture;
 
 use super::Scheduler;
 use super::held_time::HeldTime;
-use super::listing::{RecordScan, ScannedRecord};
 use super::restore::{HANDED_OVER, RESUMED};
-use crate::base::race::unless;
-use crate::command::balance::Workload;
-use crate::sagas;
-use crate::sagas::{SagaRecord, SagaState};
-use crate::sends;
-use crate::sends::SendRecord;
-use crate::sends::schedules;
-use crate::sends::schedules::ScheduleRecord;
-use crate::sends::stored::{FAILURES_PREFIX, StoredSend};
+use super::runner::Runner;
 use crate::{Finding, FindingCode};
 
 /// The name of this check in the store of findings.
@@ -30,175 +27,162 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause per counted record, so that counting takes a few percent of a core at most.
 const PAUSE_PER_RECORD: Duration = Duration::from_micros(50);
 
-const HELD: FindingCode = FindingCode::RestoredJobsHeld;
+const HELD: Problem = Problem {
+    code: FindingCode::RestoredJobsHeld,
+    jobs: "sends, schedules and sagas of a restored backup, or of an interrupted hand-over that must be \
+           repeated, which are held until `resume`",
+};
 
-#[derive(Default)]
-struct Census {
+/// Something that can be wrong with a job.
+#[derive(Clone, Copy)]
+pub(crate) struct Problem {
+    pub(crate) code: FindingCode,
+    /// What the finding calls the jobs that have this problem.
+    pub(crate) jobs: &'static str,
+}
+
+/// One count of the jobs of all kinds.
+pub(crate) struct JobCounts {
+    /// True for the first count of an owner, and for the first after a fault.
+    pub(crate) is_first: bool,
+    /// The incarnation of the journal.
+    incarnation: u64,
+    /// True if an operator has let the jobs of former incarnations run.
+    is_resumed: bool,
     records: u32,
-    sagas: VecMap<(String, &'static str), i64>,
-    waiting_sends: usize,
-    dead_sends: usize,
-    of_schedules: Vec<Finding>,
-    /// The number of jobs with each problem, and the first of them.
-    problems: VecMap<FindingCode, (usize, String)>,
-    /// When the oldest job with each problem was blocked.
-    since: VecMap<FindingCode, Timestamp>,
+    problems: VecMap<FindingCode, Affected>,
+    /// The findings that are about a single job.
+    findings: Vec<Finding>,
+    /// The reasons for the next count, besides a changed record.
+    triggers: Vec<BoxFuture<'static, ()>>,
+}
+
+/// The jobs that have one problem.
+struct Affected {
+    problem: Problem,
+    count: usize,
+    /// The first of these jobs, as an example.
+    first: String,
+    /// When the problem began for the oldest of these jobs.
+    since: Option<Timestamp>,
 }
 
 /// Recounts the jobs after each change, until a read fails.
-pub(crate) async fn run(scheduler: &Scheduler) -> Result<(), Fault> {
+pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Result<(), Fault> {
     let commands = &scheduler.commands;
-    let watched = [sagas::PREFIX, sends::PREFIX, FAILURES_PREFIX, schedules::PREFIX, RESUMED];
-    let [sagas, sends, failures, schedules, resumed] =
-        watched.map(|key| commands.node.journal.watch_records(key));
-    commands.pauses.report_to(&resumed);
-    if commands.balancer.owns(Workload::Sagas) && !commands.node.supervisor.is_held() {
-        sagas::retry_blocked_by_code(scheduler).await?;
+    let host = &scheduler.node.host;
+    let journal = scheduler.journal();
+    // The kind that is registered last is counted first, and so gives the example of a held job.
+    let runners = || runners.iter().rev();
+
+    let mut watches = Vec::new();
+    for prefix in runners().flat_map(|runner| runner.queue.records) {
+        watches.push(journal.watch_records(prefix));
     }
+    let resumed = journal.watch_records(RESUMED);
+    commands.pauses.report_to(&resumed);
+    watches.push(resumed);
+
+    let mut is_first = true;
     loop {
-        let estimate = commands.sends.get();
-        let census = Census::take(scheduler).await?;
-        commands.sends.correct(estimate, census.waiting_sends + census.dead_sends);
-        census.publish(scheduler);
-        let is_held = commands.node.supervisor.is_held() || census.problems.contains_key(&HELD);
+        let mut counts = JobCounts::begin(scheduler, is_first).await?;
+        is_first = false;
+        for runner in runners() {
+            runner.job.count(&mut counts).await?;
+        }
+        counts.publish(scheduler);
+        let is_held = scheduler.node.supervisor.is_held() || counts.has_held_jobs();
         HeldTime::record(commands, is_held).await?;
-        let next = commands.node.host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * census.records);
-        let sends = unless(sends.changed(), failures.changed());
-        let jobs = unless(sagas.changed(), unless(sends, schedules.changed()));
-        unless(jobs, unless(resumed.changed(), commands.sends.limit_reached())).await;
-        commands.node.host.sleep(next.saturating_sub(commands.node.host.now())).await;
+
+        let next = host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * counts.records);
+        let mut changes = Vec::<BoxFuture<'_, ()>>::new();
+        for watch in &watches {
+            changes.push(Box::pin(watch.changed()));
+        }
+        for trigger in counts.triggers {
+            changes.push(trigger);
+        }
+        first_of(changes).await;
+        host.sleep(next.saturating_sub(host.now())).await;
     }
 }
 
-/// Clears the metrics and warnings that this node reported as the leader.
+/// Clears the warnings that this node reported as the leader.
 pub(super) fn clear(scheduler: &Scheduler) {
-    scheduler.metrics.sagas.clear();
-    scheduler.metrics.sends.clear();
     scheduler.holds_no_jobs.store(false, Ordering::Release);
     scheduler.node.findings.replace(CHECK, Vec::new());
-    scheduler.due_schedules.lock().clear();
-    scheduler.node.findings.clear(FindingCode::ScheduleSkipped);
     scheduler.node.supervisor.streaks.clear();
-    scheduler.commands.sends.correct(scheduler.commands.sends.get(), 0);
 }
 
-impl Census {
-    async fn take(scheduler: &Scheduler) -> Result<Self, Fault> {
-        let journal = scheduler.journal();
-        let mut census = Self::default();
+impl JobCounts {
+    async fn begin(scheduler: &Scheduler, is_first: bool) -> Result<Self, Fault> {
         let is_resumed = scheduler.is_resumed().await?;
-        let is_held = |it| it == HANDED_OVER || (!is_resumed && it != journal.incarnation());
-        let mut scan = RecordScan::new(journal, sagas::PREFIX, "");
-        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
-            census.add_job(&name, is_held(record.incarnation));
-            census.add_saga(&name, &record);
-        }
-        let mut scan = RecordScan::new(journal, sends::PREFIX, "");
-        while let Some(ScannedRecord { name, offset, record }) = scan.next::<SendRecord>().await? {
-            let record = StoredSend::complete(journal, &name, offset, record).await?.record;
-            census.add_job(&name, is_held(record.incarnation));
-            let is_paused =
-                schedules::Occurrence::paused_since_ms(scheduler, &record.command.name, &name)
-                    .await?
-                    .is_some();
-            census.add_send(&name, &record, is_paused);
-        }
-        let mut scan = RecordScan::new(journal, schedules::PREFIX, "");
-        while let Some(ScannedRecord { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
-            census.add_job(&name, is_held(record.incarnation));
-            if scheduler.schedules.iter().any(|schedule| schedule.name == name) {
-                census.of_schedules.extend(record.into_findings(&name));
-            } else {
-                census.note(FindingCode::SchedulesUnknown, &name, &record.cron);
-            }
-        }
-        Ok(census)
+        Ok(Self {
+            is_first,
+            incarnation: scheduler.journal().incarnation(),
+            is_resumed,
+            records: 0,
+            problems: VecMap::new(),
+            findings: Vec::new(),
+            triggers: Vec::new(),
+        })
     }
 
-    fn add_job(&mut self, name: &str, is_held: bool) {
+    /// Counts a job that was created in `incarnation`, and notes whether it is [held](super::restore).
+    pub(crate) fn add_job(&mut self, name: &str, incarnation: u64) {
         self.records = self.records.saturating_add(1);
-        if is_held {
+        if incarnation == HANDED_OVER || (!self.is_resumed && incarnation != self.incarnation) {
             self.note(HELD, name, "");
         }
     }
 
-    fn add_saga(&mut self, name: &str, record: &SagaRecord) {
-        let command = name.split('/').next().unwrap_or_default();
-        *self.sagas.entry((command.to_owned(), record.state().as_str())).or_default() += 1;
-        if let Some(block) = &record.block
-            && !Failpoint::PausedSagaUnreported.is_active()
-        {
-            let code = if record.state() == SagaState::Stuck {
-                FindingCode::SagasStuck
-            } else {
-                FindingCode::SagasPaused
-            };
-            self.note(code, name, &block.reason);
-            self.date(code, record.blocked_ms());
-        } else if let Some(step) = record.failures.iter().find(|it| it.failures.are_many()) {
-            self.note(FindingCode::StepsFailing, name, &step.failures.last_error);
-        } else if record.is_half_full {
-            self.note(FindingCode::SagasLarge, name, "");
-        }
+    /// Notes that `job` has `problem`. The finding shows the `detail` of the first such job.
+    pub(crate) fn note(&mut self, problem: Problem, job: &str, detail: &str) {
+        self.note_since(problem, job, detail, 0);
     }
 
-    fn add_send(&mut self, name: &str, record: &SendRecord, is_paused: bool) {
-        let detail = || format!("`{}`: {}", record.command.name, record.failures.last_error);
-        if record.is_dead_letter() {
-            self.dead_sends += 1;
-            self.date(FindingCode::SendsDead, record.dead_ms);
-            return self.note(FindingCode::SendsDead, name, &detail());
-        }
-        self.waiting_sends += 1;
-        if record.failures.are_many() && !is_paused {
-            self.note(FindingCode::SendsFailing, name, &detail());
-        }
-    }
-
-    fn note(&mut self, problem: FindingCode, job: &str, detail: &str) {
-        let first = || if detail.is_empty() { job.to_owned() } else { format!("{job}: {detail}") };
-        self.problems.entry(problem).or_insert_with(|| (0, first())).0 += 1;
-    }
-
-    fn date(&mut self, problem: FindingCode, at_ms: u64) {
-        if at_ms > 0 && self.since.get(&problem).is_none_or(|it| at_ms < it.as_millis()) {
-            self.since.insert(problem, Timestamp::from_millis(at_ms));
-        }
-    }
-
-    fn publish(&self, scheduler: &Scheduler) {
-        let metrics = &scheduler.metrics;
-        metrics.sagas.clear();
-        for ((command, state), count) in &self.sagas {
-            let labels = [("command", command.clone()), ("state", (*state).to_owned())];
-            metrics.sagas.get_or_create(&labels).set(*count);
-        }
-        for (state, count) in [("waiting", self.waiting_sends), ("dead-letter", self.dead_sends)] {
-            metrics.sends.get_or_create(&[("state", state)]).set(count as i64);
-        }
-        let warnings = self.problems.iter().map(|(code, (count, first))| {
-            code.counted(counted_jobs(*code), count, first).dated(self.since.get(code).copied())
+    /// As [`note`](Self::note), with the wall time at which the problem began, or zero if that is unknown.
+    pub(crate) fn note_since(&mut self, problem: Problem, job: &str, detail: &str, since_ms: u64) {
+        let affected = self.problems.entry(problem.code).or_insert_with(|| {
+            let first = if detail.is_empty() { job.to_owned() } else { format!("{job}: {detail}") };
+            Affected { problem, count: 0, first, since: None }
         });
-        let findings = warnings.chain(self.of_schedules.iter().cloned()).collect();
+        affected.count += 1;
+        if since_ms > 0 && affected.since.is_none_or(|oldest| since_ms < oldest.as_millis()) {
+            affected.since = Some(Timestamp::from_millis(since_ms));
+        }
+    }
+
+    /// Adds a finding about a single job, which lasts until the next count.
+    pub(crate) fn add_finding(&mut self, finding: Finding) {
+        self.findings.push(finding);
+    }
+
+    /// Causes the next count once `trigger` is ready, even if no record has changed.
+    pub(crate) fn count_again_after(&mut self, trigger: BoxFuture<'static, ()>) {
+        self.triggers.push(trigger);
+    }
+
+    fn has_held_jobs(&self) -> bool {
+        self.problems.contains_key(&HELD.code)
+    }
+
+    fn publish(&mut self, scheduler: &Scheduler) {
+        let mut findings = Vec::new();
+        for Affected { problem, count, first, since } in self.problems.values() {
+            findings.push(problem.code.counted(problem.jobs, count, first).dated(*since));
+        }
+        findings.append(&mut self.findings);
         scheduler.node.findings.replace(CHECK, findings);
-        scheduler.holds_no_jobs.store(!self.problems.contains_key(&HELD), Ordering::Release);
+        scheduler.holds_no_jobs.store(!self.has_held_jobs(), Ordering::Release);
     }
 }
 
-fn counted_jobs(problem: FindingCode) -> &'static str {
-    match problem {
-        FindingCode::SagasStuck => "stuck sagas",
-        FindingCode::SagasPaused => "paused sagas",
-        FindingCode::SchedulesUnknown => {
-            "schedules that the leader does not have (see `schedules remove`)"
-        }
-        FindingCode::StepsFailing => "sagas with a step that keeps failing",
-        FindingCode::SagasLarge => "sagas past half of the limits of a run (use `saga.again`)",
-        FindingCode::SendsDead => "sends that are dead letters",
-        FindingCode::SendsFailing => "sends that keep failing",
-        _ => {
-            "sends, schedules and sagas of a restored backup, or of an interrupted hand-over that must be \
-             repeated, which are held until `resume`"
-        }
-    }
+/// Ready once one of `futures` is. They are polled in their order, so that a simulation is deterministic.
+async fn first_of(mut futures: Vec<BoxFuture<'_, ()>>) {
+    let poll = poll_fn(|cx| {
+        let is_ready = futures.iter_mut().any(|future| future.as_mut().poll(cx).is_ready());
+        if is_ready { Poll::Ready(()) } else { Poll::Pending }
+    });
+    poll.await;
 }

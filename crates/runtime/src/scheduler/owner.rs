@@ -1,4 +1,12 @@
 //! The tasks of the scheduler, which run while this node owns jobs.
+//!
+//! | phase | what runs | ends when |
+//! |---|---|---|
+//! | prepare | catching up with the journal, and recording a downtime | both are done |
+//! | dispatch | the scanners, the background tasks of the jobs, and the count | the node drains |
+//! | drain | the workers that have begun, and the jobs that attempts wait for | no worker is left |
+//!
+//! A change of the ownership ends any phase at once. A new [`Owner`] then begins with the first phase.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -6,26 +14,21 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga_core::Fault;
-use catga_host::BoxFuture;
 use catga_journal::{Survives, Watermark};
 use futures_util::StreamExt;
 use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 
 use super::downtime::{DOWNTIMES, Downtimes, record_clocks};
-use super::pointer::JobKind;
+use super::job::Registration;
+use super::runner::Runner;
 use super::scanner::Scanner;
+use super::supervision::Task;
 use super::time::Clock;
-use super::workers::{Mailbox, Workers};
 use super::{SIGNALLED, Scheduler, Tasks, job_counts};
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
-use crate::base::supervisor::WorkKind::Task;
-use crate::command::balance::Workload;
 use crate::command::commit::Writes;
-use crate::sagas::{EventWaits, RestingSagas};
-use crate::sends::concurrency::LimitedSends;
-use crate::{sagas, sends};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::agenda::owner";
 
@@ -33,21 +36,17 @@ const LOG_TARGET: &str = "catga_runtime::jobs::agenda::owner";
 /// clocks, so that a step of the wall clock before it does not count as a downtime.
 const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Runs the jobs of this node. It is replaced when their ownership changes.
-pub(crate) struct Owner {
-    pub(crate) scheduler: Arc<Scheduler>,
-    event_waits: EventWaits,
-    resting: RestingSagas,
-    pub(crate) limited: LimitedSends,
-    sends: Workers,
-    sagas: Workers,
-    /// Ends the workers.
-    ended: Watermark,
+/// Runs the jobs of this node. It is replaced when their ownership changes, and dropping it ends its workers.
+struct Owner<'s> {
+    scheduler: &'s Scheduler,
+    /// One for each kind of job, in the order of their registration.
+    runners: Vec<Arc<Runner>>,
+    ended: Arc<Watermark>,
 }
 
 impl Scheduler {
-    /// Runs an `Owner` whenever this node owns jobs, until the node drains or is outdated.
-    pub(crate) async fn run(self: Arc<Self>) {
+    /// Runs an `Owner` of the `kinds` of job whenever this node owns jobs, until the node drains or is outdated.
+    pub(crate) async fn run<State>(self: &Arc<Self>, kinds: &[Registration<State>], state: &State) {
         let _stopped = SignalOnDrop(&self.drain.stopped);
         let commands = &self.commands;
         let journal = &self.commands.node.journal;
@@ -72,80 +71,56 @@ impl Scheduler {
                 }
             };
             let ended = unless(commands.releases.until_outdated(), deposed);
-            unless(ended, Box::pin(Owner::new(&self).run())).await;
-            job_counts::clear(&self);
+
+            let owner = Owner::new(self, kinds, state);
+            unless(ended, Box::pin(owner.run())).await;
+            drop(owner);
+            job_counts::clear(self);
         }
     }
 }
 
-impl Owner {
-    fn new(scheduler: &Arc<Scheduler>) -> Arc<Self> {
-        let limits = &scheduler.node.limits;
-        let supervisor = &scheduler.node.supervisor;
-        Arc::new(Self {
-            scheduler: Arc::clone(scheduler),
-            event_waits: EventWaits::default(),
-            resting: RestingSagas::default(),
-            limited: LimitedSends::default(),
-            sends: Workers::new(supervisor, WorkKind::Send, limits.sends_running),
-            sagas: Workers::new(supervisor, WorkKind::Saga, limits.sagas_running),
-            ended: Watermark::default(),
-        })
+impl<'s> Owner<'s> {
+    fn new<State>(
+        scheduler: &'s Arc<Scheduler>,
+        kinds: &[Registration<State>],
+        state: &State,
+    ) -> Self {
+        let ended = Arc::<Watermark>::default();
+        let mut runners = Vec::new();
+        for kind in kinds {
+            let job = (kind.new_job)(state);
+            runners.push(Runner::new(scheduler, kind.queue, job, Arc::clone(&ended)));
+        }
+        Self { scheduler, runners, ended }
     }
 
     /// Runs until the node has drained.
-    async fn run(self: Arc<Self>) {
-        let _ended = SignalOnDrop(&self.ended);
-        let owner = &self;
-        let scheduler = &*self.scheduler;
-        let commands = &scheduler.commands;
-        if !commands.node.runs_here() {
-            // Catch up first, so that jobs completed by the former owner do not run again.
-            let catch_up = || async { scheduler.node.linearizable_head().await.map(drop) };
-            scheduler.supervise((Task, "catching up"), catch_up).await;
-        }
-        // The entries just applied may make this node outdated. It must start no job then.
-        scheduler.supervise((Task, "registrations"), || commands.releases.confirm_release()).await;
-        scheduler.supervise((Task, "pauses"), || commands.pauses.refresh(&commands.node)).await;
-        let last_reading = scheduler.last_reading.lock().take();
-        if let Some(reading) = last_reading {
-            scheduler.supervise((Task, "downtime"), || reading.count(commands)).await;
-        }
-        let runs_jobs = !commands.node.supervisor.is_held();
-        let owns_sagas = runs_jobs && commands.balancer.owns(Workload::Sagas);
-        let _handovers =
-            owns_sagas.then(|| scheduler.handovers.open(commands.node.limits.sagas_running));
-        let kinds = [runs_jobs.then_some(JobKind::Send), owns_sagas.then_some(JobKind::Saga)];
-        let kinds: Vec<_> = kinds.into_iter().flatten().collect();
-        let on_each_clock =
-            |kind: &JobKind| Clock::ALL.map(|clock| Scanner::new(owner, *kind, clock));
-        let scanners: Vec<_> = kinds.iter().flat_map(on_each_clock).collect();
+    async fn run(&self) {
+        let scheduler = self.scheduler;
+        self.prepare().await;
+
+        let owned: Vec<_> = self.runners.iter().filter(|runner| runner.is_owned()).collect();
+        let scanners = scanners_of(&owned);
         let tasks = FuturesUnordered::new();
         for scanner in &scanners {
-            tasks.push(scheduler.supervise((Task, &scanner.name), || scanner.run()));
+            tasks.push(scheduler.supervise((WorkKind::Task, &scanner.name), || scanner.run()));
         }
-        tasks.push(Box::pin(owner.limited.run(owner)));
-        let run = || owner.scan_cohorts(&kinds);
-        tasks.push(scheduler.supervise((Task, "timers after a downtime"), run));
-        for schedule in &scheduler.schedules {
-            if runs_jobs && commands.balancer.owns(Workload::Schedule(&schedule.name)) {
-                let work = (WorkKind::Schedule, schedule.name.as_str());
-                tasks.push(scheduler.supervise(work, || (schedule.run)(schedule, scheduler)));
+        let scan_cohorts = || self.scan_cohorts(&owned);
+        tasks.push(scheduler.supervise((WorkKind::Task, "timers after a downtime"), scan_cohorts));
+        let mut tasks_in_drain = Vec::new();
+        for runner in &owned {
+            let background = runner.job.start(runner);
+            for task in background.tasks {
+                tasks.push(task);
+            }
+            if let Some(task) = background.in_drain {
+                tasks_in_drain.push(task);
             }
         }
-        if owns_sagas {
-            let run = || owner.event_waits.run(scheduler);
-            tasks.push(scheduler.supervise((Task, "waits for events"), run));
-        }
-        if owns_sagas && scheduler.catalog.sagas().next().is_some() {
-            let run = || sagas::wake_stranded(scheduler);
-            tasks.push(scheduler.supervise((Task, "changed waits"), run));
-        }
-        if commands.node.runs_here() {
-            tasks.push(scheduler.supervise((Task, "count of jobs"), || job_counts::run(scheduler)));
-        } else if owns_sagas {
-            let run = || sagas::retry_blocked_by_code(scheduler);
-            tasks.push(scheduler.supervise((Task, "blocked sagas"), run));
+        if scheduler.node.runs_here() {
+            let count = || job_counts::run(scheduler, &self.runners);
+            tasks.push(scheduler.supervise((WorkKind::Task, "count of jobs"), count));
         }
         let clock = async {
             while scheduler.node.journal.guarantees().survives != Survives::Nothing {
@@ -154,25 +129,59 @@ impl Owner {
             }
         };
         unless(scheduler.draining(), join(tasks.count(), clock)).await;
-        let idle = async {
-            scheduler.drain.delivered.reach(SIGNALLED).await;
-            self.sends.idle().await;
-            self.sagas.idle().await;
-        };
-        unless(idle, self.run_awaited_sagas(owns_sagas)).await;
+
+        unless(self.idle(), self.run_awaited_jobs(&owned, &tasks_in_drain)).await;
         self.record_time(&scanners).await;
     }
 
-    /// Dispatches sagas while an attempt of the draining node waits for one. Never ends.
-    async fn run_awaited_sagas(self: &Arc<Self>, owns_sagas: bool) {
-        let scanners = Clock::ALL.map(|clock| Scanner::new(self, JobKind::Saga, clock));
+    /// Does what must precede the first job.
+    async fn prepare(&self) {
+        let scheduler = self.scheduler;
+        let commands = &scheduler.commands;
+        if !commands.node.runs_here() {
+            // Catch up first, so that jobs completed by the former owner do not run again.
+            let catch_up = || async { scheduler.node.linearizable_head().await.map(drop) };
+            scheduler.supervise((WorkKind::Task, "catching up"), catch_up).await;
+        }
+        // The entries just applied may make this node outdated. It must start no job then.
+        let confirm_release = || commands.releases.confirm_release();
+        scheduler.supervise((WorkKind::Task, "registrations"), confirm_release).await;
+        let read_pauses = || commands.pauses.refresh(&commands.node);
+        scheduler.supervise((WorkKind::Task, "pauses"), read_pauses).await;
+
+        let last_reading = scheduler.last_reading.lock().take();
+        if let Some(reading) = last_reading {
+            let queues: Vec<_> = self.runners.iter().map(|runner| runner.queue).collect();
+            let count_downtime = || reading.count(commands, &queues);
+            scheduler.supervise((WorkKind::Task, "downtime"), count_downtime).await;
+        }
+    }
+
+    /// Ready once the deliveries of a draining node have ended, and then its workers, one kind after the other.
+    async fn idle(&self) {
+        self.scheduler.drain.delivered.reach(SIGNALLED).await;
+        for runner in &self.runners {
+            runner.workers.idle().await;
+        }
+    }
+
+    /// Dispatches the awaited kinds of job while an attempt of the draining node waits for such a job. Never ends.
+    async fn run_awaited_jobs(&self, owned: &[&Arc<Runner>], background: &[Task<'_>]) {
+        let mut awaited = owned.to_vec();
+        awaited.retain(|runner| runner.queue.is_awaited);
+        let scanners = scanners_of(&awaited);
         loop {
             let run = async {
-                if owns_sagas && !self.scheduler.is_draining() {
+                if !self.scheduler.is_draining() {
+                    let tasks = Tasks::new();
+                    for scanner in &scanners {
+                        tasks.push(Box::pin(scanner.run()));
+                    }
+                    for task in background {
+                        tasks.push(task());
+                    }
                     // After a fault, the next owner goes on.
-                    let scans = Tasks::new();
-                    scanners.iter().for_each(|scanner| scans.push(Box::pin(scanner.run())));
-                    let _ = join(scans.count(), self.event_waits.run(&self.scheduler)).await;
+                    tasks.count().await;
                 }
                 pending::<()>().await;
             };
@@ -181,16 +190,18 @@ impl Owner {
     }
 
     /// Dispatches the timers that a downtime has brought forward, until a read fails.
-    async fn scan_cohorts(self: &Arc<Self>, kinds: &[JobKind]) -> Result<(), Fault> {
+    async fn scan_cohorts(&self, owned: &[&Arc<Runner>]) -> Result<(), Fault> {
         let journal = self.scheduler.journal();
         let watch = journal.watch_records(DOWNTIMES);
         loop {
-            // Only a saga that is loaded counts a new downtime.
-            self.resting.clear();
+            // A job counts a new downtime only when it is loaded.
+            for runner in owned {
+                runner.job.clear_cache();
+            }
             let mut scans = Tasks::new();
             for cohort in Downtimes::read(journal).await?.cohorts() {
-                for kind in kinds {
-                    let scanner = Scanner::of_cohort(self, *kind, cohort.clone());
+                for runner in owned {
+                    let scanner = Scanner::of_cohort(runner, cohort.clone());
                     scans.push(Box::pin(async move { scanner.run().await }));
                 }
             }
@@ -202,12 +213,14 @@ impl Owner {
         }
     }
 
-    /// Records the journal time with an effect if a timer may be pending, in the journal or in a running saga.
+    /// Records the journal time with an effect if a timer may be pending, in the journal or in a running job.
     /// Streams that are scheduled to be forgotten wait for weeks, so they trigger this only at shutdown.
     async fn record_time(&self, scanners: &[Scanner<'_>]) {
-        let scheduler = &self.scheduler;
+        let scheduler = self.scheduler;
+        let may_have_timers =
+            |runner: &Arc<Runner>| runner.queue.has_inner_timers && !runner.workers.are_idle();
         let mut writes = Writes::default();
-        if scanners.iter().any(Scanner::has_timers) || !self.sagas.are_idle() {
+        if scanners.iter().any(Scanner::has_timers) || self.runners.iter().any(may_have_timers) {
             record_clocks(scheduler.now(), &mut writes);
         } else if !(scheduler.drain.has_begun()
             && scheduler.waits_to_forget.load(Ordering::Relaxed))
@@ -218,43 +231,26 @@ impl Owner {
             tracing::debug!(target: LOG_TARGET, %fault, "cannot record the journal time");
         }
     }
+}
 
-    pub(crate) fn spawn_worker(self: &Arc<Self>, kind: JobKind, mailbox: Arc<Mailbox>) {
-        let owner = Arc::clone(self);
-        let worker = async move {
-            unless(owner.ended.reach(SIGNALLED), owner.work(kind, &mailbox)).await;
-        };
-        drop(self.scheduler.node.host.spawn(kind.name(), Box::pin(worker)));
+impl Drop for Owner<'_> {
+    fn drop(&mut self) {
+        for runner in &self.runners {
+            runner.job.stop();
+        }
+        self.ended.advance(SIGNALLED);
     }
+}
 
-    async fn work(&self, kind: JobKind, mailbox: &Mailbox) {
-        let run = || -> BoxFuture<'_, _> {
-            match kind {
-                JobKind::Send => Box::pin(sends::run(&self.scheduler, mailbox)),
-                JobKind::Saga => {
-                    Box::pin(sagas::run(&self.scheduler, &self.event_waits, &self.resting, mailbox))
-                }
-            }
-        };
-        while !self.workers(kind).release(mailbox) {
-            let _turns = mailbox.take_turns();
-            let is_stopped = match kind {
-                JobKind::Send => self.scheduler.drain.has_begun(),
-                JobKind::Saga => self.scheduler.is_draining(),
-            };
-            if is_stopped || self.scheduler.retrying(&mailbox.work, run).await.is_none() {
-                // The pointers stay in the journal, for the next owner.
-                mailbox.take();
-            }
+/// One scanner for each of the `runners` and each clock.
+fn scanners_of<'r>(runners: &[&'r Arc<Runner>]) -> Vec<Scanner<'r>> {
+    let mut scanners = Vec::new();
+    for runner in runners {
+        for clock in Clock::ALL {
+            scanners.push(Scanner::new(runner, clock));
         }
     }
-
-    pub(crate) fn workers(&self, kind: JobKind) -> &Workers {
-        match kind {
-            JobKind::Send => &self.sends,
-            JobKind::Saga => &self.sagas,
-        }
-    }
+    scanners
 }
 
 struct SignalOnDrop<'a>(&'a Watermark);

@@ -4,37 +4,25 @@ use bytes::Bytes;
 use catga_core::StreamName;
 use prost::Message;
 
+use super::job::Queue;
+use super::limiter::Limit;
 use super::time::{Clock, Time};
 use crate::base::hex::push_hex;
-use crate::sends::concurrency::Limit;
 
 pub(crate) const PREFIX: &str = "catga.agenda/";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum JobKind {
-    Send,
-    Saga,
-}
-
-impl JobKind {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Send => "send",
-            Self::Saga => "saga",
-        }
-    }
-
+impl Queue {
     /// The prefix of the pointers on one clock. They sort by their time.
-    pub(crate) fn prefix(self, clock: Clock) -> String {
-        format!("{PREFIX}{}/{}/", self.name(), clock.name())
+    pub(crate) fn prefix(&self, clock: Clock) -> String {
+        format!("{PREFIX}{}/{}/", self.name, clock.name())
     }
 
     /// The key of a pointer. `nonce` keeps pointers of the same job and time apart.
-    pub(crate) fn pointer(self, time: Time, nonce: u64, job: &str) -> StreamName {
-        let kind = self.name();
+    pub(crate) fn pointer(&self, time: Time, nonce: u64, job: &str) -> StreamName {
+        let kind = self.name;
         let clock = time.clock().name();
         let ms = time.ms;
-        // Each saga and each send has several pointers, and `format!` is slow.
+        // Each job has several pointers, and `format!` is slow.
         let mut key = String::with_capacity(64 + job.len());
         key.extend([PREFIX, kind, "/", clock, "/"]);
         push_hex(&mut key, ms, 16);
@@ -48,7 +36,7 @@ impl JobKind {
 /// What a scanner knows of a job without reading its record. Older builds leave it empty.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PointerValue {
-    /// The command of a send. That of a saga is in the name of its job.
+    /// Empty if [`Job::command_of`](super::job::Job::command_of) must be asked.
     #[prost(string, tag = "1")]
     pub(crate) command: String,
     /// See [`Time::set_after`].

@@ -30,7 +30,7 @@ impl Scheduler {
             && (incarnation == HANDED_OVER || !self.is_resumed().await?))
     }
 
-    /// True if sagas cannot run until an operator lets them, or if this node has not counted the jobs yet.
+    /// True if jobs cannot run until an operator lets them, or if this node has not counted the jobs yet.
     pub(crate) fn may_hold_jobs(&self) -> bool {
         self.node.supervisor.is_held() || !self.holds_no_jobs.load(Ordering::Acquire)
     }

@@ -11,16 +11,12 @@ use futures_util::StreamExt;
 use super::Tasks;
 use super::backlogs::Backlogs;
 use super::downtime::Cohort;
-use super::owner::Owner;
-use super::pointer::{JobKind, PointerValue, parse};
+use super::pointer::{PointerValue, parse};
 use super::restore::RESUMED;
+use super::runner::Runner;
 use super::slots::{Slot, Slots};
 use super::time::{Clock, Now, Time};
-use crate::Pausable;
 use crate::base::race::{unless, yield_now};
-use crate::command::stored::read;
-use crate::sends;
-use crate::sends::SendRecord;
 
 /// The number of pointers per read.
 const PAGE: usize = 64;
@@ -29,9 +25,8 @@ const PAGE: usize = 64;
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Reads the pointers of one kind and clock in order, and dispatches each when it is due.
-pub(super) struct Scanner<'o> {
-    owner: &'o Arc<Owner>,
-    kind: JobKind,
+pub(super) struct Scanner<'r> {
+    runner: &'r Arc<Runner>,
     clock: Clock,
     prefix: String,
     /// The name in findings and logs.
@@ -41,16 +36,16 @@ pub(super) struct Scanner<'o> {
     cohort: Option<Cohort>,
 }
 
-impl<'o> Scanner<'o> {
-    pub(crate) fn new(owner: &'o Arc<Owner>, kind: JobKind, clock: Clock) -> Self {
-        let prefix = kind.prefix(clock);
+impl<'r> Scanner<'r> {
+    pub(crate) fn new(runner: &'r Arc<Runner>, clock: Clock) -> Self {
+        let prefix = runner.queue.prefix(clock);
         let has_timers = AtomicBool::new(false);
-        let name = format!("due {}s ({})", kind.name(), clock.name());
-        Self { owner, kind, clock, prefix, name, has_timers, cohort: None }
+        let name = format!("due {}s ({})", runner.queue.name, clock.name());
+        Self { runner, clock, prefix, name, has_timers, cohort: None }
     }
 
-    pub(super) fn of_cohort(owner: &'o Arc<Owner>, kind: JobKind, cohort: Cohort) -> Self {
-        Self { cohort: Some(cohort), ..Self::new(owner, kind, Clock::Journal) }
+    pub(super) fn of_cohort(runner: &'r Arc<Runner>, cohort: Cohort) -> Self {
+        Self { cohort: Some(cohort), ..Self::new(runner, Clock::Journal) }
     }
 
     /// Runs until a read fails.
@@ -74,7 +69,7 @@ impl<'o> Scanner<'o> {
     }
 
     async fn scan(&self, backlogs: &Backlogs) -> Result<(), Fault> {
-        let commands = &self.owner.scheduler.commands;
+        let commands = &self.runner.scheduler.commands;
         let journal = &commands.node.journal;
         let pointers = match self.cohort {
             // A pointer that is written after a downtime has counted it already.
@@ -82,7 +77,7 @@ impl<'o> Scanner<'o> {
             None => journal.watch_records(&self.prefix),
         };
         let resumed = journal.watch_records(RESUMED);
-        if self.kind == JobKind::Send {
+        if self.runner.queue.pausable.is_some() {
             commands.pauses.report_to(&resumed);
         }
         // All pointers below the cursor are dispatched. `None` means that no pointer is left.
@@ -101,8 +96,10 @@ impl<'o> Scanner<'o> {
             let wait = Now::of(commands).sleep_before(self.time_of(from));
             if wait.is_zero() {
                 cursor = self.dispatch_page(from, backlogs).await?;
-                let next = cursor.as_deref().filter(|_| self.kind == JobKind::Send);
-                let _reading = next.and_then(|it| self.owner.limited.reading(self.time_of(it)));
+                let _reading = match (self.runner.job.limiter(), &cursor) {
+                    (Some(limiter), Some(next)) => limiter.reading(self.time_of(next)),
+                    _ => None,
+                };
                 yield_now().await;
                 continue;
             }
@@ -125,8 +122,8 @@ impl<'o> Scanner<'o> {
         from: &str,
         backlogs: &Backlogs,
     ) -> Result<Option<String>, Fault> {
-        let commands = &self.owner.scheduler.commands;
-        let workers = self.owner.workers(self.kind);
+        let commands = &self.runner.scheduler.commands;
+        let workers = &self.runner.workers;
         let page = commands.node.journal.records(&self.prefix, from, PAGE).await?;
         for (key, head) in page.records {
             let value = PointerValue::read(&head.value);
@@ -141,9 +138,10 @@ impl<'o> Scanner<'o> {
             if self.is_paused(&value.command) {
                 continue;
             }
-            if let Some(limit) = value.limit {
-                if !self.owner.limited.try_add(commands, &value.command, (self.clock, &key), limit)
-                {
+            if let Some(limit) = value.limit
+                && let Some(limiter) = self.runner.job.limiter()
+            {
+                if !limiter.try_add(&value.command, self.clock, &key, limit) {
                     backlogs.add(&value.command, key.as_str());
                 }
                 continue;
@@ -163,8 +161,8 @@ impl<'o> Scanner<'o> {
 
     /// Dispatches the backlog of one command, as slots become free.
     async fn drain(&self, backlogs: &Backlogs, command: String) -> Result<(), Fault> {
-        let commands = &self.owner.scheduler.commands;
-        let workers = self.owner.workers(self.kind);
+        let commands = &self.runner.scheduler.commands;
+        let workers = &self.runner.workers;
         let slots = workers.slots(&command);
         let _waiting = slots.waiting();
         while let Some((first, last)) = backlogs.take(&command) {
@@ -176,7 +174,6 @@ impl<'o> Scanner<'o> {
                     let value = PointerValue::read(&head.value);
                     let Some((time, job)) = self.parse(&key, &value) else { continue };
                     let limit = value.limit;
-                    let limited = &self.owner.limited;
                     if key.as_str() > last.as_str() || self.command_of(job, value).await != command
                     {
                         continue;
@@ -185,9 +182,11 @@ impl<'o> Scanner<'o> {
                         // The scanner begins again, and so waits for this pointer.
                         return Err(Fault::internal("the clock was set back"));
                     }
-                    if let Some(limit) = limit {
-                        while !limited.try_add(commands, &command, (self.clock, &key), limit) {
-                            limited.has_room.notified().await;
+                    if let Some(limit) = limit
+                        && let Some(limiter) = self.runner.job.limiter()
+                    {
+                        while !limiter.try_add(&command, self.clock, &key, limit) {
+                            limiter.has_room().notified().await;
                         }
                     } else if !workers.post(job, &key) {
                         let slot = slots.take().await;
@@ -201,21 +200,19 @@ impl<'o> Scanner<'o> {
         Ok(())
     }
 
-    /// Paused sends wait only in the journal. The scan begins again when they are resumed.
+    /// Paused jobs wait only in the journal. The scan begins again when they are resumed.
     fn is_paused(&self, command: &str) -> bool {
-        self.kind == JobKind::Send
-            && self.owner.scheduler.commands.pauses.is_paused(Pausable::Sends, command)
+        let pauses = &self.runner.scheduler.commands.pauses;
+        self.runner.queue.pausable.is_some_and(|pausable| pauses.is_paused(pausable, command))
     }
 
     fn start(&self, job: &str, (pointer, time): (&StreamName, Time), slots: &Slots, slot: Slot) {
-        let scheduler = &self.owner.scheduler;
-        if let Some(mailbox) =
-            self.owner.workers(self.kind).open(job, pointer, &slots.work, slot, None)
-        {
-            self.owner.spawn_worker(self.kind, mailbox);
+        let scheduler = &self.runner.scheduler;
+        if let Some(mailbox) = self.runner.workers.open(job, pointer, &slots.work, slot, None) {
+            self.runner.spawn_worker(mailbox);
         }
         if self.clock != Clock::Ready {
-            scheduler.metrics.late.observe(scheduler.now().since(time).as_secs_f64());
+            scheduler.lateness.observe(scheduler.now().since(time).as_secs_f64());
         }
     }
 
@@ -227,17 +224,8 @@ impl<'o> Scanner<'o> {
         Some((self.time_at(ms), job))
     }
 
-    /// The command of a job; empty for a send that is gone or cannot be read, which its worker deals with.
     async fn command_of(&self, job: &str, value: PointerValue) -> String {
-        match self.kind {
-            JobKind::Saga => job.split('/').next().unwrap_or_default().to_owned(),
-            JobKind::Send if value.command.is_empty() => {
-                let journal = self.owner.scheduler.journal();
-                let send = read::<SendRecord>(journal, &sends::key(job)).await.ok().flatten();
-                send.map(|(_, send)| send.command.name).unwrap_or_default()
-            }
-            JobKind::Send => value.command,
-        }
+        if value.command.is_empty() { self.runner.job.command_of(job).await } else { value.command }
     }
 
     fn time_of(&self, cursor: &str) -> Time {

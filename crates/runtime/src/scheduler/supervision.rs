@@ -16,7 +16,8 @@ pub(crate) const NO_TIME_LIMIT: Duration = Duration::from_hours(365 * 24);
 /// The time without a fault after which the outage of a task is over.
 const RECOVERED: Duration = Duration::from_secs(5);
 
-type Task<'a> = Box<dyn Fn() -> BoxFuture<'a, Result<(), Fault>> + Send + Sync + 'a>;
+/// Makes the future of a task, for each try.
+pub(super) type Task<'a> = Box<dyn Fn() -> BoxFuture<'a, Result<(), Fault>> + Send + Sync + 'a>;
 
 impl Scheduler {
     /// Repeats `operation` until it succeeds or the node drains. Its faults and panics are an outage of `work`.

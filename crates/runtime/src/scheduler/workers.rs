@@ -11,7 +11,7 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 use super::slots::{Slot, Slots};
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 
-/// Counts a send against its limit of concurrency, until it is dropped.
+/// Counts a job against its limit of concurrency, until it is dropped.
 pub(super) type Turn = oneshot::Sender<()>;
 
 /// The running jobs of one kind: at most one worker for each job, each in a slot of its command.
@@ -32,7 +32,7 @@ pub(crate) struct Mailbox {
     pub(crate) job: String,
     /// The jobs of its command.
     pub(crate) work: Work,
-    /// True once the worker of a saga had to load it again. Its last effect may have counted.
+    /// True once the worker had to load its job again. The job's last effect may have counted.
     pub(crate) has_failed: AtomicBool,
     pointers: Mutex<Vec<StreamName>>,
     turns: Mutex<Vec<Turn>>,

@@ -10,11 +10,10 @@ mod place;
 use std::future::pending;
 use std::sync::{Arc, Weak};
 
+use catga_core::StreamName;
 use catga_core::sorted::VecMap;
-use catga_core::{StreamName, payload_hash};
 use futures_util::StreamExt;
 use parking_lot::Mutex;
-use prost::Message;
 use tokio::sync::Notify;
 
 use self::dispatcher::Dispatcher;
@@ -23,80 +22,46 @@ use crate::base::race::{unless, yield_now};
 use crate::command::Commands;
 use crate::command::balance::Workload;
 use crate::scheduler::Tasks;
-use crate::scheduler::owner::Owner;
+use crate::scheduler::limiter::{Limit, Limiter};
+use crate::scheduler::runner::Runner;
 use crate::scheduler::time::{Clock, Now, Time};
 
-/// The limit of a send, in its record and in its pointers.
-#[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct Limit {
-    /// The hash of the key.
-    #[prost(fixed64, tag = "1")]
-    lane: u64,
-    #[prost(uint32, tag = "2")]
-    most: u32,
-}
-
 /// The due sends with a limit, of all commands. The scanners and the dispatchers share the task of the owner.
-#[derive(Default)]
-pub(crate) struct LimitedSends {
+pub(super) struct LimitedSends {
+    commands: Arc<Commands>,
     dispatchers: Mutex<VecMap<String, Arc<Dispatcher>>>,
     unstarted: Mutex<Vec<Arc<Dispatcher>>>,
     created: Notify,
     /// The next pointer of each scanner that is between two pages.
     cursors: Mutex<Vec<Weak<Time>>>,
-    pub(crate) has_room: Notify,
-}
-
-impl Limit {
-    pub(crate) fn new(key: &str, most: u32) -> Self {
-        Self { lane: payload_hash(key.as_bytes()), most }
-    }
+    has_room: Notify,
 }
 
 impl LimitedSends {
-    /// Adds a due pointer to its lane. Returns false if the lanes of its command are full.
-    pub(crate) fn try_add(
-        &self,
-        commands: &Commands,
-        command: &str,
-        pointer: (Clock, &StreamName),
-        limit: Limit,
-    ) -> bool {
-        if !commands.balancer.owns(Workload::Sends(command)) {
-            return true;
+    pub(super) fn new(commands: Arc<Commands>) -> Self {
+        Self {
+            commands,
+            dispatchers: Mutex::default(),
+            unstarted: Mutex::default(),
+            created: Notify::new(),
+            cursors: Mutex::default(),
+            has_room: Notify::new(),
         }
-        let mut dispatchers = self.dispatchers.lock();
-        let dispatcher = dispatchers.entry(command.to_owned()).or_insert_with(|| {
-            let dispatcher = Arc::new(Dispatcher::new(commands, command));
-            self.unstarted.lock().push(Arc::clone(&dispatcher));
-            self.created.notify_one();
-            dispatcher
-        });
-        dispatcher.try_add(pointer, limit)
     }
 
     /// Runs the dispatchers. Never ends.
-    pub(crate) async fn run(&self, owner: &Arc<Owner>) -> Option<()> {
+    pub(super) async fn run(&self, runner: &Arc<Runner>) -> Option<()> {
         self.created.notified().await;
         let mut running = Tasks::new();
         loop {
             for dispatcher in self.unstarted.lock().drain(..) {
                 running.push(Box::pin(async move {
-                    dispatcher.run(owner).await;
+                    dispatcher.run(runner, self).await;
                     Ok(())
                 }));
             }
             unless(drive(&mut running), self.created.notified()).await;
         }
-    }
-
-    /// Tells the dispatchers that a scanner has yet to read the pointers from `next` on, until the result is dropped.
-    pub(crate) fn reading(&self, next: Time) -> Option<Arc<Time>> {
-        let cursor = (!self.dispatchers.lock().is_empty()).then(|| Arc::new(next))?;
-        let mut cursors = self.cursors.lock();
-        cursors.retain(|it| it.strong_count() > 0);
-        cursors.push(Arc::downgrade(&cursor));
-        Some(cursor)
     }
 
     /// Waits until the scanners have read what is due `now`, since another key may follow a long backlog.
@@ -109,6 +74,35 @@ impl LimitedSends {
         while self.cursors.lock().iter().filter_map(Weak::upgrade).any(is_behind) {
             yield_now().await;
         }
+    }
+}
+
+impl Limiter for LimitedSends {
+    fn try_add(&self, command: &str, clock: Clock, pointer: &StreamName, limit: Limit) -> bool {
+        let commands = &*self.commands;
+        if !commands.balancer.owns(Workload::Sends(command)) {
+            return true;
+        }
+        let mut dispatchers = self.dispatchers.lock();
+        let dispatcher = dispatchers.entry(command.to_owned()).or_insert_with(|| {
+            let dispatcher = Arc::new(Dispatcher::new(commands, command));
+            self.unstarted.lock().push(Arc::clone(&dispatcher));
+            self.created.notify_one();
+            dispatcher
+        });
+        dispatcher.try_add(clock, pointer, limit)
+    }
+
+    fn has_room(&self) -> &Notify {
+        &self.has_room
+    }
+
+    fn reading(&self, next: Time) -> Option<Arc<Time>> {
+        let cursor = (!self.dispatchers.lock().is_empty()).then(|| Arc::new(next))?;
+        let mut cursors = self.cursors.lock();
+        cursors.retain(|it| it.strong_count() > 0);
+        cursors.push(Arc::downgrade(&cursor));
+        Some(cursor)
     }
 }
 

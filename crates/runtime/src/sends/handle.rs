@@ -6,10 +6,9 @@ use serde::Serialize;
 
 use super::schedules::Occurrence;
 use super::stored::StoredSend;
-use super::{PREFIX, SendRecord};
+use super::{PREFIX, SendRecord, SendRuntime};
 use crate::base::error_cause::cause;
 use crate::command::balance::Workload;
-use crate::scheduler::Scheduler;
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::failures::Failures;
@@ -32,7 +31,7 @@ const MARGIN: Duration = Duration::from_secs(1);
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Copy, Debug)]
-pub struct Sends<'n>(pub(crate) &'n Scheduler);
+pub struct Sends<'n>(pub(crate) &'n SendRuntime);
 
 /// A send that waits or is a dead letter.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -108,10 +107,10 @@ impl<'a> Sends<'a> {
             }
             send => (name, send?),
         };
-        let payload = Some(self.0.catalog.json_of(&send.record.command));
+        let payload = Some(self.0.scheduler.catalog.json_of(&send.record.command));
         let due = send.due();
-        let downtimes = Downtimes::read(self.0.journal()).await?;
-        let running = self.may_run(&send, self.0.now(), MARGIN).await?;
+        let downtimes = Downtimes::read(self.0.scheduler.journal()).await?;
+        let running = self.may_run(&send, self.0.scheduler.now(), MARGIN).await?;
         let status = self.status(name, (send.offset, send.record), due, &downtimes);
         Ok(SendStatus { payload, running, ..status })
     }
@@ -202,8 +201,8 @@ impl<'a> Sends<'a> {
     }
 
     async fn discard_if_idle(self, name: &str, send: StoredSend) -> Result<(), Fault> {
-        let began = self.0.node.host.now();
-        let now = Box::pin(Now::at_least_the_leaders(&self.0.commands)).await?;
+        let began = self.0.scheduler.node.host.now();
+        let now = Box::pin(Now::at_least_the_leaders(&self.0.scheduler.commands)).await?;
         if self.may_run(&send, now, MARGIN).await? {
             let message = format!(
                 "cannot discard send {name}: it is due, so an attempt may be running. Wait until that has ended, or \
@@ -211,8 +210,8 @@ impl<'a> Sends<'a> {
             );
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
-        let downtimes = Downtimes::read(self.0.journal()).await?;
-        let host = &self.0.node.host;
+        let downtimes = Downtimes::read(self.0.scheduler.journal()).await?;
+        let host = &self.0.scheduler.node.host;
         let due = send.due();
         let is_held =
             self.is_held(name, &send.record.command.name, send.record.incarnation).await?;
@@ -228,7 +227,7 @@ impl<'a> Sends<'a> {
 
     /// True if an attempt may be running, or may begin `within` this time. The journal does not record attempts.
     async fn may_run(self, send: &StoredSend, now: Now, within: Duration) -> Result<bool, Fault> {
-        let downtimes = Downtimes::read(self.0.journal()).await?;
+        let downtimes = Downtimes::read(self.0.scheduler.journal()).await?;
         let SendRecord { id, command, incarnation, .. } = &send.record;
         Ok(is_due(send.due(), now, within, &downtimes)
             && !self.is_held(id, &command.name, *incarnation).await?)
@@ -236,16 +235,16 @@ impl<'a> Sends<'a> {
 
     /// True if no node attempts the send. Only its owner knows whether the owner holds its jobs.
     async fn is_held(self, id: &str, command: &str, incarnation: u64) -> Result<bool, Fault> {
-        let commands = &self.0.commands;
-        let limits = &self.0.node.limits;
+        let commands = &self.0.scheduler.commands;
+        let limits = &self.0.scheduler.node.limits;
         // A pause is dated before its commit, and an attempt may begin until its owner has read that.
         let wait = limits.attempt_timeout.saturating_add(limits.deadline.saturating_mul(2));
         let since_ms = Occurrence::paused_since_ms(self.0, command, id).await?;
-        let is_paused =
-            since_ms.is_some_and(|ms| self.0.now().since(Time::new(Clock::Wall, ms)) >= wait);
+        let is_paused = since_ms
+            .is_some_and(|ms| self.0.scheduler.now().since(Time::new(Clock::Wall, ms)) >= wait);
         let is_held_here =
             commands.node.supervisor.is_held() && commands.balancer.owns(Workload::Sends(command));
-        Ok(is_paused || is_held_here || self.0.holds(incarnation).await?)
+        Ok(is_paused || is_held_here || self.0.scheduler.holds(incarnation).await?)
     }
 
     async fn make_due(
@@ -254,7 +253,7 @@ impl<'a> Sends<'a> {
         mut send: StoredSend,
         change: &Change,
     ) -> Result<(), Fault> {
-        let commands = &self.0.commands;
+        let commands = &self.0.scheduler.commands;
         if let Change::Run = change {
             commands.pauses.check_unpaused(Pausable::Sends, &send.record.command.name)?;
         } else if send.record.failures.attempts == 0 {
@@ -272,7 +271,7 @@ impl<'a> Sends<'a> {
     }
 
     async fn discard_stored(self, name: &str, mut send: StoredSend) -> Result<(), Fault> {
-        self.0.commands.request_side_effect(send.removal()).await?;
+        self.0.scheduler.commands.request_side_effect(send.removal()).await?;
         tracing::info!(target: LOG_TARGET, send = name, command = send.record.command.name, "discarded a send");
         Ok(())
     }
@@ -284,7 +283,7 @@ impl<'a> Sends<'a> {
         wanted: fn(&SendRecord) -> bool,
     ) -> BoxFuture<'a, Result<Listing<SendStatus>, Fault>> {
         Box::pin(async move {
-            let journal = self.0.node.current_journal().await?;
+            let journal = self.0.scheduler.node.current_journal().await?;
             let downtimes = &Downtimes::read(journal).await?;
             let item = |name: &str, offset: Offset, record: SendRecord| {
                 let stored = (record.is_large(), record.incarnation);
@@ -309,7 +308,7 @@ impl<'a> Sends<'a> {
 
     fn read(self, name: &'a str) -> BoxFuture<'a, Result<StoredSend, Fault>> {
         Box::pin(async move {
-            let journal = self.0.node.current_journal().await?;
+            let journal = self.0.scheduler.node.current_journal().await?;
             let found = StoredSend::read(journal, name).await?;
             found.ok_or_else(|| {
                 let message = format!("there is no send {name}; it may have run or been discarded");
@@ -327,16 +326,16 @@ impl<'a> Sends<'a> {
     ) -> SendStatus {
         let version = record.version(offset);
         let Failures { attempts, mut last_error, .. } = record.failures;
-        self.0.node.error_texts.show(&mut last_error);
+        self.0.scheduler.node.error_texts.show(&mut last_error);
         SendStatus {
             name: name.to_owned(),
             command: record.command.name,
             payload: None,
-            due: due.map(|due| self.0.now().wall_at(downtimes.apply(due))),
+            due: due.map(|due| self.0.scheduler.now().wall_at(downtimes.apply(due))),
             attempts,
             last_error: (attempts > 0).then_some(last_error),
             version,
-            running: is_due(due, self.0.now(), MARGIN, downtimes),
+            running: is_due(due, self.0.scheduler.now(), MARGIN, downtimes),
         }
     }
 }

@@ -5,12 +5,12 @@ use bytes::Bytes;
 use catga_core::{Fault, FaultCode};
 
 use super::SendRecord;
+use super::saga_start::begin_by_send;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::request::CallHeaders;
 use crate::command::admission::PayloadHashes;
 use crate::command::sends::Cause;
 use crate::command::stored::{StoredCommand, StoredContext};
-use crate::sagas::begin_by_send;
 use crate::scheduler::Scheduler;
 
 pub(crate) async fn answer(

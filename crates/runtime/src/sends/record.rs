@@ -2,7 +2,7 @@ use catga_core::{Offset, StreamName, payload_hash};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
-use super::concurrency::Limit;
+use super::job::QUEUE;
 use crate::calls::RemoteJob;
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -13,7 +13,8 @@ use crate::command::stored::{
 };
 use crate::scheduler::downtime::record_clocks;
 use crate::scheduler::failures::Failures;
-use crate::scheduler::pointer::{JobKind, PointerValue};
+use crate::scheduler::limiter::Limit;
+use crate::scheduler::pointer::PointerValue;
 use crate::scheduler::time::{Now, Time};
 
 /// A send that has not run. A handler replaces or removes it without a condition, so the former pointer stays until it
@@ -120,7 +121,7 @@ impl SendRecord {
     }
 
     pub(super) fn pointer(&self, name: &str) -> Option<StreamName> {
-        Some(JobKind::Send.pointer(self.due?, self.nonce, name))
+        Some(QUEUE.pointer(self.due?, self.nonce, name))
     }
 
     /// Writes the record with a new pointer, or as a dead letter if `due` is none.

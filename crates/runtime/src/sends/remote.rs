@@ -4,20 +4,19 @@ use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode};
 
 use super::SendRecord;
-use crate::calls::{JobAnswer, JobCall, RemoteJob};
+use crate::calls::{Calls, JobAnswer, JobCall, RemoteJob};
 use crate::command::catalog::AttemptResult;
 use crate::command::sends::CauseOfJob;
 use crate::command::stored::StoredCommand;
-use crate::scheduler::Scheduler;
 
 /// Binds `send` to the application that has its command, or frees it from a callee that never got it. Returns true if that
 /// has changed it, which must be recorded before an attempt.
-pub(super) async fn rebind(scheduler: &Scheduler, send: &mut SendRecord) -> Result<bool, Fault> {
+pub(super) async fn rebind(calls: &Calls, send: &mut SendRecord) -> Result<bool, Fault> {
     if let Some(job) = &send.job {
-        let is_void = Box::pin(job.is_void(scheduler)).await?;
+        let is_void = Box::pin(job.is_void(calls)).await?;
         return Ok(send.job.take_if(|_| is_void).is_some());
     }
-    let catalog = &scheduler.catalog;
+    let catalog = &calls.catalog;
     let command = send.command.name.clone();
     // Only a shard takes the key of a saga. And only a release that can decode the command knows its shard.
     if (send.key.is_some() && !catalog.is_saga(&command))
@@ -26,14 +25,14 @@ pub(super) async fn rebind(scheduler: &Scheduler, send: &mut SendRecord) -> Resu
         return Ok(false);
     }
     let Some(application) = catalog.callee_of(&send.command) else { return Ok(false) };
-    let since_ms = scheduler.node.host.wall_ms();
+    let since_ms = calls.node.host.wall_ms();
     send.job = Some(Box::new(RemoteJob { application, command, since_ms, ..RemoteJob::default() }));
     Ok(true)
 }
 
 /// Makes one attempt. As within one application, a send is done once its saga has begun.
 pub(super) async fn attempt(
-    scheduler: &Scheduler,
+    calls: &Calls,
     (send, job): (&SendRecord, &RemoteJob),
     command: StoredCommand,
     context: &Context,
@@ -60,7 +59,7 @@ pub(super) async fn attempt(
         waits_for_saga: false,
         saga_key: send.key.clone(),
     };
-    let fault = match call.attempt(scheduler).await? {
+    let fault = match call.attempt(calls).await? {
         JobAnswer::Recorded { result: StepResult::Fault(fault), .. }
             if matches!(
                 fault.code(),

@@ -20,10 +20,10 @@ use self::cron::Cron;
 pub(crate) use self::occurrence::Occurrence;
 pub use self::status::ScheduleStatus;
 pub(crate) use self::status::Schedules;
+use super::SendRuntime;
 use crate::command::catalog::Catalog;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::scheduler::Scheduler;
 use crate::{Finding, FindingCode, StartFault};
 
 pub(crate) const PREFIX: &str = "catga.schedule/";
@@ -36,7 +36,7 @@ const NAME_BYTES_MAX: usize = 128;
 type MakeCommand = Box<dyn Fn(Timestamp) -> Result<EncodedCommand, Fault> + Send + Sync>;
 
 /// Fires a schedule. Only a program with a schedule has such a pointer, and so that code and the time zones.
-type Run = for<'a> fn(&'a CheckedSchedule, &'a Scheduler) -> BoxFuture<'a, Result<(), Fault>>;
+type Run = for<'a> fn(&'a CheckedSchedule, &'a SendRuntime) -> BoxFuture<'a, Result<(), Fault>>;
 
 /// A command that is sent once at each time of a cron expression, whichever node leads.
 ///
@@ -79,9 +79,9 @@ pub(crate) struct CheckedSchedule {
     pub(crate) name: String,
     cron: Cron,
     missed: Missed,
-    command: &'static str,
+    pub(super) command: &'static str,
     make: MakeCommand,
-    pub(crate) run: Run,
+    pub(super) run: Run,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -1,15 +1,16 @@
 use catga_core::sorted::{VecMap, VecSet};
-use catga_core::{Due, EncodedCommand, Fault, FaultCode, StagedSend};
+use catga_core::{Due, Fault, FaultCode, StagedSend};
 
-use super::concurrency::Limit;
+use super::saga_start::check_key_of_send;
 use super::{SendRecord, key};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::SendOrigin;
 use crate::command::sends::ids::origin_of_send;
 use crate::command::sends::names::check_commands;
-use crate::command::stored::{StoredCommand, StoredContext};
-use crate::sagas::check_key_of_send;
+use crate::command::stored::StoredContext;
+use crate::scheduler::limiter::Limit;
+use crate::scheduler::stored_command::to_stored;
 use crate::scheduler::time::Now;
 
 /// The records for the sends of a transaction.
@@ -65,28 +66,6 @@ pub(crate) fn stage(
         }
     }
     Ok(writes)
-}
-
-/// Checks the type and the size of a command that the program has made, and converts it for a record.
-pub(crate) fn to_stored(
-    commands: &Commands,
-    command: &EncodedCommand,
-) -> Result<StoredCommand, String> {
-    commands.check_type(command);
-    check_size(commands, command).map(|()| command.into())
-}
-
-/// Rejects a command that would be too large to run.
-pub(crate) fn check_size(commands: &Commands, command: &EncodedCommand) -> Result<(), String> {
-    let name = &command.name;
-    let bytes = command.payload.len();
-    let limit = commands.node.limits.command_bytes;
-    if bytes <= limit {
-        return Ok(());
-    }
-    Err(format!(
-        "command `{name}` has {bytes} bytes, and the limit is {limit} (`limits.command_bytes`)"
-    ))
 }
 
 /// The commands that are sent for several times. Their later sends begin a round, or the sagas of all rounds would get

@@ -9,12 +9,13 @@ use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
+use super::job::QUEUE;
 use super::{SendRecord, key};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 use crate::scheduler::failures::Failures;
-use crate::scheduler::pointer::{JobKind, PointerValue};
+use crate::scheduler::pointer::PointerValue;
 use crate::scheduler::time::Time;
 
 pub(crate) const FAILURES_PREFIX: &str = "catga.agenda/send-failures/";
@@ -154,7 +155,7 @@ impl StoredSend {
     fn pointer_at(&self, time: Time) -> StreamName {
         // A lane tells its sends apart by their nonces, and the sends of one transaction share their offset.
         let nonce = if self.record.limit.is_some() { self.record.nonce } else { self.offset.0 };
-        JobKind::Send.pointer(time, nonce, &self.name)
+        QUEUE.pointer(time, nonce, &self.name)
     }
 }
 

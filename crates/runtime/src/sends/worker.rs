@@ -2,23 +2,23 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::saga::{AttemptError, StepResult};
+use catga_core::saga::StepResult;
 use catga_core::{Context, Failure, Fault, FaultCode, StreamName};
 use parking_lot::Mutex;
 use tracing::Instrument;
 
+use super::saga_start::begin_by_send;
 use super::schedules::Occurrence;
 use super::stored::{StoredSend, failures_key};
-use super::{SendRecord, remote};
+use super::{SendRecord, SendRuntime, remote};
 use crate::Pausable;
-use crate::base::job_error::{JobError, JobErrorKind};
-use crate::base::supervisor::{Interrupted, Setback, Subject, Work};
+use crate::base::job_error::{JobError, JobErrorKind, OwnError};
+use crate::base::supervisor::{Setback, Subject, Work};
 use crate::command::balance::Workload;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::command::sends::{CurrentJob, report_forbidden};
 use crate::command::stored::{StoredCommand, StoredContext, derived_key};
-use crate::sagas;
 use crate::scheduler::time::Now;
 use crate::scheduler::workers::Mailbox;
 use crate::scheduler::{NO_TIME_LIMIT, Scheduler};
@@ -32,16 +32,17 @@ const NO_SAGA: &str = "it has a key, and its command is no saga of this applicat
                        without the key, or discard it";
 
 /// Runs the send of `mailbox` if the mailbox has its due pointer, and removes stale pointers.
-pub(crate) async fn run(scheduler: &Scheduler, mailbox: &Mailbox) -> Result<(), Fault> {
+pub(super) async fn run(sends: &SendRuntime, mailbox: &Mailbox) -> Result<(), Fault> {
     let pointers = mailbox.take();
-    handle(scheduler, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
+    handle(sends, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
 }
 
 async fn handle(
-    scheduler: &Scheduler,
+    sends: &SendRuntime,
     mailbox: &Mailbox,
     pointers: &[StreamName],
 ) -> Result<(), Fault> {
+    let scheduler = &*sends.scheduler;
     let commands = &scheduler.commands;
     let name = mailbox.job.as_str();
     if let Some(mut send) = StoredSend::read(&*commands.node.journal, name).await?
@@ -50,9 +51,7 @@ async fn handle(
         // The send's owner receives the same pointers.
         if !commands.balancer.owns(Workload::Sends(&send.record.command.name))
             || scheduler.holds(send.record.incarnation).await?
-            || Occurrence::paused_since_ms(scheduler, &send.record.command.name, name)
-                .await?
-                .is_some()
+            || Occurrence::paused_since_ms(sends, &send.record.command.name, name).await?.is_some()
         {
             return Ok(());
         }
@@ -60,7 +59,10 @@ async fn handle(
         let removal = send.removal();
         let context = send.record.context.to_context();
         let work = &mailbox.work;
-        DueSend { scheduler, work, name, send, context, removal }.run().instrument(span).await?;
+        DueSend { sends, scheduler, work, name, send, context, removal }
+            .run()
+            .instrument(span)
+            .await?;
         work.advanced();
     }
     remove_stale(scheduler, name, pointers).await
@@ -111,14 +113,15 @@ fn is_resumed_lately(
     commands.pauses.unpaused_for(kind, name, node.host.wall_ms()) < node.limits.retry_period
 }
 
-fn error_of_begin(fault: Fault) -> AttemptError {
-    match fault.is_permanent() || fault.code() == FaultCode::WrongState {
-        true => AttemptError::Permanent(fault.to_string()),
-        false => AttemptError::Transient(fault.to_string()),
+fn error_of_begin(fault: Fault) -> JobError {
+    if fault.is_permanent() || fault.code() == FaultCode::WrongState {
+        return JobError::new(JobErrorKind::Permanent, fault.into());
     }
+    JobError::transient(fault)
 }
 
 struct DueSend<'a> {
+    sends: &'a SendRuntime,
     scheduler: &'a Scheduler,
     work: &'a Work,
     name: &'a str,
@@ -137,33 +140,33 @@ struct Handled {
 impl DueSend<'_> {
     /// Makes one attempt, and records its success or its failure.
     async fn run(mut self) -> Result<(), Fault> {
-        let may_be_remote = self.send.record.job.is_some() || !self.scheduler.links.0.is_empty();
-        if may_be_remote && remote::rebind(self.scheduler, &mut self.send.record).await? {
+        let may_be_remote = self.send.record.job.is_some() || !self.sends.calls.links.0.is_empty();
+        if may_be_remote && remote::rebind(&self.sends.calls, &mut self.send.record).await? {
             let commands = &self.scheduler.commands;
             let writes = self.send.rewrite(commands, Some(Now::of(commands).ready()));
             return commands.committer.commit_writes(writes, &self.context).await.map(drop);
         }
         let occurrence =
-            Occurrence::find(self.scheduler, &self.send.record.command.name, self.name).await?;
+            Occurrence::find(self.sends, &self.send.record.command.name, self.name).await?;
         let texts = &self.scheduler.node.error_texts;
         let watch = texts.watch();
         let given_name = (self.name != self.send.record.id).then_some(self.name);
-        let mut is_by_crash = false;
-        let attempted = self.attempt(&mut is_by_crash).await;
-        let is_error = |text| matches!(&attempted, Err(AttemptError::Permanent(it)) if it == text);
-        let has_saga = is_error(SAGA_EXISTS);
-        self.send.record.key.take_if(|_| is_error(NO_SAGA));
-        let attempted = attempted.map_err(|error| JobError::from(error).cleaned(texts, watch));
+        let attempted = self.attempt().await.map_err(|error| error.cleaned(texts, watch));
+        let own_error = attempted.as_ref().err().and_then(|error| error.own);
+        if own_error == Some(OwnError::NoSaga) {
+            self.send.record.key = None;
+        }
         // A callee has recorded each final error under the key of the job, unless that has expired.
-        if let Err(JobError { kind: JobErrorKind::Permanent, marks, .. }) = &attempted
-            && (has_saga
-                || (self.send.record.job.is_some() && marks.code != Some(FaultCode::Expired)))
+        if let Err(error @ JobError { kind: JobErrorKind::Permanent, .. }) = &attempted
+            && (own_error == Some(OwnError::SagaExists)
+                || (self.send.record.job.is_some()
+                    && error.hints().code != Some(FaultCode::Expired)))
         {
             // The key of the saga or of the job that a retry begins.
             let StoredSend { record, offset, .. } = &mut self.send;
             (record.id, record.job) = (derived_key(&format!("{}/{offset}", record.id)), None);
         }
-        self.send.record.failures.is_by_crash = is_by_crash;
+        self.send.record.failures.is_by_crash = own_error == Some(OwnError::Crashed);
         let scheduler = self.scheduler;
         let send = self.name;
         let command = self.send.record.command.name.clone();
@@ -177,7 +180,11 @@ impl DueSend<'_> {
         let error = match attempted {
             Ok(rejection) => {
                 commands.sends.add(-1);
-                scheduler.metrics.count_send(if rejection.is_some() { "rejected" } else { "done" });
+                self.sends.metrics.count_send(if rejection.is_some() {
+                    "rejected"
+                } else {
+                    "done"
+                });
                 // A saga has only begun.
                 if let Some(occurrence) = occurrence
                     && !scheduler.catalog.is_saga(&command)
@@ -199,7 +206,7 @@ impl DueSend<'_> {
             Err(error @ JobError { kind: JobErrorKind::Postponed(wait), .. }) => {
                 failures.postpone(&error, wait, commands);
                 extend_streak(failures.setback(wait, true));
-                scheduler.metrics.count_send("postponed");
+                self.sends.metrics.count_send("postponed");
                 let writes = self.send.retry_later(commands);
                 return commands.committer.commit_writes(writes, &self.context).await.map(drop);
             }
@@ -223,7 +230,7 @@ impl DueSend<'_> {
         setback.is_reported |= is_recorded && !is_retried;
         extend_streak(setback);
         if is_recorded {
-            scheduler.metrics.count_send("failed");
+            self.sends.metrics.count_send("failed");
             let correlation_id = self.context.correlation.as_deref();
             if is_retried {
                 tracing::warn!(target: LOG_TARGET,
@@ -249,7 +256,7 @@ impl DueSend<'_> {
     }
 
     /// Runs the command and removes the send. Returns the rejection, if there is one.
-    async fn attempt(&self, is_by_crash: &mut bool) -> Result<Option<String>, AttemptError> {
+    async fn attempt(&self) -> Result<Option<String>, JobError> {
         let scheduler = self.scheduler;
         let record = &self.send.record;
         let time_limit = match scheduler.catalog.handler(&record.command.name) {
@@ -269,12 +276,7 @@ impl DueSend<'_> {
                 None => self.work.attempt(item, time_limit, handler).await,
             }
         };
-        *is_by_crash = matches!(attempted, Err(Interrupted::Crashed(_)));
-        let Handled { rejection, uncommitted } =
-            attempted.map_err(|why| match *is_by_crash {
-                true => AttemptError::Permanent(why.to_string()),
-                false => AttemptError::Transient(why.to_string()),
-            })??;
+        let Handled { rejection, uncommitted } = attempted??;
         // Before the commit, which fails if the send was replaced meanwhile.
         for subject in subjects(&record.command.name, Some(self.name)) {
             scheduler.node.supervisor.streaks.end(subject);
@@ -283,7 +285,7 @@ impl DueSend<'_> {
             // Only the commit is retried, so that a full disk does not rerun the handler.
             let commit = || Box::pin(self.commit_success(writes.clone()));
             let committed = scheduler.retrying(self.work, commit).await.flatten();
-            committed.ok_or_else(|| AttemptError::Transient(changed_meanwhile().to_string()))?;
+            committed.ok_or_else(|| JobError::transient(changed_meanwhile()))?;
         }
         Ok(rejection)
     }
@@ -317,7 +319,7 @@ impl DueSend<'_> {
     /// Reports that the send begins nothing, since its key has a saga. That is meant for a repeated request, but after
     /// a sequence has gone back it is the only trace of a new order that never runs.
     fn report_joined(&self) {
-        self.scheduler.metrics.joined_sagas.inc();
+        self.sends.metrics.joined_sagas.inc();
         let record = &self.send.record;
         tracing::info!(target: LOG_TARGET,
             command = record.command.name.as_str(),
@@ -327,24 +329,25 @@ impl DueSend<'_> {
         );
     }
 
-    async fn call_handler(&self) -> Result<Handled, AttemptError> {
+    async fn call_handler(&self) -> Result<Handled, JobError> {
         let Self { scheduler, context, removal, .. } = self;
         let record = &self.send.record;
         let commands = &scheduler.commands;
         let command = &record.command;
         // Another release may decode the command.
         let (entry, payload) =
-            scheduler.catalog.entry_of(command).map_err(AttemptError::Transient)?;
+            scheduler.catalog.entry_of(command).map_err(JobError::transient_because)?;
         scheduler.catalog.check_fields(&commands.node, command);
         if record.key.is_some() && !matches!(entry.handler, Handler::Saga(_)) {
-            return Err(AttemptError::Permanent(NO_SAGA.to_owned()));
+            return Err(JobError::permanent_because(NO_SAGA.to_owned()).with_own(OwnError::NoSaga));
         }
         let (answer, uncommitted): (AttemptResult, _) = match (&record.job, &entry.handler) {
             (Some(job), _) => {
                 let command =
                     StoredCommand { schema: entry.schemas.version, payload, ..command.clone() };
                 let answer =
-                    Box::pin(remote::attempt(scheduler, (record, job), command, context)).await;
+                    Box::pin(remote::attempt(&self.sends.calls, (record, job), command, context))
+                        .await;
                 (answer, Some(removal.clone()))
             }
             (None, Handler::Imported(_)) => unreachable!("the send has recorded its job"),
@@ -362,7 +365,7 @@ impl DueSend<'_> {
                     Err(Failure::Fault(fault)) if fault.is_permanent() => {
                         (Ok(StepResult::Fault(fault)), None)
                     }
-                    Err(error) => (Err(AttemptError::Transient(error.to_string())), None),
+                    Err(error) => (Err(JobError::transient(error)), None),
                 }
             }
             (None, Handler::Plain(run)) => {
@@ -374,19 +377,24 @@ impl DueSend<'_> {
             }
             (None, Handler::Saga(_)) => {
                 let mut writes = removal.clone();
-                let begin = sagas::begin_by_send(commands, record, &entry.schemas, &payload);
+                let begin = begin_by_send(commands, record, &entry.schemas, &payload);
                 match Box::pin(begin).await.map_err(error_of_begin)? {
                     Some(begin) => writes.append(begin),
                     None if record.key.is_some() => self.report_joined(),
                     // A schedule repeats an occurrence if its clock is set far back.
                     None if record.context == StoredContext::default() => {}
-                    None => return Err(AttemptError::Permanent(SAGA_EXISTS.to_owned())),
+                    None => {
+                        let error = JobError::permanent_because(SAGA_EXISTS.to_owned());
+                        return Err(error.with_own(OwnError::SagaExists));
+                    }
                 }
                 (Ok(StepResult::Reply(Bytes::new())), Some(writes))
             }
         };
         let rejection = match answer {
-            Ok(StepResult::Fault(fault)) => return Err(AttemptError::Permanent(fault.to_string())),
+            Ok(StepResult::Fault(fault)) => {
+                return Err(JobError::new(JobErrorKind::Permanent, fault.into()));
+            }
             Ok(StepResult::Rejection(error)) => {
                 if (entry.is_forbidden)(&error) {
                     report_forbidden(&scheduler.node, &command.name);
@@ -394,7 +402,7 @@ impl DueSend<'_> {
                 Some((entry.rejection)(&error))
             }
             // The latter is an answer that cannot be recorded, and a send does not record its answer.
-            Ok(_) | Err(AttemptError::Permanent(_)) => None,
+            Ok(_) | Err(JobError { kind: JobErrorKind::Permanent, .. }) => None,
             Err(error) => return Err(error),
         };
         Ok(Handled { rejection, uncommitted })

@@ -1,15 +1,46 @@
-//! The delivery.
+//! Delivers events to subscribers, and decides what happens when a delivery fails.
+//!
+//! The [parent module](super) has the table of the states through which an event passes.
+//!
+//! Calling a subscriber, with any `each`:
+//!
+//! - [`target`] is what gets the events: a subscriber, an outbox or an inbox. It also classifies their errors.
+//! - [`methods`] selects the method of a subscriber that takes an event.
+//! - [`supervision`] gives one call its time limit and its span.
+//! - [`lineage`] tells the subscribers about restores, so that idempotency keys stay the same.
+//! - [`pause`] pauses a subscriber that cannot go on, until an operator resumes it or skips the event.
+//! - [`interruption`] stops a subscriber that an operator has paused.
+//!
+//! Delivering with `each = "cluster"`, from the outermost loop inwards:
+//!
+//! - [`owner`] waits until this node owns the subscriber, and then starts an epoch.
+//! - [`ownership_epoch`] is the main loop for one period of ownership.
+//! - [`pages`] reads new events from the journal, and delivers them one at a time.
+//! - [`window`] delivers them instead if the subscriber has a `concurrency`.
+//! - [`waiting`] has the waits of the main loop, for new events or for the end of a pause.
+//! - [`processing`] parks a new event, or makes the first attempts at it.
+//! - [`later_attempts`] retries a deferred event or a dead letter.
+//! - [`attempt`] makes one attempt and commits its effect. After a conflict it runs the subscriber again.
+//! - [`run`] runs the subscriber once, and [`author`] helps to turn its `Tx` into an effect.
+//! - [`outcome`] has the results of an attempt and of an epoch.
+//!
+//! Events that are not recorded take none of these paths. [`ephemeral`] only gives their subscribers a time limit.
 
-pub(crate) mod attempt;
+mod attempt;
+mod author;
 pub(crate) mod ephemeral;
 pub(crate) mod interruption;
-pub(crate) mod lineage;
+mod later_attempts;
+mod lineage;
 pub(crate) mod methods;
 pub(crate) mod outcome;
 pub(crate) mod owner;
 pub(crate) mod ownership_epoch;
+mod pages;
 pub(crate) mod pause;
-pub(crate) mod processing;
+mod processing;
 pub(crate) mod run;
+mod supervision;
 pub(crate) mod target;
+mod waiting;
 pub(crate) mod window;

@@ -1,4 +1,7 @@
-//! Stops the subscribers of a node.
+//! Stops the subscribers when the node shuts down.
+//!
+//! The node stops them in groups. The cluster-wide subscribers go first, so that their cursors are recorded before
+//! another node takes them over. The node subscribers go last, so that they still get the latest events.
 
 use std::sync::Arc;
 
@@ -7,8 +10,7 @@ use catga_host::Host;
 use super::{DRAINING, SIGNALLED, Subscription, Subscriptions};
 
 impl Subscriptions {
-    /// Stops the cluster-wide subscribers after their current delivery and waits until their cursors are
-    /// recorded.
+    /// Stops the cluster-wide subscribers after their current delivery, and waits until their cursors are recorded.
     pub(crate) async fn stop_owned(&self) {
         self.stop(Subscription::is_cluster_wide).await;
     }
@@ -18,7 +20,8 @@ impl Subscriptions {
         self.stop(|subscription| !subscription.is_cluster_wide()).await;
     }
 
-    /// Stops only those that store a cursor, and so get the remaining events after a restart.
+    /// Stops the node subscribers that store a cursor. They can stop early, since they get the remaining events after
+    /// a restart.
     pub(crate) async fn stop_durable_node_subscribers(&self) {
         self.stop(|subscription| subscription.node_cursors.get().is_some()).await;
     }
@@ -28,10 +31,16 @@ impl Subscriptions {
         self.cursors.finish(host).await;
     }
 
-    async fn stop(&self, is_stopped: fn(&Subscription) -> bool) {
-        let stopped: Vec<_> = self.all.iter().filter(|it| is_stopped(it)).collect();
-        stopped.iter().for_each(|subscription| subscription.interruptions.advance(DRAINING));
-        for subscription in &stopped {
+    /// Stops each subscription for which `must_stop` is true, and waits until their tasks have ended.
+    async fn stop(&self, must_stop: fn(&Subscription) -> bool) {
+        let stopping: Vec<_> =
+            self.all.iter().filter(|subscription| must_stop(subscription)).collect();
+
+        // All are signalled before the first wait, so that they finish their deliveries in parallel.
+        for subscription in &stopping {
+            subscription.interruptions.advance(DRAINING);
+        }
+        for subscription in &stopping {
             subscription.ended.reach(SIGNALLED).await;
         }
     }

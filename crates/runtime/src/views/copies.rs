@@ -1,7 +1,18 @@
-//! Owns the copies of views that need forgotten events: such a view is the only trace of what it has folded.
+//! Copies the files of views that can no longer be rebuilt, into backups and to other members.
 //!
-//! In go the files of this node's projections and tables, and what retention is about to forget. Out come files for
-//! backups and for other members. At a start, [`Recovery`] takes such files in.
+//! Once retention has forgotten events, a view is the only trace of them. For example, the table `sales` still has the
+//! rows of orders whose events are gone. A restored node or a new member cannot fold those rows, so it needs a *copy*:
+//! the files of the view as they were at some offset. The node then folds only the events after that offset.
+//!
+//! So a copy is usable only while all later events are kept, and copies must be coordinated with retention. An event is
+//! *due* when retention wants to forget it. It is *released* when this node has agreed to that, and may then be
+//! forgotten at any time. A copy is *outdated* once an event after its offset is released.
+//!
+//! This file connects the copies of all views to backups, to retention and to the requests of other members.
+//! - [`source`] makes and keeps the copies of one view on a running node.
+//! - [`transfer`] is the protocol by which one member downloads a copy from another.
+//! - [`recovery`] installs copies while a node starts.
+//! - [`need`] decides whether a starting node needs a copy of a view, and which copy is good enough.
 
 mod need;
 mod recovery;
@@ -18,7 +29,7 @@ use catga_journal::failpoints::Failpoint;
 use tokio::sync::{RwLock, RwLockWriteGuard};
 
 pub(crate) use self::recovery::Recovery;
-use self::source::Source;
+use self::source::CopySource;
 pub(crate) use self::transfer::QUESTION;
 use super::stored_view::StoredView;
 use crate::base::context::NodeContext;
@@ -27,74 +38,85 @@ use crate::{Backup, BackupError, Backups, Unanswered};
 /// The copies of the views of one node.
 pub(crate) struct ViewCopies {
     node: Arc<NodeContext>,
-    sources: Vec<Arc<Source>>,
-    /// Backups share it, and retention excludes them. It is fair, so backups without a pause do not stop forgetting.
+    /// One source for each view that needs forgotten events.
+    sources: Vec<Arc<CopySource>>,
+    /// Keeps retention from outdating a copy while a backup uses it. Each backup holds this lock for reading, and
+    /// retention for writing. The lock is fair, so retention gets its turn even if backups follow without a pause.
     turns: Arc<RwLock<()>>,
 }
 
-/// The time between two backups in which retention checks the progress of the views.
+/// The turn of retention between two backups. During it, retention checks how far the views have come, and releases
+/// the due events up to there.
 pub(crate) struct RetentionTurn<'a> {
-    sources: &'a [Arc<Source>],
+    sources: &'a [Arc<CopySource>],
+    /// None if no view has due events to release, since backups then need not be excluded.
     _lock: Option<RwLockWriteGuard<'a, ()>>,
 }
 
-/// The copy of a view for which forgetting waits.
+/// A copy that backups share, and that retention should not outdate yet.
 pub(crate) struct CopyHold {
-    /// A restore folds the events after this offset into the copy.
+    /// The events after this offset must be kept, since a restore folds them into the copy.
     pub(crate) after: Offset,
-    /// Such as "table `sales`".
+    /// The view as messages name it, such as "table `sales`".
     pub(crate) view: String,
 }
 
 impl ViewCopies {
     pub(crate) fn new(node: Arc<NodeContext>, mut views: Vec<Arc<dyn StoredView>>) -> Arc<Self> {
+        // A view that needs no forgotten events can always be rebuilt.
         views.retain(|view| view.provenance().needs_forgotten);
-        let sources = views.into_iter().map(|view| Source::new(node.clone(), view)).collect();
+        let sources = views.into_iter().map(|view| CopySource::new(node.clone(), view)).collect();
         Arc::new(Self { node, sources, turns: Arc::default() })
     }
 
-    /// Backs up the journal up to `head` at least, with each view that a rebuild would leave incomplete.
+    /// Backs up the journal at least up to `head`, together with each view that a rebuild would leave incomplete.
     ///
-    /// A view that cannot be copied does not fail the backup, since the journal has the acknowledged commands.
+    /// If a view cannot be copied, the backup still succeeds, since the journal has all acknowledged commands. The
+    /// backup then names that view as lacking.
     pub(crate) fn back_up(
         self: Arc<Self>,
-        mut into: Backups,
+        mut backups: Backups,
         mut head: Offset,
     ) -> BoxFuture<'static, Result<Backup, BackupError>> {
         Box::pin(async move {
             let _turn = self.turns.clone().read_owned().await;
-            let mut lacking = Vec::new();
+            let mut lacking_views = Vec::new();
             for source in &self.sources {
                 if !source.is_irreplaceable().await {
                     continue;
                 }
                 let provenance = source.view.provenance();
-                let names = source.file_names();
-                let mut is_complete = !names.is_empty() && provenance.lacks.get().is_none();
-                if !names.is_empty() {
-                    match source.copy_for_backup().await {
-                        Some(copy) => {
-                            for (name, file) in names.iter().zip(&copy.files) {
-                                into = into.attach(name.clone(), file.clone());
-                            }
-                            head = head.max(self.node.journal.applied().get());
-                            if !is_complete {
-                                into = into.keeping_complete(provenance.to_string());
-                            }
-                        }
-                        // An older backup may be the last one that has the view.
-                        None => (into, is_complete) = (into.keep(usize::MAX), false),
-                    }
+                let file_names = source.file_names();
+                if file_names.is_empty() {
+                    // The view has no files to copy, like a projection without checkpoints.
+                    lacking_views.push(provenance.to_string());
+                    continue;
                 }
+
+                let is_complete = provenance.lacks.get().is_none();
+                let Some(copy) = source.copy_for_backup().await else {
+                    // No older backup is removed this time, since one of them may be the last that has the view.
+                    backups = backups.keep(usize::MAX);
+                    lacking_views.push(provenance.to_string());
+                    continue;
+                };
+                for (name, file) in file_names.iter().zip(&copy.files) {
+                    backups = backups.attach(name.clone(), file.clone());
+                }
+                // The copy may have effects beyond `head`, and a restore rejects a copy that is ahead of its journal.
+                head = head.max(self.node.journal.applied().get());
                 if !is_complete {
-                    lacking.push(provenance.to_string());
+                    // The view already lacks events on this node, so the newest backup that has it complete is kept.
+                    backups = backups.keeping_complete(provenance.to_string());
+                    lacking_views.push(provenance.to_string());
                 }
             }
-            if Failpoint::BucketWithoutErasures.is_active() && into.objects().is_some() {
-                into = into.with_erased(ErasedPeople::default());
+
+            if Failpoint::BucketWithoutErasures.is_active() && backups.objects().is_some() {
+                backups = backups.with_erased(ErasedPeople::default());
             }
-            let backup = self.node.journal.backup(into.lacking(lacking), head);
-            // A backup must not keep a dropped node open.
+            let backup = self.node.journal.backup(backups.lacking(lacking_views), head);
+            // `self` refers to the node, and a running backup must not keep a dropped node open.
             drop(self);
             backup.await
         })
@@ -102,34 +124,42 @@ impl ViewCopies {
 
     /// Notes that the events of `stream` before `offset` are due to be forgotten.
     pub(crate) fn note_due(&self, stream: &StreamName, offset: Offset) {
-        self.sources.iter().for_each(|source| source.note_due(stream, offset));
-    }
-
-    /// Waits for the running backups, if a view has due events that it has not released.
-    pub(crate) async fn retention_turn(&self) -> RetentionTurn<'_> {
-        let mut lock = None;
-        if let Some(pause) = self.sources.iter().filter_map(|it| it.pause_before_release()).max() {
-            if !pause.is_zero() {
-                self.node.host.sleep(pause).await;
-            }
-            lock = Some(self.turns.write().await);
+        for source in &self.sources {
+            source.note_due(stream, offset);
         }
-        RetentionTurn { sources: &self.sources, _lock: lock }
     }
 
-    /// Answers a member's [`QUESTION`].
+    /// Begins the turn of retention. If a view has due events that are not released yet, this first waits until the
+    /// view's copy may be outdated, and then until the running backups have ended.
+    pub(crate) async fn retention_turn(&self) -> RetentionTurn<'_> {
+        let pauses = self.sources.iter().filter_map(|source| source.pause_before_release());
+        let Some(pause) = pauses.max() else {
+            return RetentionTurn { sources: &self.sources, _lock: None };
+        };
+
+        // The pause comes before the lock, so that backups can run meanwhile.
+        if !pause.is_zero() {
+            self.node.host.sleep(pause).await;
+        }
+        let lock = self.turns.write().await;
+        RetentionTurn { sources: &self.sources, _lock: Some(lock) }
+    }
+
+    /// Answers a [`QUESTION`] of a member that wants to download a view.
     pub(crate) fn answer(&self, body: Bytes) -> BoxFuture<'_, Result<Bytes, Unanswered>> {
         Box::pin(transfer::answer(&self.node, &self.sources, body))
     }
 
-    /// Frees the space of copies that are no longer used.
+    /// Frees the disk space of copies that are no longer used.
     pub(crate) fn drop_unused(&self) {
-        self.sources.iter().for_each(|source| source.drop_unused());
+        for source in &self.sources {
+            source.drop_unused();
+        }
     }
 }
 
 impl RetentionTurn<'_> {
-    /// The oldest copy that backups share and that the due events would outdate.
+    /// Returns the oldest copy that backups share and that releasing the due events would outdate, if there is one.
     pub(crate) fn hold(&self) -> Option<CopyHold> {
         let holds = self.sources.iter().filter_map(|source| {
             let after = source.held_after()?;
@@ -138,8 +168,10 @@ impl RetentionTurn<'_> {
         holds.min_by_key(|hold| hold.after)
     }
 
-    /// Notes that this node lets the due events up to `upto` be forgotten, which can then happen at any time.
+    /// Releases the due events up to `upto`, and ends the turn. From now on they may be forgotten at any time.
     pub(crate) fn release(self, upto: Offset) {
-        self.sources.iter().for_each(|source| source.release(upto));
+        for source in self.sources {
+            source.release(upto);
+        }
     }
 }

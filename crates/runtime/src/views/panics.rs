@@ -1,12 +1,14 @@
-//! Catches the panics of the program's folds, and of its code for checkpoints.
+//! Catches the panics of the program's code that a view runs: its folds, and the encoding and decoding of its state.
 
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use catga_core::panic_message;
 
-/// Runs `code`. Fails with the text of its error, or says that `what` panicked. The caller must then no longer use what
-/// it may have changed.
+/// Runs `code`, and turns its error or its panic into a text. `what` names the code in the text of a panic, as in
+/// "a fold panicked: …".
+///
+/// After a failure, the caller must no longer use any data that `code` may have changed.
 pub(super) fn caught<T, E: Display>(
     what: &str,
     code: impl FnOnce() -> Result<T, E>,
@@ -17,7 +19,7 @@ pub(super) fn caught<T, E: Display>(
     }
 }
 
-/// Runs `code`; none if it panics.
+/// Returns the result of `code`, or none if `code` panics.
 pub(super) fn unless_panicked<T>(code: impl FnOnce() -> Option<T>) -> Option<T> {
     catch_unwind(AssertUnwindSafe(code)).ok()?
 }

@@ -1,13 +1,28 @@
-//! Proves which journal and which code a projection or a table came from, and knows what it lacks.
+//! Tracks where a view (a projection or a table) came from, and whether the view may be incomplete or wrong.
 //!
-//! In go the [`Proof`] that was stored with a view, and the events that the view folds. Out come its [`Origin`], its next
-//! proof, and the findings `view-incomplete` and `view-unproven`. The view's projector decides whether it is rebuilt.
+//! A view is stored together with a [`Proof`], which names the journal and the folds that made the view. A starting
+//! node compares the proof with its journal and its code, and so learns the view's [`Origin`]. For example, a
+//! programmer may have changed a fold without raising the version. The view's projector then decides whether to
+//! rebuild the view.
+//!
+//! A view that is not rebuilt may get one of two findings:
+//! - `view-incomplete`, if it *lacks* events, such as those that were forgotten before it folded them;
+//! - `view-unproven`, if it has a [`Doubt`]: a reason why a rebuild might give another state.
+//!
+//! The children, in reading order:
+//! - `proof`: the stored record.
+//! - `origin`: compares a stored proof with the journal and the code of this node.
+//! - `doubt`: the kinds of doubt, and the ids by which a program accepts one.
+//! - `findings`: records missing events and doubts, and makes the findings.
+//! - `forgotten`: finds out whether events of a view are forgotten.
+//! - `statements`, `statement_ranges`: the digest of the SQL statements that a table has stored.
 
 mod doubt;
 mod findings;
 mod forgotten;
 #[cfg(test)]
 mod fuzz;
+mod origin;
 mod proof;
 mod statement_ranges;
 mod statements;
@@ -27,60 +42,54 @@ use parking_lot::Mutex;
 
 pub(crate) use self::doubt::Doubt;
 pub(crate) use self::forgotten::ForgottenEvents;
+pub(crate) use self::origin::Origin;
 pub(crate) use self::proof::Proof;
 pub(crate) use self::statement_ranges::StatementRanges;
 pub(crate) use self::statements::StatementDigest;
 use crate::base::stamp::stamp;
-use crate::history::search::{find_event, read_upto};
+use crate::history::search::read_upto;
 
-/// The most events of one read from the journal.
-const PAGE: usize = 1024;
-
-/// The digest of an encoded state. The order within its lists and maps does not count.
+/// A function that computes the digest of an encoded state. The digest ignores the order within lists and maps.
 pub(crate) type StateDigest = fn(&[u8]) -> u64;
 
-/// The provenance of one view on this node.
+/// Describes the code of one view on this node, and holds what is known to be missing or doubtful in the view.
 #[derive(Debug)]
 pub(crate) struct Provenance {
     /// `projection` or `table`.
     kind: &'static str,
     pub(crate) name: &'static str,
     pub(crate) version: u32,
+    /// The names of the events that the view folds.
     events: &'static [&'static str],
+    /// A hash of the source of all folds.
     folds_hash: u64,
+    /// A hash of the source of each fold. These reveal a changed fold even if another fold was added or removed.
     fold_hashes: &'static [u64],
+    /// The digest of a projection's `Default` state. None for a table, or if the digest cannot be computed.
     default_digest: Option<u64>,
     state_digest: Option<StateDigest>,
-    /// The ids of the doubts that the program accepts. Each node may have another one.
+    /// The option `accept` of the view's attribute: the ids of the doubts that the program accepts. It may list several
+    /// ids, since each node may have a different doubt.
     accept: &'static str,
     pub(crate) forgotten: ForgottenEvents,
-    /// False if the view is complete without forgotten events.
+    /// False if the program declares that the view is complete without forgotten events.
     pub(crate) needs_forgotten: bool,
-    /// What the view lacks. It is stored in the proof, so it lasts until the view is rebuilt.
+    /// A description of the events that the view lacks. It is stored in the proof, so it lasts until a rebuild.
     pub(crate) lacks: Arc<OnceLock<String>>,
-    /// The [key](Doubt::key) of its doubt. It is stored too, and lasts until the view is rebuilt or the program
-    /// accepts it.
+    /// The [key](Doubt::key) of the view's doubt. It is stored in the proof, and lasts until the view is rebuilt or the
+    /// program accepts the doubt.
     doubt: Mutex<Option<String>>,
-    /// What the view lacks and declares not to need. It is stored as `lacks`, for a release that withdraws that.
-    waived: OnceLock<String>,
-    /// True if a rebuild gives another state. It is not stored: each start compares until the two agree.
-    differs: AtomicBool,
+    /// Set in place of `lacks` if the view has missed forgotten events and `needs_forgotten` is false.
+    ///
+    /// It causes no finding. The proof still stores it as `lacks`, so that a later release which does need forgotten
+    /// events reports the view as incomplete.
+    waived_lack: OnceLock<String>,
+    /// True if a rebuild from the remaining events has given another state than the view has. This is not stored: each
+    /// start repeats the comparison until the two states agree.
+    rebuild_differs: AtomicBool,
 }
 
-/// Where a stored view came from.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
-    /// From this journal and these folds. So is a view of a release that stored no proof.
-    Same,
-    /// From effects that the journal does not have.
-    OtherJournal,
-    /// From folds that took other events, of which the journal has one with this name.
-    OtherEvents(String),
-    /// From other code, which may make the same state.
-    OtherCode(Doubt),
-}
-
-/// Collects the categories of a view's events.
+/// Collects the categories of the streams that have a view's events.
 #[derive(Default)]
 struct Categories(VecSet<&'static str>);
 
@@ -90,7 +99,8 @@ impl EventVisitor for Categories {
     }
 }
 
-/// The provenance of `$view`. `Projection` and `TableProjection` have the same items, and no common trait.
+/// Creates the provenance of the type `$view`. This is a macro because `Projection` and `TableProjection` have the same
+/// items, but no common trait.
 macro_rules! provenance {
     ($kind:literal, $view:ident, $state_digest:expr, $default_digest:expr) => {{
         let mut categories = Categories::default();
@@ -109,8 +119,8 @@ macro_rules! provenance {
             needs_forgotten: $view::NEEDS_FORGOTTEN,
             lacks: Arc::default(),
             doubt: Mutex::default(),
-            waived: OnceLock::new(),
-            differs: AtomicBool::new(false),
+            waived_lack: OnceLock::new(),
+            rebuild_differs: AtomicBool::new(false),
         }
     }};
 }
@@ -123,8 +133,9 @@ impl fmt::Display for Provenance {
 
 impl Provenance {
     pub(crate) fn of_projection<P: Projection>() -> Self {
-        let saved = || catch_unwind(|| P::default().save().ok()?).ok()?;
-        let default_digest = P::STATE_DIGEST.and_then(|digest| Some(digest(&saved()?)));
+        // `default` and `save` are code of the program, so they may panic.
+        let encode_default = || catch_unwind(|| P::default().save().ok()?).ok()?;
+        let default_digest = P::STATE_DIGEST.and_then(|digest| Some(digest(&encode_default()?)));
         provenance!("projection", P, P::STATE_DIGEST, default_digest)
     }
 
@@ -136,7 +147,8 @@ impl Provenance {
         self.kind == "table"
     }
 
-    /// The proof of the view when it is folded up to `offset`.
+    /// Returns the proof to store with the view, which is folded up to `offset`. The caller adds the fields that only
+    /// a projector knows, such as `build`.
     pub(crate) async fn proof(&self, journal: &dyn Journal, offset: Offset) -> Proof {
         Proof {
             incarnation: journal.incarnation(),
@@ -145,7 +157,7 @@ impl Provenance {
             version: self.version,
             events: self.events.iter().map(|&name| name.to_owned()).collect(),
             folds_hash: self.folds_hash,
-            lacks: self.lacks.get().or(self.waived.get()).cloned(),
+            lacks: self.lacks.get().or(self.waived_lack.get()).cloned(),
             doubt: self.doubt.lock().clone(),
             fold_hashes: self.fold_hashes.to_vec(),
             default_digest: self.default_digest,
@@ -153,115 +165,39 @@ impl Provenance {
         }
     }
 
-    /// True if `proof` describes these folds.
+    /// True if `proof` was made with the same folds that this node has.
     pub(crate) fn has_folds_of(&self, proof: &Proof) -> bool {
         proof.folds_hash == self.folds_hash && proof.events == self.events
     }
 
-    /// Finds the origin of a view that is stored up to `offset`. The journal must have applied everything that was
-    /// committed when the view was read.
-    pub(crate) async fn origin(
-        &self,
-        journal: &dyn Journal,
-        offset: Offset,
-        proof: Option<&Proof>,
-    ) -> Origin {
-        if !Proof::fits(proof, journal, offset).await {
-            return Origin::OtherJournal;
-        }
-        let Some(proof) = proof else { return Origin::Same };
-        let mut differing: Vec<_> = proof.events.iter().map(String::as_str).collect();
-        differing.retain(|name| !self.events.contains(name));
-        let removed = differing.len();
-        differing.extend(self.added_since(proof));
-        let range = (Offset::ZERO, offset);
-        let differs = |event: &RecordedEvent| differing.contains(&&*event.name);
-        let has_other_folds = match self.first_named(journal, range, &differing).await {
-            Ok(Some(name)) => return Origin::OtherEvents(name),
-            Ok(None) if differing.is_empty() => proof.folds_hash != self.folds_hash,
-            // A fold for a new event changes nothing that is stored. Reads leave out forgotten events, and a compacted
-            // one has no name, so that is only a doubt.
-            Ok(None) => {
-                let gone = proof.fold_hashes.iter().filter(|it| !self.fold_hashes.contains(it));
-                gone.count() > removed
-                    || (self.needs_forgotten
-                        && self.forgotten.any(journal, range, &differs).await != Ok(false))
-            }
-            Err(_) => true,
-        };
-        if has_other_folds {
-            Origin::OtherCode(Doubt::OtherFolds)
-        } else if proof.default_digest.zip(self.default_digest).is_some_and(|(was, is)| was != is) {
-            Origin::OtherCode(Doubt::OtherDefault)
-        } else {
-            Origin::Same
-        }
-    }
-
-    /// The offset up to which a view that is stored up to `stored` loses nothing if events are forgotten. The search
-    /// stops at `needed`.
+    /// Returns the offset up to which events may be forgotten without harm to a view that is stored up to `stored`. The
+    /// search stops at `needed`.
     ///
-    /// It ends before any event of the view's categories. A compaction removes the names of forgotten events, so the
-    /// next start could not tell that the view did not need them.
+    /// The result is before the next event in any of the view's categories, even if the view does not fold that event.
+    /// A compaction removes the names of forgotten events, so the next start could not tell that the view did not need
+    /// them.
     pub(crate) async fn idle_upto(
         &self,
         journal: &dyn Journal,
         (stored, needed): (Offset, Offset),
     ) -> Result<Offset, Fault> {
-        let is_foreign = |event: &RecordedEvent| {
+        let is_unrelated = |event: &RecordedEvent| {
             !self.events.contains(&&*event.name) && !self.forgotten.watches(&event.meta.stream)
         };
-        read_upto(journal, (stored, needed), &Filter::All, &is_foreign).await
+        read_upto(journal, (stored, needed), &Filter::All, &is_unrelated).await
     }
 
-    /// Checks the `range` that another node has folded into shared rows: its release may skip events of this one.
-    pub(crate) async fn check_writer(
-        &self,
-        journal: &dyn Journal,
-        range: (Offset, Offset),
-        proof: &Proof,
-    ) -> Result<(), Fault> {
-        if let Some(name) = self.first_named(journal, range, &self.added_since(proof)).await? {
-            self.set_lacks(format!(
-                "events `{name}`, which another release has skipped; raise its version"
-            ));
-        }
-        Ok(())
-    }
-
+    /// The filter that selects the events which the view folds.
     pub(crate) fn filter(&self) -> Filter {
         Filter::Names(self.events)
     }
 
-    /// True if one of the view's events in `range` is forgotten, whether or not it needs them.
+    /// True if one of the view's events in `range` is forgotten. This ignores `needs_forgotten`.
     pub(crate) async fn has_forgotten(
         &self,
         journal: &dyn Journal,
         range: (Offset, Offset),
     ) -> Result<bool, Fault> {
         self.forgotten.any(journal, range, &|event| self.events.contains(&&*event.name)).await
-    }
-
-    /// The events that these folds take, and those of `proof` did not.
-    fn added_since(&self, proof: &Proof) -> Vec<&'static str> {
-        let mut added = self.events.to_vec();
-        added.retain(|name| !proof.events.iter().any(|it| it == name));
-        added
-    }
-
-    /// The name of the first event in `(after, upto]` that has one of `names`.
-    async fn first_named(
-        &self,
-        journal: &dyn Journal,
-        (after, upto): (Offset, Offset),
-        names: &[&str],
-    ) -> Result<Option<String>, Fault> {
-        let are_own = names.iter().all(|name| self.events.contains(name));
-        let filter = if are_own { self.filter() } else { Filter::All };
-        let end = if names.is_empty() { after } else { upto };
-        let wants =
-            |it: &RecordedEvent| it.meta.position.offset <= upto && names.contains(&&*it.name);
-        let (found, _) = find_event(journal, (after, end), (&filter, PAGE), &wants).await?;
-        Ok(found.map(|event| event.name.to_string()))
     }
 }

@@ -1,4 +1,7 @@
-//! What projections and tables have in common when their files are copied.
+//! The common interface to the files of a projection and of a table, for the code that [copies](super::copies) them.
+//!
+//! A copy of a projection has two files: the checkpoint, and the [`Proof`] of its origin. A copy of a table is one
+//! database file. [`StoredView`] hides that difference from backups and from transfers between members.
 
 use std::io;
 use std::path::Path;
@@ -13,42 +16,50 @@ use crate::base::named_files::ReadError;
 
 const LOG_TARGET: &str = "catga_runtime::read::stored_view";
 
-/// Where in a data directory copies are written and received. No file there outlasts its process on purpose.
+/// The directory, within the data directory, in which a node writes copies and receives them. Its files are temporary:
+/// no later process needs them.
 pub(crate) const SCRATCH_DIR: &str = "view-copies";
 
 /// The files of one view on this node.
 pub(crate) trait StoredView: Send + Sync {
+    /// The view's name and version, and what is known about its origin.
     fn provenance(&self) -> &Provenance;
 
     /// The names of the files of a copy; empty if the view cannot be copied.
     fn file_names(&self) -> Vec<String>;
 
-    /// A copy that begins now needs no event up to this offset.
+    /// The offset that the stored files have reached. A copy that begins now needs no event up to this offset.
     fn complete_upto(&self) -> Offset;
 
-    /// Returns verified files that never change, in the order of their names. Blocks.
+    /// Makes a copy, and returns its open files in the order of [`file_names`](Self::file_names). The files are
+    /// verified, and never change. Blocks.
     fn copy(&self) -> BoxFuture<'_, Result<Vec<Arc<dyn File>>, CopyError>>;
 
-    /// Verifies the copy in `dir`. Blocks.
+    /// Verifies the copy of this view in `dir`, and returns its offset and its proof. Blocks.
     fn inspect<'a>(&'a self, dir: &'a Path) -> BoxFuture<'a, Result<Contents, CopyError>>;
 }
 
-/// What the files of a view have.
+/// A summary of the files of a view, by which a node decides whether to use them.
 pub(crate) struct Contents {
+    /// The files include the events up to this offset.
     pub(crate) offset: Offset,
+    /// None if the files have no readable proof.
     pub(crate) proof: Option<Proof>,
 }
 
+/// Why a copy could not be made, fetched or adopted.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CopyError {
-    /// The files may be intact.
+    /// The files may be intact, and a later attempt may succeed. For example, a read failed or a member did not answer.
     #[error("{0}")]
     Unavailable(String),
+    /// A retry would not help. For example, the files are corrupt or belong to another version of the view.
     #[error("{0}")]
     Unusable(String),
 }
 
 impl CopyError {
+    /// The error for a failed operation on the file or directory `path`.
     pub(crate) fn io(path: &Path, error: &io::Error) -> Self {
         Self::Unavailable(format!("{}: {error}", path.display()))
     }
@@ -56,9 +67,10 @@ impl CopyError {
 
 impl From<ReadError> for CopyError {
     fn from(error: ReadError) -> Self {
-        match error.may_pass() {
-            true => Self::Unavailable(error.to_string()),
-            false => Self::Unusable(error.to_string()),
+        if error.may_pass() {
+            Self::Unavailable(error.to_string())
+        } else {
+            Self::Unusable(error.to_string())
         }
     }
 }
@@ -72,16 +84,21 @@ impl From<TableError> for CopyError {
     }
 }
 
-/// Removes the files in `dir` whose names begin with `prefix`, as those of a proof and a log begin with their view's.
+/// Removes the files in `dir` whose names begin with `prefix`. A file that cannot be removed is only logged.
+///
+/// With the name of a view's file as the prefix, this also removes the files that accompany it: the proof of a
+/// checkpoint, or the log of a database. An empty prefix removes all files.
 pub(crate) fn remove_copies(files: &dyn Files, dir: &Path, prefix: &str) {
-    for name in files.list(dir).unwrap_or_default().iter().filter(|it| it.starts_with(prefix)) {
+    let names = files.list(dir).unwrap_or_default();
+    for name in names.iter().filter(|name| name.starts_with(prefix)) {
         if let Err(error) = files.remove(&dir.join(name)) {
             tracing::warn!(target: LOG_TARGET, dir = %dir.display(), name, %error, "cannot remove a copy of a view");
         }
     }
 }
 
-/// Runs `work`, which blocks, on a thread of its own.
+/// Runs the blocking `work` on a new thread, and waits for its result. Dropping the future aborts the work at its next
+/// await.
 pub(crate) async fn on_thread<T: Send + 'static>(
     host: &dyn Host,
     work: BoxFuture<'static, Result<T, CopyError>>,

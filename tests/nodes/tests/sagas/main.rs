@@ -2,3 +2,4 @@
 
 mod agenda;
 mod sagas;
+mod wrapped_errors;

@@ -13,3 +13,4 @@ mod table_statements;
 mod tables;
 mod unknown_events;
 mod view_copies;
+mod wrapped_errors;

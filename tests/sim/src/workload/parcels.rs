@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use catga::prelude::*;
 use catga_host::Host;
 use fastrand::Rng;
@@ -173,12 +174,12 @@ impl Parcels {
     }
 
     #[subscriber(name = "notify", each = "cluster", from = "start", concurrency = 4)]
-    async fn notify_in(&self, event: &Arrived) -> Result<(), Fault> {
+    async fn notify_in(&self, event: &Arrived) -> anyhow::Result<()> {
         self.notify(event.moved).await
     }
 
     #[subscriber(name = "notify")]
-    async fn notify_out(&self, event: &Departed) -> Result<(), Fault> {
+    async fn notify_out(&self, event: &Departed) -> anyhow::Result<()> {
         self.notify(event.moved).await
     }
 }
@@ -196,8 +197,8 @@ impl Parcels {
         record(Station::Scan, moved, tx)
     }
 
-    async fn notify(&self, moved: Move) -> Result<(), Fault> {
-        self.work("notify", moved).await?;
+    async fn notify(&self, moved: Move) -> anyhow::Result<()> {
+        self.work("notify", moved).await.context("cannot notify the recipient")?;
         self.world.notices.lock().push(moved);
         Ok(())
     }

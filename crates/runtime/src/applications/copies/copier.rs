@@ -17,9 +17,8 @@ use crate::FindingCode;
 use crate::base::context::leadership_changed;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
-use crate::calls::{ImportRecord, Link};
+use crate::calls::{Calls, ImportRecord, Link};
 use crate::command::commit::{InternalEffect, Writes};
-use crate::scheduler::Scheduler;
 
 /// What an import copies.
 pub(crate) struct Copy {
@@ -51,8 +50,8 @@ impl Copy {
     }
 
     /// Runs until the node drains.
-    pub(crate) async fn run(self: Arc<Self>, scheduler: Arc<Scheduler>) {
-        let node = &scheduler.node;
+    pub(crate) async fn run(self: Arc<Self>, calls: Arc<Calls>) {
+        let node = &calls.node;
         let work =
             node.supervisor.work(WorkKind::Task, &format!("copy of {}", self.link.application));
         let mut ahead = None;
@@ -62,10 +61,10 @@ impl Copy {
                 let began = node.host.now();
                 let copies = node.runs_here();
                 let round = match copies {
-                    true => self.copy_page(&scheduler, &mut ahead).await,
+                    true => self.copy_page(&calls, &mut ahead).await,
                     false => {
                         self.lag_ms.store(0, Ordering::Relaxed);
-                        let check = self.check_leader(&scheduler);
+                        let check = self.check_leader(&calls);
                         unless(leadership_changed(&*node.journal, changes), check)
                             .await
                             .unwrap_or(Ok(()))
@@ -84,13 +83,13 @@ impl Copy {
                 }
             }
         };
-        unless(scheduler.draining(), rounds).await;
+        unless(calls.scheduler.draining(), rounds).await;
     }
 
     /// Fails if the leader has not begun to copy the events of this release after a while.
-    async fn check_leader(&self, scheduler: &Scheduler) -> Result<(), Fault> {
-        scheduler.node.host.sleep(RECORD_INTERVAL).await;
-        let (_, record) = ImportRecord::of(&self.link, &scheduler.commands).await?;
+    async fn check_leader(&self, calls: &Calls) -> Result<(), Fault> {
+        calls.node.host.sleep(RECORD_INTERVAL).await;
+        let (_, record) = ImportRecord::of(&self.link, &calls.commands).await?;
         let is_missing = record.incarnation.is_some() && self.extended(&record) != record;
         match is_missing {
             true => Err(Fault::internal(
@@ -111,8 +110,8 @@ impl Copy {
     }
 
     /// Reports it if the copy has passed events of the types that this release adds to `record`.
-    async fn report_gap(&self, scheduler: &Scheduler, record: &ImportRecord) -> Result<(), Fault> {
-        let node = &scheduler.node;
+    async fn report_gap(&self, calls: &Calls, record: &ImportRecord) -> Result<(), Fault> {
+        let node = &calls.node;
         let application = &self.link.application;
         let is_new = |it: &&EventType| record.events.iter().all(|names| !it.has_one_of(names));
         let events: Vec<_> =
@@ -126,7 +125,7 @@ impl Copy {
         let names = events.join("`, `");
         let read =
             Read { events, after, stored: passed.offset, has_erasures: false, ..self.read(record) };
-        let has_gap = match read_page(&self.link, scheduler, read).await {
+        let has_gap = match read_page(&self.link, calls, read).await {
             Ok(page) => match page.effects.first() {
                 Some(first) => first.place.offset <= passed.offset,
                 None => page.upto.offset < passed.offset,
@@ -165,17 +164,13 @@ impl Copy {
         }
     }
 
-    async fn copy_page(
-        &self,
-        scheduler: &Scheduler,
-        ahead: &mut Option<Ahead>,
-    ) -> Result<(), Fault> {
-        let commands = &*scheduler.commands;
-        let node = &scheduler.node;
-        let (recorded_at, record) = ImportRecord::bound(&self.link, scheduler).await?;
+    async fn copy_page(&self, calls: &Calls, ahead: &mut Option<Ahead>) -> Result<(), Fault> {
+        let commands = &*calls.commands;
+        let node = &calls.node;
+        let (recorded_at, record) = ImportRecord::bound(&self.link, calls).await?;
         if self.extended(&record) != record {
             *ahead = None;
-            self.report_gap(scheduler, &record).await?;
+            self.report_gap(calls, &record).await?;
             return self.extended(&record).replace(&self.link, Some(recorded_at), commands).await;
         }
         let cursor = Cursor::read(&*node.journal, &self.cursor).await?;
@@ -188,7 +183,7 @@ impl Copy {
         let after = former.map(|it| it.place).or(cursor.place).or(first);
         let read =
             Read { after, stored: cursor.place.unwrap_or_default().offset, ..self.read(&record) };
-        let page = read_page(&self.link, scheduler, read).await?;
+        let page = read_page(&self.link, calls, read).await?;
         let place = page.upto;
         let now = node.host.now();
         let last = page.effects.last().filter(|it| !it.is_imported());
@@ -207,18 +202,18 @@ impl Copy {
             let writes = Writes { events, ..Writes::default() };
             effects.push(LocalEffect { at, context: Context::default(), writes, cause: None });
         }
-        self.commit(scheduler, (recorded_at, cursor), effects).await.and(rest)
+        self.commit(calls, (recorded_at, cursor), effects).await.and(rest)
     }
 
     /// Commits `effects`, unless the import's record or its cursor has changed. The next page begins at the cursor.
     async fn commit(
         &self,
-        scheduler: &Scheduler,
+        calls: &Calls,
         (recorded_at, cursor): (Offset, Cursor),
         mut effects: Vec<LocalEffect>,
     ) -> Result<(), Fault> {
         let Some(first) = effects.first_mut() else { return Ok(()) };
-        scheduler.commands.admission.throttle.wait_in_background(&scheduler.commands.node).await;
+        calls.commands.admission.throttle.wait_in_background(&calls.commands.node).await;
         first.writes.require(ImportRecord::key(&self.link.application), Some(recorded_at));
         first.writes.conditions.push(cursor.unmoved(&self.cursor));
         let effects = effects.iter_mut().map(|LocalEffect { at, context, writes, cause }| {
@@ -233,6 +228,6 @@ impl Copy {
                 cause: cause.take(),
             }
         });
-        scheduler.commands.committer.commit_chain(effects.collect()).await.map(drop)
+        calls.commands.committer.commit_chain(effects.collect()).await.map(drop)
     }
 }

@@ -6,7 +6,7 @@ use super::copier::Copy;
 use super::cursor::Moved;
 use super::page::{Place, Read};
 use super::reader::read_page;
-use crate::scheduler::Scheduler;
+use crate::calls::Calls;
 
 const PAGE: usize = 1000;
 
@@ -23,11 +23,11 @@ impl Resumption {
     /// copy after the offset `common`.
     pub(crate) async fn find(
         copy: &Copy,
-        scheduler: &Scheduler,
+        calls: &Calls,
         incarnation: u64,
         (common, begins_after): (u64, u64),
     ) -> Result<Self, Fault> {
-        let journal = scheduler.journal();
+        let journal = calls.journal();
         let mut before = Offset(u64::MAX);
         let mut lost = 0;
         let mut has_moved = false;
@@ -41,7 +41,7 @@ impl Resumption {
                 if place.offset > below {
                     continue;
                 }
-                if place.offset <= common && has_place(copy, scheduler, incarnation, place).await? {
+                if place.offset <= common && has_place(copy, calls, incarnation, place).await? {
                     return Ok(Self { lost, event: has_moved.then(|| to(place)) });
                 }
                 (lost, has_moved, below) = (lost + u64::from(is_copy), true, place.offset);
@@ -60,12 +60,12 @@ impl Resumption {
 
 async fn has_place(
     copy: &Copy,
-    scheduler: &Scheduler,
+    calls: &Calls,
     incarnation: u64,
     place: Place,
 ) -> Result<bool, Fault> {
     let read = Read { incarnation, after: Some(place), is_probe: true, ..Read::default() };
-    match read_page(&copy.link, scheduler, read).await {
+    match read_page(&copy.link, calls, read).await {
         Err(fault) if fault.code() == FaultCode::PositionUnknown => Ok(false),
         probed => probed.map(|_| true),
     }

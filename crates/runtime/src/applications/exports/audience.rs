@@ -23,13 +23,13 @@ use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::description;
 use crate::calls::description::{Description, EventDescription};
 use crate::calls::request::CallHeaders;
-use crate::calls::{CallCounts, CallSpan, ImportRecord, check_resumed, decryption, origin};
+use crate::calls::{CallCounts, CallSpan, Calls, ImportRecord, check_resumed, decryption, origin};
 use crate::command::catalog::Handler;
 use crate::command::lineage::Lineage;
 use crate::command::people::person;
 use crate::command::sends::GotEvents;
 use crate::node::NodeInner;
-use crate::scheduler::Scheduler;
+use crate::sagas::SagaRuntime;
 
 const LOG_TARGET: &str = "catga_runtime::node::applications::audience";
 
@@ -62,11 +62,10 @@ impl Audience {
     }
 
     /// False if no answer depends on the journal, as for the replicas of a service without state.
-    pub(super) fn needs_one_journal(&self, scheduler: &Scheduler) -> bool {
-        let is_plain = |name| {
-            scheduler.catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Plain(_)))
-        };
-        scheduler.commands.node.journal.guarantees().survives > Survives::Nothing
+    pub(super) fn needs_one_journal(&self, calls: &Calls) -> bool {
+        let is_plain =
+            |name| calls.catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
+        calls.commands.node.journal.guarantees().survives > Survives::Nothing
             || !self.source.events.0.is_empty()
             || self.messages.values().any(|it| it.is_command && !is_plain(it.message.name))
     }
@@ -81,12 +80,13 @@ impl Audience {
         self.shard.iter().try_for_each(|own| own.check_query(&name, &headers))?;
         let mut headers = self.read_headers(caller, &headers)?;
         node.context.lifecycle.check()?;
-        check_resumed(&node.scheduler).await?;
+        check_resumed(&node.jobs.scheduler).await?;
         let Some(message) = self.messages.get(&*name) else {
             // A long poll must not keep the node running.
-            let scheduler = node.scheduler.clone();
+            let calls = node.jobs.calls.clone();
+            let sagas = node.jobs.sagas.clone();
             drop(node);
-            let reply = self.own_query(&scheduler, caller, &name, body).await?;
+            let reply = self.own_query(&calls, &sagas, caller, &name, body).await?;
             return Ok(CallAnswer::unrecorded(Said::Reply(reply))
                 .into_response(name == description::NAME, None));
         };
@@ -153,28 +153,26 @@ impl Audience {
 
     async fn own_query(
         &self,
-        scheduler: &Scheduler,
+        calls: &Calls,
+        sagas: &SagaRuntime,
         caller: &str,
         name: &str,
         body: Bytes,
     ) -> Result<Bytes, Fault> {
         match name {
             description::NAME => {
-                let description = serde_json::to_vec(&self.describe(scheduler, caller).await?);
+                let description = serde_json::to_vec(&self.describe(calls, caller).await?);
                 Ok(description.expect("a description can be written as JSON").into())
             }
-            saga_search::NAME if self.is_shard(caller) => {
-                saga_search::answer(scheduler, body).await
-            }
-            page::NAME => self.source.answer(scheduler, caller, body).await,
-            event_use::NAME => self.events.answer(scheduler, &body).await,
-            people::NAME if self.is_shard(caller) => people::answer(scheduler, body).await,
+            saga_search::NAME if self.is_shard(caller) => saga_search::answer(sagas, body).await,
+            page::NAME => self.source.answer(&calls.scheduler, caller, body).await,
+            event_use::NAME => self.events.answer(calls, &body).await,
+            people::NAME if self.is_shard(caller) => people::answer(calls, body).await,
             decryption::NAME if self.source.has_people => {
                 let (id, encrypted) = decryption::decode_request(body)?;
                 // An erasure counts from its acknowledgement.
-                scheduler.commands.node.current_journal().await?;
-                let person =
-                    person(&scheduler.commands, &id, &encrypted).await.map_err(for_caller)?;
+                calls.commands.node.current_journal().await?;
+                let person = person(&calls.commands, &id, &encrypted).await.map_err(for_caller)?;
                 let text = person.map(|it| it.decrypt_bytes(&encrypted)).transpose();
                 Ok(decryption::encode_reply(text.map_err(for_caller)?))
             }
@@ -190,9 +188,9 @@ impl Audience {
         }
     }
 
-    async fn describe(&self, scheduler: &Scheduler, caller: &str) -> Result<Description, Fault> {
-        let node = &scheduler.commands.node;
-        let journal = &*scheduler.commands.node.journal;
+    async fn describe(&self, calls: &Calls, caller: &str) -> Result<Description, Fault> {
+        let node = &calls.commands.node;
+        let journal = &*calls.commands.node.journal;
         let events = self.source.events.0.iter().map(|it| EventDescription {
             names: it.names.iter().map(|name| (*name).to_owned()).collect(),
             version: it.version,
@@ -208,7 +206,7 @@ impl Audience {
             forgotten_upto: journal.forgotten_upto().0,
             handed_over: Some(origin::handed_over(journal).await?),
             taken_back: origin::taken_back(journal).await?,
-            parted_from: origin::parted_from(scheduler, caller).await?,
+            parted_from: origin::parted_from(calls, caller).await?,
             shard: self.shard.as_ref().map(|it| it.identity()),
             journal_of_caller: match self.is_shard(caller) {
                 true => ImportRecord::read(journal, caller)
@@ -230,7 +228,7 @@ async fn direct_call(
     if let Some(known) = headers.incarnation {
         origin::check_descends(&*node.context.journal, known).await?;
     }
-    let entry = node.scheduler.catalog.get(message.message.name);
+    let entry = node.jobs.calls.catalog.get(message.message.name);
     let is_external = entry.is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
     if headers.is_repeated && is_external {
         return Ok(CallAnswer::unrecorded(Said::NotRepeated));
@@ -243,7 +241,7 @@ async fn direct_call(
     job.iter().for_each(|job| context.job = job.handle());
     let is_brief = headers.is_brief
         && context.key.is_some()
-        && node.scheduler.catalog.is_saga(message.message.name);
+        && node.jobs.calls.catalog.is_saga(message.message.name);
     let (answer, effects) = match is_brief {
         true => {
             SideEffects::of(Box::pin(message.run_briefly(node, &payload, context, headers))).await

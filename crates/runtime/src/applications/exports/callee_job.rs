@@ -87,7 +87,7 @@ impl<'a> CalleeJob<'a> {
         if !self.is_external && self.is_old()? {
             return self.answer_old().await;
         }
-        let handler = self.node.scheduler.catalog.get(name).ok().map(|it| &it.handler);
+        let handler = self.node.jobs.scheduler.catalog.get(name).ok().map(|it| &it.handler);
         let is_plain = matches!(handler, Some(Handler::Plain(_)));
         let is_durable = matches!(handler, Some(Handler::Durable));
         let key = self.headers.context.key.as_deref().unwrap_or_default();
@@ -109,7 +109,7 @@ impl<'a> CalleeJob<'a> {
         }
         let payload = self.message.payload(&self.node.context, self.headers, body)?;
         if self.headers.saga_key.is_some() {
-            let answer = of_shard::answer(&self.node.scheduler, (name, payload), self.headers);
+            let answer = of_shard::answer(&self.node.jobs.scheduler, (name, payload), self.headers);
             return Box::pin(answer).await;
         }
         if (is_plain || is_durable) && node.supervisor.is_held() {
@@ -397,7 +397,7 @@ impl<'a> CalleeJob<'a> {
     }
 
     fn saga(&self) -> SagaOfJob<'a> {
-        SagaOfJob::new(&self.node.scheduler, self.message.message.name, self.key())
+        SagaOfJob::new(&self.node.jobs.scheduler, self.message.message.name, self.key())
     }
 
     fn key(&self) -> &str {

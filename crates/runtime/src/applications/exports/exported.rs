@@ -57,7 +57,7 @@ impl ExportedMessage {
     /// Passes the cause in `headers` on to the sagas that this message begins.
     pub(super) fn job_of(&self, node: &NodeInner, headers: &CallHeaders) -> Option<CurrentJob> {
         let cause = headers.cause.clone()?;
-        let entry = node.scheduler.catalog.get(self.message.name);
+        let entry = node.jobs.scheduler.catalog.get(self.message.name);
         let cause = match entry.is_ok_and(|it| matches!(it.handler, Handler::Saga(_))) {
             true => cause,
             false => {
@@ -173,7 +173,8 @@ impl ExportedMessage {
         headers: &CallHeaders,
     ) -> CallAnswer {
         // As within one application, a guard leaves the retries to background work, and may postpone it.
-        let handler = || node.scheduler.catalog.get(self.message.name).ok().map(|it| &it.handler);
+        let handler =
+            || node.jobs.scheduler.catalog.get(self.message.name).ok().map(|it| &it.handler);
         let is_attempt = headers.is_background()
             && !matches!(handler(), Some(Handler::Durable | Handler::Saga(_)));
         let site = if is_attempt { CallSite::Attempt } else { CallSite::Other };

@@ -114,16 +114,17 @@ impl ExportServer {
             let (has_tried, is_tried) = oneshot::channel();
             let name = Some(transport.identity());
             let mut own = self.audiences.iter().filter(|it| it.medium == name);
-            let needs_claim = own.any(|it| it.needs_one_journal(&node.scheduler));
+            let needs_claim = own.any(|it| it.needs_one_journal(&node.jobs.calls));
             let claim = needs_claim.then(|| NameClaim::new(&*node.context.journal));
             let medium = Arc::new(Medium { node: Arc::downgrade(node), name, claim });
             served.push(
-                keep_serving(transport.clone(), medium, node.scheduler.clone(), has_tried).boxed(),
+                keep_serving(transport.clone(), medium, node.jobs.scheduler.clone(), has_tried)
+                    .boxed(),
             );
             tried.push(is_tried.map(drop).boxed());
         }
         let stop = Stop(self.clone());
-        let scheduler = node.scheduler.clone();
+        let scheduler = node.jobs.scheduler.clone();
         let task = async move {
             // A restored copy must not take requests from the nodes that are in use.
             let resumed = report_until_resumed(&scheduler).then(|()| join_all(served));
@@ -132,7 +133,7 @@ impl ExportServer {
             drop(stop);
         };
         let task = host.spawn("exports", Box::pin(task));
-        if check_resumed(&node.scheduler).await.is_ok() {
+        if check_resumed(&node.jobs.scheduler).await.is_ok() {
             let _ = timeout(&**host, START_WAIT, join_all(tried)).await;
         }
         task
@@ -246,6 +247,7 @@ impl Medium {
         })?;
         // Neither a long poll nor the caller of a saga, which the next node can serve.
         let is_saga = node
+            .jobs
             .scheduler
             .catalog
             .get(&request.name)

@@ -17,13 +17,12 @@ use catga_journal::failpoints::Failpoint;
 use crate::applications::shards::passed_call;
 use crate::base::metrics::HandlerMetrics;
 use crate::calls::answer::{CallAnswer, Said};
-use crate::calls::{ImportRecord, Link, Repeat, request, saga_polls};
+use crate::calls::{Calls, ImportRecord, Link, Repeat, request, saga_polls};
 use crate::command::admission::call_context::report_empty_key;
 use crate::command::admission::key_retention_ms;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload};
 use crate::command::sends::{CauseOfJob, CurrentJob, RemoteCause};
-use crate::scheduler::Scheduler;
 
 /// How long a delivery, a send or a step waits after it has found the callee down.
 const POSTPONEMENT: Duration = Duration::from_secs(5);
@@ -37,7 +36,7 @@ pub(crate) struct ImportDispatch<E> {
 
 /// The part of the dispatch that knows no types.
 pub(crate) struct Callee {
-    pub(crate) scheduler: Arc<Scheduler>,
+    pub(crate) calls: Arc<Calls>,
     pub(crate) link: Arc<Link>,
 }
 
@@ -61,7 +60,7 @@ impl<M: Request, E: Layer> Dispatch<M> for ImportDispatch<E> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let node = &*self.callee.scheduler.commands.node;
+            let node = &*self.callee.calls.commands.node;
             let observed =
                 self.metrics.as_ref().map(|it| (it, ObservedCall::begin(it, node, &mut envelope)));
             let (context, level) = envelope
@@ -130,8 +129,8 @@ impl Callee {
     ) -> BoxFuture<'a, StepResult> {
         // Boxed, so that it is compiled once in this crate and not in each program.
         Box::pin(async move {
-            let Self { scheduler, link } = self;
-            let node = &self.scheduler.commands.node;
+            let Self { calls, link } = self;
+            let node = &self.calls.commands.node;
             if report.is_some() && CallSite::current() == CallSite::Transaction {
                 return StepResult::Fault(in_transaction(message.0, &link.application));
             }
@@ -141,14 +140,13 @@ impl Callee {
             }
             let repeat = match report {
                 Some(report) => {
-                    let id =
-                        context.message_id.unwrap_or_else(|| scheduler.commands.ids.unrecorded());
+                    let id = context.message_id.unwrap_or_else(|| calls.commands.ids.unrecorded());
                     // With it, a later query on any node of this application sees the command.
                     let report = report.insert(Report::new(id));
                     (report.position, report.visible) =
                         (Some(node.position(node.journal.applied().get())), true);
                     let recorded =
-                        scheduler.commands.admission.answer_before_move(message, hashes, context);
+                        calls.commands.admission.answer_before_move(message, hashes, context);
                     if let Some(result) =
                         recorded.await.unwrap_or_else(|fault| Some(StepResult::Fault(fault)))
                     {
@@ -229,8 +227,8 @@ impl Callee {
         mut request: CallRequest,
         within: Duration,
     ) -> Result<CallAnswer, Fault> {
-        let commands = &self.scheduler.commands;
-        let node = &self.scheduler.commands.node;
+        let commands = &self.calls.commands;
+        let node = &self.calls.commands.node;
         let mut cause = job.cause(&*node.journal, &request.name, commands.ids.unrecorded()).await?;
         if !cause.add(&request.name) {
             cause.begin_again(None);
@@ -248,19 +246,19 @@ impl Callee {
 
     /// Sends a command only to the journal that this one knows, or to a restored one.
     async fn send(&self, mut request: CallRequest, repeat: Repeat, within: Duration) -> CallAnswer {
-        let Self { scheduler, link } = self;
-        let host = &self.scheduler.commands.node.host;
+        let Self { calls, link } = self;
+        let host = &self.calls.commands.node.host;
         let began = host.now();
         if repeat == Repeat::Command {
-            match ImportRecord::known_incarnation(link, scheduler, within).await {
+            match ImportRecord::known_incarnation(link, calls, within).await {
                 Ok(Some(it)) => request.headers.set(header::INCARNATION, format_args!("{it:x}")),
                 Ok(None) => {}
                 Err(fault) => return fault.into(),
             }
             let left = within.saturating_sub(host.now() - began);
-            return saga_polls::call((scheduler, link), request, left).await;
+            return saga_polls::call((calls, link), request, left).await;
         }
-        link.call(scheduler, request, repeat, within).await
+        link.call(calls, request, repeat, within).await
     }
 }
 

@@ -11,11 +11,10 @@ use crate::applications::module_move::{check_named_sends, hand_over};
 use crate::applications::shards::people::shard_of;
 use crate::base::context::NodeContext;
 use crate::base::late::Late;
-use crate::calls::{ImportRecord, Repeat, decryption, origin, request};
+use crate::calls::{Calls, ImportRecord, Repeat, decryption, origin, request};
 use crate::command::commit::Writes;
 use crate::node::NodeInner;
 use crate::sagas::{LostStep, lost_steps};
-use crate::scheduler::Scheduler;
 use crate::scheduler::conflicts::Conflicts;
 use crate::{BackupError, Backups, FindingCode, HandedOver, Node};
 
@@ -56,16 +55,16 @@ impl ImportHandle {
         if node.applications.shard.as_ref().is_some_and(|it| it.shards.name() == self.application) {
             return Node(node).people().decrypt(data).await;
         }
-        if let Some(shards) = node.inventory.shards.get(&self.application) {
+        if let Some(shards) = node.program.inventory.shards.get(&self.application) {
             source.application.clone_from(shard_of(data.encrypted(), shards)?);
         }
-        let (import, scheduler) = source.find()?;
-        check_erasable(&import, &scheduler.commands.node);
+        let (import, calls) = source.find()?;
+        check_erasable(&import, &calls.commands.node);
         let body = decryption::encode_request(data.stored_person(), data.encrypted());
         let request = request::new((decryption::NAME, 1), body, &NO_CONTEXT);
         let link = &import.link;
-        let within = scheduler.commands.node.limits.deadline;
-        let reply = link.reply(&scheduler, request, Repeat::Query, within).await?;
+        let within = calls.commands.node.limits.deadline;
+        let reply = link.reply(&calls, request, Repeat::Query, within).await?;
         let text = decryption::decode_reply(reply).map_err(|why| link.unreadable(&why))?;
         // The error of the decoder may quote the text.
         let decode = |text: bytes::Bytes| {
@@ -79,8 +78,8 @@ impl ImportHandle {
     /// # Errors
     /// When the application does not answer.
     pub async fn lost(&self) -> Result<Lost, Fault> {
-        let (import, scheduler) = self.find()?;
-        Ok(Comparison::of(&import, &scheduler).await?.lost)
+        let (import, calls) = self.find()?;
+        Ok(Comparison::of(&import, &calls).await?.lost)
     }
 
     /// Lets sends, steps and the copy go on with the journal that the application has now. It repairs nothing, and
@@ -91,9 +90,9 @@ impl ImportHandle {
     /// # Errors
     /// When the application does not answer.
     pub async fn resume(&self) -> Result<Lost, Fault> {
-        let (import, scheduler) = self.find()?;
-        origin::abandon_handled(&scheduler, &import.link).await?;
-        let lost = resume(&import, &scheduler).await?;
+        let (import, calls) = self.find()?;
+        origin::abandon_handled(&calls, &import.link).await?;
+        let lost = resume(&import, &calls).await?;
         import.link.changed.notify_one();
         Ok(lost)
     }
@@ -112,12 +111,12 @@ impl ImportHandle {
         into: impl Into<Backups>,
         send_prefixes: &[&str],
     ) -> Result<HandedOver, BackupError> {
-        let (import, scheduler) = self.find()?;
+        let (import, calls) = self.find()?;
         let node = self.node.get()?;
         if node.data_dir.get().is_none() {
             return Err(BackupError::NoDisk);
         }
-        Box::pin(hand_over((&scheduler, &import.link), (&node.backups, into.into()), send_prefixes))
+        Box::pin(hand_over((&calls, &import.link), (&node.backups, into.into()), send_prefixes))
             .await
     }
 
@@ -129,12 +128,12 @@ impl ImportHandle {
         prefixes: &'a [&'a str],
     ) -> BoxFuture<'a, Result<(), BackupError>> {
         Box::pin(async move {
-            let (import, scheduler) = self.find()?;
-            check_named_sends(&scheduler, &import.link, prefixes).await
+            let (import, calls) = self.find()?;
+            check_named_sends(&calls, &import.link, prefixes).await
         })
     }
 
-    fn find(&self) -> Result<(Arc<CheckedImport>, Arc<Scheduler>), Fault> {
+    fn find(&self) -> Result<(Arc<CheckedImport>, Arc<Calls>), Fault> {
         let node = self.node.get()?;
         let imports = &node.applications.imports;
         let Some(import) = imports.iter().find(|it| it.link.application == self.application) else {
@@ -145,7 +144,7 @@ impl ImportHandle {
             );
             return Err(Fault::new(FaultCode::NotFound, message).of_call());
         };
-        Ok((import.clone(), node.scheduler.clone()))
+        Ok((import.clone(), node.jobs.calls.clone()))
     }
 }
 
@@ -177,15 +176,12 @@ struct Comparison {
 }
 
 impl Comparison {
-    fn of<'a>(
-        import: &'a CheckedImport,
-        scheduler: &'a Scheduler,
-    ) -> BoxFuture<'a, Result<Self, Fault>> {
+    fn of<'a>(import: &'a CheckedImport, calls: &'a Calls) -> BoxFuture<'a, Result<Self, Fault>> {
         Box::pin(async move {
             let link = &import.link;
-            let journal = scheduler.commands.node.current_journal().await?;
-            let (offset, mut record) = ImportRecord::bound(link, scheduler).await?;
-            let description = link.describe(scheduler).await?;
+            let journal = calls.commands.node.current_journal().await?;
+            let (offset, mut record) = ImportRecord::bound(link, calls).await?;
+            let description = link.describe(calls).await?;
             let incarnation = description.position.incarnation;
             let former = record.incarnation.replace(incarnation).filter(|it| *it != incarnation);
             let mut lost = Lost::default();
@@ -198,7 +194,7 @@ impl Comparison {
             if let Some(copy) = &import.copy {
                 let resumption = Resumption::find(
                     copy,
-                    scheduler,
+                    calls,
                     incarnation,
                     (common.unwrap_or(u64::MAX), record.begins_after),
                 )
@@ -211,11 +207,11 @@ impl Comparison {
     }
 }
 
-pub(super) async fn resume(import: &CheckedImport, scheduler: &Scheduler) -> Result<Lost, Fault> {
+pub(super) async fn resume(import: &CheckedImport, calls: &Calls) -> Result<Lost, Fault> {
     let mut conflicts = Conflicts::default();
     let lost = loop {
-        let Comparison { lost, writes } = Comparison::of(import, scheduler).await?;
-        if !conflicts.must_repeat(scheduler.commands.request_writes(writes).await)? {
+        let Comparison { lost, writes } = Comparison::of(import, calls).await?;
+        if !conflicts.must_repeat(calls.commands.request_writes(writes).await)? {
             break lost;
         }
     };

@@ -14,8 +14,7 @@ use crate::applications::module_move::finish_answered;
 use crate::applications::shards::identity::check_not_lost;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
-use crate::calls::ImportRecord;
-use crate::scheduler::Scheduler;
+use crate::calls::{Calls, ImportRecord};
 use crate::{Finding, FindingCode};
 
 /// The longest time between two comparisons, and the same while they have findings.
@@ -26,8 +25,8 @@ const INTERVAL_WITH_FINDINGS: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Runs until the node drains.
-pub(crate) async fn run(import: Arc<CheckedImport>, scheduler: Arc<Scheduler>) {
-    let node = &scheduler.commands.node;
+pub(crate) async fn run(import: Arc<CheckedImport>, calls: Arc<Calls>) {
+    let node = &calls.commands.node;
     let link = &import.link;
     let name = format!("import of {}", link.application);
     let work = node.supervisor.work(WorkKind::Task, &name);
@@ -35,7 +34,7 @@ pub(crate) async fn run(import: Arc<CheckedImport>, scheduler: Arc<Scheduler>) {
     let rounds = async {
         let mut awaits_first_answer = false;
         loop {
-            let wait = match compare(&import, &events, &scheduler, &mut awaits_first_answer).await {
+            let wait = match compare(&import, &events, &calls, &mut awaits_first_answer).await {
                 Ok(findings) => {
                     work.advanced();
                     let wait = if findings.is_empty() { INTERVAL } else { INTERVAL_WITH_FINDINGS };
@@ -48,29 +47,29 @@ pub(crate) async fn run(import: Arc<CheckedImport>, scheduler: Arc<Scheduler>) {
             let _ = timeout(&*node.host, wait, link.changed.notified()).await;
         }
     };
-    unless(scheduler.draining(), rounds).await;
+    unless(calls.scheduler.draining(), rounds).await;
 }
 
 async fn compare(
     import: &CheckedImport,
     events: &EventWatch,
-    scheduler: &Scheduler,
+    calls: &Calls,
     awaits_first_answer: &mut bool,
 ) -> Result<Vec<Finding>, Fault> {
-    let node = &scheduler.commands.node;
+    let node = &calls.commands.node;
     let link = &import.link;
     let application = &link.application;
     let finding =
         |code: FindingCode, message: String| code.finding(message).with("application", application);
     *awaits_first_answer |= ImportRecord::has_never_answered(&*node.journal, application).await?;
-    let (_, record) = ImportRecord::bound(link, scheduler).await?;
+    let (_, record) = ImportRecord::bound(link, calls).await?;
     if *awaits_first_answer && record.hand_over.as_ref().is_some_and(|it| it.backup == Some(0)) {
-        Box::pin(finish_answered(scheduler, link)).await?;
+        Box::pin(finish_answered(calls, link)).await?;
     }
     *awaits_first_answer = false;
-    let description = link.describe(scheduler).await?;
+    let description = link.describe(calls).await?;
     if let Some(shard) = &link.shard {
-        let checked = check_not_lost(scheduler, &description).await;
+        let checked = check_not_lost(calls, &description).await;
         shard.objects.store(checked.is_err(), Ordering::Relaxed);
         checked?;
     }
@@ -88,7 +87,7 @@ async fn compare(
     );
     if record.incarnation == Some(description.position.incarnation) {
         if let Some(hand_over) = &record.hand_over {
-            findings.extend(events.compare(scheduler, link, hand_over).await?);
+            findings.extend(events.compare(calls, link, hand_over).await?);
         }
         return Ok(findings);
     }
@@ -99,7 +98,7 @@ async fn compare(
         );
         findings.push(finding(FindingCode::ImportRestored, message));
     } else {
-        resume(import, scheduler).await?;
+        resume(import, calls).await?;
         let message = format!(
             "`{application}` has its journal in memory and has started again, so it has lost what it had answered"
         );

@@ -10,9 +10,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use crate::base::race::yield_now;
-use crate::calls::{HandOverRecord, Link, Repeat, request};
+use crate::calls::{Calls, HandOverRecord, Link, Repeat, request};
 use crate::command::lineage::Lineage;
-use crate::scheduler::Scheduler;
 use crate::{Finding, FindingCode};
 
 /// The name of the query whose reply is an [`EventUse`].
@@ -39,30 +38,30 @@ pub(crate) struct EventWatch {
 
 impl EventWatch {
     /// The reply of the new application. The `body` is the incarnation of the journal that it has left.
-    pub(crate) async fn answer(&self, scheduler: &Scheduler, body: &[u8]) -> Result<Bytes, Fault> {
-        let restores = Lineage::read(scheduler.journal()).await?.restores();
+    pub(crate) async fn answer(&self, calls: &Calls, body: &[u8]) -> Result<Bytes, Fault> {
+        let restores = Lineage::read(calls.journal()).await?.restores();
         let backup = restores.iter().find(|it| body == it.incarnation.to_be_bytes());
         let backup = backup.ok_or_else(|| Fault::invalid("no backup of that journal is here"))?;
-        let own = self.look(scheduler, backup.offset).await?;
+        let own = self.look(calls, backup.offset).await?;
         Ok(serde_json::to_vec(&own).expect("names can be written as JSON").into())
     }
 
     /// The findings of the former monolith about both sides.
     pub(crate) async fn compare(
         &self,
-        scheduler: &Scheduler,
+        calls: &Calls,
         link: &Link,
         hand_over: &HandOverRecord,
     ) -> Result<Vec<Finding>, Fault> {
         let body = Bytes::copy_from_slice(&hand_over.incarnation.to_be_bytes());
         let request = request::new((NAME, 1), body, &NO_CONTEXT);
-        let within = scheduler.node.limits.deadline;
-        let other: EventUse = match link.reply(scheduler, request, Repeat::Query, within).await {
+        let within = calls.node.limits.deadline;
+        let other: EventUse = match link.reply(calls, request, Repeat::Query, within).await {
             // It runs an earlier build.
             Err(fault) if fault.code() == FaultCode::NoHandler => return Ok(Vec::new()),
             reply => serde_json::from_slice(&reply?).map_err(|error| link.unreadable(&error))?,
         };
-        let own = self.look(scheduler, Offset(hand_over.marked_at)).await?;
+        let own = self.look(calls, Offset(hand_over.marked_at)).await?;
         let this = "this application";
         let that = &*format!("`{}`", link.application);
         let missed = (own.missed(&other).map(|event| (event, this, that)))
@@ -78,8 +77,8 @@ impl EventWatch {
         Ok(missed.map(finding).collect())
     }
 
-    async fn look(&self, scheduler: &Scheduler, moved_at: Offset) -> Result<EventUse, Fault> {
-        let journal = scheduler.journal();
+    async fn look(&self, calls: &Calls, moved_at: Offset) -> Result<EventUse, Fault> {
+        let journal = calls.journal();
         let (upto, recorded) = &mut *self.recorded.lock().await;
         let end = journal.applied().get();
         *upto = moved_at.max(*upto).max(Offset(end.0.saturating_sub(WINDOW)));
@@ -93,7 +92,7 @@ impl EventWatch {
             *upto = page.upto;
             yield_now().await;
         }
-        let read = scheduler.links.uncopied_events(&scheduler.commands);
+        let read = calls.links.uncopied_events(&calls.commands);
         let read: VecSet<_> = read.into_iter().map(str::to_owned).collect();
         Ok(EventUse { read: read.to_vec(), recorded: recorded.to_vec() })
     }

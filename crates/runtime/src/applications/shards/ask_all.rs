@@ -33,7 +33,7 @@ impl ImportHandle {
         let node = self.node.get()?;
         let name = &self.application;
         let has_query = |_: &_| node.applications.sharded.contains(&(M::NAME, name.clone()));
-        let Some(applications) = node.inventory.shards.get(name).filter(has_query) else {
+        let Some(applications) = node.program.inventory.shards.get(name).filter(has_query) else {
             let message = format!("this node does not import `{}` from shards `{name}`", M::NAME);
             return Err(Fault::new(FaultCode::NotFound, message).of_call());
         };

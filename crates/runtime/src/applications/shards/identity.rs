@@ -9,12 +9,12 @@ use futures_util::future::join_all;
 
 use super::OwnShard;
 use crate::base::placement::ShardIdentity;
+use crate::calls::Calls;
 use crate::calls::description::Description;
 use crate::calls::origin;
 use crate::command::commit::Writes;
 use crate::command::handled;
 use crate::command::stored::{encode, read};
-use crate::scheduler::Scheduler;
 use crate::scheduler::conflicts::Conflicts;
 
 const LOG_TARGET: &str = "catga_runtime::node::shards::identity";
@@ -39,7 +39,7 @@ pub(crate) trait ShardStart: Send + Sync {
     fn check<'a>(&'a self, journal: &'a dyn Journal) -> BoxFuture<'a, Result<(), Fault>>;
 
     /// Records which shard the journal is. It precedes all calls.
-    fn record<'a>(&'a self, scheduler: &'a Scheduler) -> BoxFuture<'a, Result<(), Fault>>;
+    fn record<'a>(&'a self, calls: &'a Calls) -> BoxFuture<'a, Result<(), Fault>>;
 }
 
 fn key() -> StreamName {
@@ -81,25 +81,25 @@ impl ShardStart for OwnShard {
         })
     }
 
-    fn record<'a>(&'a self, scheduler: &'a Scheduler) -> BoxFuture<'a, Result<(), Fault>> {
+    fn record<'a>(&'a self, calls: &'a Calls) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
             let own = self.identity();
             let mut conflicts = Conflicts::default();
             loop {
-                let former = recorded(self, scheduler.journal()).await?;
+                let former = recorded(self, calls.journal()).await?;
                 match &former {
                     Some((_, former)) if *former == own => return Ok(()),
-                    None if self.number > 0 => ask_first_shard(self, scheduler).await?,
-                    None => ask_next_shards(self, scheduler).await?,
+                    None if self.number > 0 => ask_first_shard(self, calls).await?,
+                    None => ask_next_shards(self, calls).await?,
                     Some(_) => {}
                 }
                 let mut writes = Writes::default();
                 writes.require(key(), former.map(|(offset, _)| offset));
                 writes.put(key(), encode(&own));
-                if !conflicts.must_repeat(scheduler.commands.request_writes(writes).await)? {
+                if !conflicts.must_repeat(calls.commands.request_writes(writes).await)? {
                     return Ok(());
                 }
-                scheduler.node.current_journal().await?;
+                calls.node.current_journal().await?;
             }
         })
     }
@@ -138,16 +138,16 @@ async fn check_unused(shard: &OwnShard, journal: &dyn Journal) -> Result<(), Fau
 }
 
 /// An empty journal cannot know that the list was shorter before, and would take keys that other journals have.
-async fn ask_first_shard(shard: &OwnShard, scheduler: &Scheduler) -> Result<(), Fault> {
-    let host = &scheduler.node.host;
+async fn ask_first_shard(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
+    let host = &calls.node.host;
     let first = &shard.shards.applications()[0];
-    let link = scheduler.links.get(first).map_err(Fault::internal)?;
+    let link = calls.links.get(first).map_err(Fault::internal)?;
     let until = host.now() + FIRST_WAIT;
     tracing::info!(target: LOG_TARGET, "a new shard waits until `{first}` has confirmed the list of shards");
     let why = loop {
-        match link.describe(scheduler).await {
+        match link.describe(calls).await {
             Ok(first) => match first.shard_mismatch(link) {
-                None => return check_not_lost(scheduler, &first).await,
+                None => return check_not_lost(calls, &first).await,
                 Some(why) => break why,
             },
             Err(fault) if host.now() >= until || fault.is_permanent() => break fault.to_string(),
@@ -160,31 +160,27 @@ async fn ask_first_shard(shard: &OwnShard, scheduler: &Scheduler) -> Result<(), 
 }
 
 /// Shard 0 starts first, so it goes on without an answer.
-async fn ask_next_shards(shard: &OwnShard, scheduler: &Scheduler) -> Result<(), Fault> {
-    if scheduler.journal().guarantees().survives == Survives::Nothing {
+async fn ask_next_shards(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
+    if calls.journal().guarantees().survives == Survives::Nothing {
         return Ok(());
     }
-    let links = shard.others().take(NEXT_ASKED).filter_map(|it| scheduler.links.get(it).ok());
-    let asked =
-        links.map(|link| timeout(&*scheduler.node.host, NEXT_WAIT, link.describe(scheduler)));
+    let links = shard.others().take(NEXT_ASKED).filter_map(|it| calls.links.get(it).ok());
+    let asked = links.map(|link| timeout(&*calls.node.host, NEXT_WAIT, link.describe(calls)));
     for answer in join_all(asked.collect::<Vec<_>>()).await {
         if let Ok(Ok(other)) = answer {
-            check_not_lost(scheduler, &other).await?;
+            check_not_lost(calls, &other).await?;
         }
     }
     Ok(())
 }
 
 /// Fails if the `other` shard knows another journal of this one, whose keys would begin again.
-pub(crate) async fn check_not_lost(
-    scheduler: &Scheduler,
-    other: &Description,
-) -> Result<(), Fault> {
+pub(crate) async fn check_not_lost(calls: &Calls, other: &Description) -> Result<(), Fault> {
     let Some((own, known)) = &other.journal_of_caller else { return Ok(()) };
     if Environment::of_process().text(EMPTY_SHARD).is_ok_and(|it| it.as_ref() == Some(own)) {
         return Ok(());
     }
-    origin::check_descends(scheduler.journal(), *known).await.map_err(|_| {
+    origin::check_descends(calls.journal(), *known).await.map_err(|_| {
         refused(&format!(
             "`{own}` has had another journal; give it that one, or restore its backup; only if its data is lost for \
              good, start it with {EMPTY_SHARD}={own}, and run `imports resume {own}` on the other shards"

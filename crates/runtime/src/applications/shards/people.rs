@@ -11,10 +11,9 @@ use prost::Message;
 
 use super::OwnShard;
 use crate::base::late::Late;
-use crate::calls::{Repeat, decryption, request};
+use crate::calls::{Calls, Repeat, decryption, request};
 use crate::command::people::keys::RecordedPerson;
 use crate::command::people::{AllShards, Asked, erase_here};
-use crate::scheduler::Scheduler;
 
 /// Only shards may ask it. The reply is a [`decryption`] with the key: empty if erased, and none if unknown.
 pub(crate) const NAME: &str = "catga.people";
@@ -29,7 +28,7 @@ struct Wanted {
     erasure: Option<String>,
 }
 
-pub(crate) struct ShardPeople(pub(crate) Arc<OwnShard>, pub(crate) Late<Scheduler>);
+pub(crate) struct ShardPeople(pub(crate) Arc<OwnShard>, pub(crate) Late<Calls>);
 
 catga_core::format_by!(Debug for ShardPeople, |_, f| f.write_str("ShardPeople"));
 
@@ -65,15 +64,15 @@ impl ShardPeople {
         erase: Option<&str>,
     ) -> Result<Option<Bytes>, Fault> {
         let wanted = Wanted { id: id.to_owned(), erasure: erase.map(str::to_owned) };
-        let scheduler = self.1.get()?;
+        let calls = self.1.get()?;
         let body = Bytes::from(wanted.encode_to_vec());
         let reply = if shard == self.0.shards.applications()[self.0.number] {
-            answer(&scheduler, body).await
+            answer(&calls, body).await
         } else {
-            let link = scheduler.links.get(shard).map_err(Fault::internal)?;
-            let within = link.patience(scheduler.node.limits.deadline);
+            let link = calls.links.get(shard).map_err(Fault::internal)?;
+            let within = link.patience(calls.node.limits.deadline);
             let request = request::new((NAME, 1), body, &NO_CONTEXT);
-            link.reply(&scheduler, request, Repeat::Query, within).await
+            link.reply(&calls, request, Repeat::Query, within).await
         };
         let reply = reply.map_err(|fault| {
             let why = format!("cannot reach the people of `{shard}`: {}", fault.message());
@@ -83,20 +82,18 @@ impl ShardPeople {
     }
 }
 
-pub(crate) async fn answer(scheduler: &Scheduler, body: Bytes) -> Result<Bytes, Fault> {
+pub(crate) async fn answer(calls: &Calls, body: Bytes) -> Result<Bytes, Fault> {
     let wanted = Wanted::decode(body).map_err(|why| Fault::invalid(why.to_string()))?;
     // A key and an erasure count from their acknowledgement.
-    scheduler.node.confirmed_head(scheduler.node.limits.deadline).await?;
+    calls.node.confirmed_head(calls.node.limits.deadline).await?;
     if let Some(reason) = &wanted.erasure {
-        Box::pin(erase_here(&scheduler.commands, &wanted.id, reason)).await?;
+        Box::pin(erase_here(&calls.commands, &wanted.id, reason)).await?;
     }
-    Ok(decryption::encode_reply(
-        match scheduler.commands.people.recorded_person(&wanted.id).await? {
-            RecordedPerson::Known { key, .. } => Some(key.into()),
-            RecordedPerson::Erased => Some(Vec::new()),
-            RecordedPerson::Unknown => None,
-        },
-    ))
+    Ok(decryption::encode_reply(match calls.commands.people.recorded_person(&wanted.id).await? {
+        RecordedPerson::Known { key, .. } => Some(key.into()),
+        RecordedPerson::Erased => Some(Vec::new()),
+        RecordedPerson::Unknown => None,
+    }))
 }
 
 /// The one of `shards` that has encrypted `value`.

@@ -7,19 +7,16 @@ use futures_util::future::select_all;
 use prost::Message;
 
 use super::OwnShard;
-use crate::calls::{Repeat, request};
-use crate::scheduler::Scheduler;
+use crate::calls::{Calls, Repeat, request};
+use crate::sagas::SagaRuntime;
 use crate::{Node, RecordedCall, Sagas};
 
 /// The query, which only shards may ask.
 pub(crate) const NAME: &str = "catga.saga";
 
 /// [`search`]. Only a shard has such a pointer, and so that code.
-pub(crate) type Search = for<'a> fn(
-    &'a OwnShard,
-    &'a Scheduler,
-    WantedSaga,
-) -> BoxFuture<'a, Result<RecordedCall, Fault>>;
+pub(crate) type Search =
+    for<'a> fn(&'a OwnShard, &'a Calls, WantedSaga) -> BoxFuture<'a, Result<RecordedCall, Fault>>;
 
 /// It is a format: shards of different releases exchange it.
 #[derive(Clone, PartialEq, Message)]
@@ -49,12 +46,12 @@ impl Node {
     ) -> Result<RecordedCall, Fault> {
         let wanted =
             WantedSaga { command: command.into(), key: key.into(), owner: owner.map(Into::into) };
-        let scheduler = &self.0.scheduler;
-        match (find_here(scheduler, &wanted).await, &self.0.applications.shard) {
+        let calls = &self.0.jobs.calls;
+        match (find_here(&self.0.jobs.sagas, &wanted).await, &self.0.applications.shard) {
             (Err(fault), Some(shard))
-                if fault.code() == FaultCode::NotFound && scheduler.catalog.is_sharded(command) =>
+                if fault.code() == FaultCode::NotFound && calls.catalog.is_sharded(command) =>
             {
-                (shard.search)(shard, scheduler, wanted).await
+                (shard.search)(shard, calls, wanted).await
             }
             (found, _) => found,
         }
@@ -63,15 +60,14 @@ impl Node {
 
 pub(crate) fn search<'a>(
     shard: &'a OwnShard,
-    scheduler: &'a Scheduler,
+    calls: &'a Calls,
     wanted: WantedSaga,
 ) -> BoxFuture<'a, Result<RecordedCall, Fault>> {
     let ask = |application: &'a String| {
         let request = request::new((NAME, 1), wanted.encode_to_vec().into(), &NO_CONTEXT);
         Box::pin(async move {
-            let link = scheduler.links.get(application).map_err(Fault::internal)?;
-            let reply =
-                link.reply(scheduler, request, Repeat::Query, scheduler.node.limits.deadline);
+            let link = calls.links.get(application).map_err(Fault::internal)?;
+            let reply = link.reply(calls, request, Repeat::Query, calls.node.limits.deadline);
             RecordedCall::decode(reply.await?).map_err(|why| link.unreadable(&why))
         })
     };
@@ -92,16 +88,16 @@ pub(crate) fn search<'a>(
     })
 }
 
-pub(crate) async fn answer(scheduler: &Scheduler, body: Bytes) -> Result<Bytes, Fault> {
+pub(crate) async fn answer(sagas: &SagaRuntime, body: Bytes) -> Result<Bytes, Fault> {
     let wanted = WantedSaga::decode(body).map_err(|why| Fault::invalid(why.to_string()))?;
-    Ok(find_here(scheduler, &wanted).await?.encode_to_vec().into())
+    Ok(find_here(sagas, &wanted).await?.encode_to_vec().into())
 }
 
-async fn find_here(scheduler: &Scheduler, wanted: &WantedSaga) -> Result<RecordedCall, Fault> {
-    let saga = Sagas(scheduler).get(&wanted.command, &wanted.key, wanted.owner.as_deref());
+async fn find_here(sagas: &SagaRuntime, wanted: &WantedSaga) -> Result<RecordedCall, Fault> {
+    let saga = Sagas(sagas).get(&wanted.command, &wanted.key, wanted.owner.as_deref());
     let call = saga.status().await?.call;
     // The route sends the input again, which would begin a second saga there.
-    if call.input.as_ref().is_some_and(|input| scheduler.catalog.callee_of(input).is_some()) {
+    if call.input.as_ref().is_some_and(|input| sagas.scheduler.catalog.callee_of(input).is_some()) {
         let why = "the input of this saga is unreadable, or has the key of another shard";
         return Err(Fault::new(FaultCode::WrongShard, why));
     }

@@ -1,4 +1,7 @@
-//! What the table declares about each finding.
+//! The macro that turns the [table of findings](super::table) into Rust items, and the methods of [`FindingCode`].
+//!
+//! For each row of the table, `findings!` generates a variant of `FindingCode` and a [`Declaration`]. The methods look
+//! up the declaration, for example to create a finding of the right class.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -8,22 +11,30 @@ use catga_core::Timestamp;
 use super::table::DECLARATIONS;
 use crate::{Finding, FindingClass, FindingCode};
 
-/// One row of the table. Only the generators read its texts, so programs do not contain them.
+/// One row of the table.
 pub(super) struct Declaration {
     pub(super) code: &'static str,
     pub(super) class: FindingClass,
     pub(super) lifetime: Lifetime,
+    /// True if the severity is `info`.
     pub(super) is_notice: bool,
-    /// The visibility and the name of each.
-    pub(super) parameters: &'static [(&'static str, &'static str)],
+    pub(super) parameters: &'static [Parameter],
+    /// Only the tests that generate files read the texts, so they are not compiled into programs.
     #[cfg(test)]
     pub(super) texts: super::generated::Texts,
+}
+
+/// A parameter of a finding, as the table declares it.
+pub(super) struct Parameter {
+    /// The text `pub` if a viewer may see the parameter, and otherwise empty.
+    pub(super) visibility: &'static str,
+    pub(super) name: &'static str,
 }
 
 /// How long a finding lasts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lifetime {
-    /// As long as its cause: a check reports it, or the code that has raised it clears it.
+    /// As long as its cause exists. Either a check stops reporting the finding, or the code that raised it clears it.
     Cause,
     /// For a day after it was last raised.
     Day,
@@ -31,6 +42,7 @@ pub(super) enum Lifetime {
     Process,
 }
 
+/// Generates the enum `FindingCode` and the list `DECLARATIONS`. The header of `table.rs` explains the syntax.
 macro_rules! findings {
     ($($class:ident, $severity:literal {$(
         $(#[doc = $meaning:literal])+
@@ -43,57 +55,73 @@ macro_rules! findings {
             $($(#[doc = $title] $name,)+)+
         }
 
-        /// In the order of the variants.
+        /// The rows, in the order of the variants, so that a `FindingCode` is the index of its row.
         pub(super) static DECLARATIONS: &[Declaration] = &[$($(Declaration {
             code: $code,
             class: FindingClass::$class,
             lifetime: Lifetime::$lifetime,
             is_notice: matches!($severity.as_bytes(), b"info"),
-            parameters: &[$((stringify!($visibility), stringify!($parameter))),*],
+            parameters: &[$($crate::base::findings::code::Parameter {
+                visibility: stringify!($visibility),
+                name: stringify!($parameter),
+            }),*],
             #[cfg(test)]
-            texts: ($severity, $title, concat!($($meaning),+)),
+            texts: $crate::base::findings::generated::Texts {
+                severity: $severity,
+                title: $title,
+                meaning: concat!($($meaning),+),
+            },
         },)+)+];
     };
 }
 pub(super) use findings;
 
 impl Declaration {
-    /// None for a code of the program, or of a newer build.
+    /// The row for `code`. None if the program has defined the code, or only a newer build of Catga knows it.
     pub(super) fn of(code: &str) -> Option<&'static Self> {
-        DECLARATIONS.iter().find(|it| it.code == code)
+        DECLARATIONS.iter().find(|row| row.code == code)
     }
 }
 
 impl FindingCode {
-    /// The code as a [`Finding`] has it.
+    /// The text of this code, as in [`Finding::code`], such as `work-stalled`.
     pub fn as_str(self) -> &'static str {
         DECLARATIONS[self as usize].code
     }
 
-    /// A finding with this code and its class.
+    /// Creates a finding with this code, and with the class that is declared for the code.
     #[inline(never)]
     pub fn finding(self, message: impl Into<String>) -> Finding {
         let Declaration { code, class, .. } = DECLARATIONS[self as usize];
-        let parameters = BTreeMap::new();
-        let since = Timestamp::from_millis(0);
-        let is_blocking = class == FindingClass::NotReady;
-        Finding { code, class, parameters, message: message.into(), since, is_blocking }
+        Finding {
+            code,
+            class,
+            parameters: BTreeMap::new(),
+            message: message.into(),
+            // Zero means that the time is not set yet. The health report fills it in.
+            since: Timestamp::from_millis(0),
+            is_blocking: class == FindingClass::NotReady,
+        }
     }
 
-    /// A finding about `count` items. The dashboard takes the `example` from its message.
+    /// Creates a finding about several items, with a message like "stuck sagas: 2, such as …".
+    ///
+    /// The dashboard parses this message to extract the `example`, so the form of the message must not change.
     pub(crate) fn counted(self, items: &str, count: impl Display, example: &str) -> Finding {
         self.finding(format!("{items}: {count}, such as {example}"))
     }
 
     /// True if a finding with `code` has the severity `info`, so that no operator must act.
     pub fn is_notice(code: &str) -> bool {
-        Declaration::of(code).is_some_and(|it| it.is_notice)
+        Declaration::of(code).is_some_and(|row| row.is_notice)
     }
 
     /// True if a viewer may see this `parameter` of a finding with `code`.
     pub fn is_public(code: &str, parameter: &str) -> bool {
-        let mut declared = Declaration::of(code).into_iter().flat_map(|it| it.parameters);
-        declared.any(|(visibility, name)| *name == parameter && visibility.trim() == "pub")
+        let Some(row) = Declaration::of(code) else { return false };
+        row.parameters
+            .iter()
+            .any(|declared| declared.name == parameter && declared.visibility.trim() == "pub")
     }
 }
 

@@ -1,23 +1,41 @@
-//! Checks the table, and the files that are generated from it. With `UPDATE_MANUAL`, the tests write those files.
+//! Tests the table of findings and the files generated from it. With `UPDATE_MANUAL` set, it rewrites those files.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::code::{Declaration, Lifetime};
+use super::code::{Declaration, Lifetime, Parameter};
 use super::table::DECLARATIONS;
 use crate::{FindingClass, FindingCode};
 
-/// The severity of the alert, the title in the dashboard, and the text in the manual.
-pub(super) type Texts = (&'static str, &'static str, &'static str);
+/// The parts of a row of the table that only the generated files need.
+pub(super) struct Texts {
+    /// The severity of the alert.
+    pub(super) severity: &'static str,
+    /// The title in the dashboard.
+    pub(super) title: &'static str,
+    /// The text in the manual.
+    pub(super) meaning: &'static str,
+}
 
-/// Each file is generated after the line that has this text.
+/// Consecutive rows of the table with the same class and severity.
+struct Group {
+    class: FindingClass,
+    severity: &'static str,
+    rows: &'static [Declaration],
+}
+
+/// In each file, everything after the line with this text is generated.
 const MARK: &str = "Generated from crates/runtime/src/base/findings/table.rs";
 
+/// Asserts that the file at `path` has the text `generated` after its [`MARK`]. With `UPDATE_MANUAL` set, writes that
+/// text instead.
 fn check_file(path: &str, generated: &str) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);
     let text = std::fs::read_to_string(&file).expect("the file is readable");
     let mark = text.find(MARK).expect("the file has the mark");
-    let (head, rest) = text.split_at(mark + text[mark..].find('\n').expect("a whole line") + 1);
+    let end_of_line = mark + text[mark..].find('\n').expect("a whole line");
+    let (head, rest) = text.split_at(end_of_line + 1);
+
     if std::env::var_os("UPDATE_MANUAL").is_some() {
         return std::fs::write(file, format!("{head}{generated}")).expect("the file is writable");
     }
@@ -27,30 +45,38 @@ fn check_file(path: &str, generated: &str) {
     );
 }
 
-/// The class, the severity and the rows of each group of the table.
-fn groups() -> impl Iterator<Item = (FindingClass, &'static str, &'static [Declaration])> {
-    let groups = DECLARATIONS.chunk_by(|a, b| (a.class, a.texts.0) == (b.class, b.texts.0));
-    groups.map(|rows| (rows[0].class, rows[0].texts.0, rows))
+fn groups() -> impl Iterator<Item = Group> {
+    let groups = DECLARATIONS
+        .chunk_by(|row, next| row.class == next.class && row.texts.severity == next.texts.severity);
+    groups.map(|rows| Group { class: rows[0].class, severity: rows[0].texts.severity, rows })
 }
 
+/// The line of a finding in a Markdown table of the manual.
 fn row_of_manual(row: &Declaration) -> String {
-    let parameters = Vec::from_iter(row.parameters.iter().map(|(_, name)| format!("`{name}`")));
+    let parameters =
+        Vec::from_iter(row.parameters.iter().map(|Parameter { name, .. }| format!("`{name}`")));
     let lasts = match row.lifetime {
         Lifetime::Cause => "",
         Lifetime::Day => "a day",
         Lifetime::Process => "until a restart",
     };
-    format!("| `{}` | {} | {lasts} | {} |\n", row.code, parameters.join(", "), row.texts.2.trim())
+    let meaning = row.texts.meaning.trim();
+    format!("| `{}` | {} | {lasts} | {} |\n", row.code, parameters.join(", "), meaning)
 }
 
-/// A rule for the codes that `operator` selects from `rows`. The wait lets a release or a retry end a finding.
+/// Writes a Prometheus alert rule. With the `operator` `=~` it matches the codes of `rows`, and with `!~` all other
+/// codes.
+///
+/// The alert fires only after three minutes, so that a deployment or a retry has time to end the finding.
 fn rule(name: &str, severity: &str, operator: &str, rows: &[Declaration]) -> String {
     let codes = Vec::from_iter(rows.iter().map(|row| row.code)).join("|");
     let series = format!(r#"catga_findings{{code{operator}"{codes}"}}"#);
     let (expression, subject) = match name {
-        // For each node: while a release drains one after another, some node is always not ready.
+        // One alert for each node. A deployment drains the nodes one after another, so some node is always not ready,
+        // and an alert for the whole cluster would fire.
         "NotReady" => (format!("{series} > 0"), "instance"),
-        // For the cluster: findings move with the leader, and the next one needs time to notice them.
+        // One alert for the whole cluster, since findings move with the leadership. The alert keeps firing for a
+        // while, because a new leader needs time to notice them.
         _ => (
             format!("max without (instance, pod) ({series}) > 0\n        keep_firing_for: 5m"),
             "job",
@@ -72,7 +98,7 @@ fn rule(name: &str, severity: &str, operator: &str, rows: &[Declaration]) -> Str
 #[test]
 fn the_manual_lists_each_finding() {
     let mut tables = String::new();
-    for (class, severity, rows) in groups() {
+    for Group { class, severity, rows } in groups() {
         let heading = match class {
             _ if severity == "info" => "Notices",
             FindingClass::NotReady => "Not ready",
@@ -88,8 +114,8 @@ fn the_manual_lists_each_finding() {
 
 #[test]
 fn each_finding_has_an_alert() {
-    let rules =
-        groups().map(|(class, severity, rows)| rule(&format!("{class:?}"), severity, "=~", rows));
+    let rules = groups()
+        .map(|Group { class, severity, rows }| rule(&format!("{class:?}"), severity, "=~", rows));
     let others = rule("OtherFinding", "warning", "!~", DECLARATIONS);
     check_file(
         "deploy/monitoring/prometheus-alerts.yml",
@@ -100,7 +126,8 @@ fn each_finding_has_an_alert() {
 #[test]
 fn the_dashboard_knows_each_finding() {
     let mut list = "export const FINDINGS = [\n".to_owned();
-    for Declaration { code, class, texts: (severity, title, _), .. } in DECLARATIONS {
+    for Declaration { code, class, texts, .. } in DECLARATIONS {
+        let Texts { severity, title, .. } = texts;
         let class = class.as_str();
         list += &format!(
             "  {{ code: {code:?}, class: {class:?}, severity: {severity:?}, title: {title:?} }},\n"
@@ -112,11 +139,17 @@ fn the_dashboard_knows_each_finding() {
 #[test]
 fn codes_are_distinct_and_titles_use_only_their_parameters() {
     let mut codes = BTreeSet::new();
-    for Declaration { code, parameters, texts: (_, title, _), .. } in DECLARATIONS {
+    for Declaration { code, parameters, texts, .. } in DECLARATIONS {
         assert!(codes.insert(code), "{code} is declared twice");
-        assert!(code.chars().all(|it| it.is_ascii_lowercase() || it == '-'), "{code}");
-        for used in title.split(['{', '}']).skip(1).step_by(2).filter(|it| *it != "node") {
-            assert!(parameters.iter().any(|(_, name)| *name == used), "{code} has no {used}");
+        assert!(code.chars().all(|letter| letter.is_ascii_lowercase() || letter == '-'), "{code}");
+
+        // Every second piece of the split title was between braces.
+        let placeholders = texts.title.split(['{', '}']).skip(1).step_by(2);
+        for used in placeholders.filter(|name| *name != "node") {
+            assert!(
+                parameters.iter().any(|parameter| parameter.name == used),
+                "{code} has no {used}"
+            );
         }
     }
 }

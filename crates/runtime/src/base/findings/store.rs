@@ -1,3 +1,9 @@
+//! Remembers the findings that a health report cannot compute from the current state of the node.
+//!
+//! A finding gets into the store in one of two ways. Code that notices an incident, such as a command with an empty
+//! idempotency key, *raises* a finding. And a check that runs in the background *replaces* all its findings after each
+//! run.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,16 +16,33 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::base::findings::store";
 
+/// How long a finding with [`Lifetime::Day`] lasts after it was last raised.
 const DAY: Duration = Duration::from_hours(24);
 
 /// Remembers findings until their lifetime ends, or until they are cleared.
 #[derive(Debug)]
 pub struct FindingStore {
     host: Arc<dyn Host>,
-    /// The last case of each code and subject, with its time. Subjects are names in the program, so there are few.
-    raised: Mutex<Vec<(Finding, Duration)>>,
-    /// The last result of each background check.
+    /// The latest finding for each combination of a code and parameters. A vector is enough: the parameters are names
+    /// that the program declares, so there are few combinations.
+    raised: Mutex<Vec<RaisedFinding>>,
+    /// The findings from the last run of each background check, by the name of the check.
     checked: Mutex<VecMap<String, Vec<Finding>>>,
+}
+
+/// A finding with the time at which it was last raised, on the clock of the host.
+#[derive(Debug)]
+struct RaisedFinding {
+    finding: Finding,
+    at: Duration,
+}
+
+impl RaisedFinding {
+    /// True if the finding's lifetime is a day, and that day is over.
+    fn has_expired(&self, now: Duration) -> bool {
+        now >= self.at + DAY
+            && Declaration::of(self.finding.code).is_some_and(|row| row.lifetime == Lifetime::Day)
+    }
 }
 
 impl FindingStore {
@@ -28,14 +51,18 @@ impl FindingStore {
         Self { host, raised: Mutex::default(), checked: Mutex::default() }
     }
 
-    /// Adds `finding`, in place of one with the same code and parameters. Returns true if it is new.
+    /// Adds `finding`, or replaces the finding with the same code and parameters. Returns true if there was none.
     pub(crate) fn raise(&self, finding: Finding) -> bool {
-        let (now, mut raised) = (self.host.now(), self.raised.lock());
-        let subject = (finding.code, &finding.parameters);
-        let index = raised.iter().position(|(it, _)| (it.code, &it.parameters) == subject);
+        let now = self.host.now();
+        let mut raised = self.raised.lock();
+        let index = raised.iter().position(|known| {
+            known.finding.code == finding.code && known.finding.parameters == finding.parameters
+        });
+
+        let latest = RaisedFinding { finding, at: now };
         match index {
-            Some(index) => raised[index] = (finding, now),
-            None => raised.push((finding, now)),
+            Some(index) => raised[index] = latest,
+            None => raised.push(latest),
         }
         index.is_none()
     }
@@ -49,22 +76,29 @@ impl FindingStore {
 
     /// Ends all raised findings with this code.
     pub(crate) fn clear(&self, code: FindingCode) {
-        self.raised.lock().retain(|(it, _)| it.code != code.as_str());
+        self.raised.lock().retain(|known| known.finding.code != code.as_str());
     }
 
-    /// Replaces all findings of a background `check` at once, so that those that go on have no break.
+    /// Replaces all findings of the background `check` in one step. A finding that persists from one run of the check
+    /// to the next is therefore never missing from a health report.
     pub(crate) fn replace(&self, check: &str, findings: Vec<Finding>) {
         self.checked.lock().insert(check.to_owned(), findings);
     }
 
-    /// The findings that have not ended. Raised ones keep the order of their first cases.
+    /// The findings that have not ended. The findings of background checks come first. The raised findings follow, in
+    /// the order in which each was first raised.
     pub fn current(&self) -> Vec<Finding> {
         let mut all = Vec::new();
-        self.checked.lock().values().for_each(|found| all.extend_from_slice(found));
-        let expires = |code| Declaration::of(code).is_some_and(|it| it.lifetime == Lifetime::Day);
-        let (now, mut raised) = (self.host.now(), self.raised.lock());
-        raised.retain(|(it, at)| now < *at + DAY || !expires(it.code));
-        raised.iter().for_each(|(it, _)| all.push(it.clone()));
+        for findings in self.checked.lock().values() {
+            all.extend_from_slice(findings);
+        }
+
+        let now = self.host.now();
+        let mut raised = self.raised.lock();
+        raised.retain(|known| !known.has_expired(now));
+        for known in raised.iter() {
+            all.push(known.finding.clone());
+        }
         all
     }
 }
@@ -77,7 +111,7 @@ mod tests {
     use super::*;
 
     fn messages(store: &FindingStore) -> Vec<String> {
-        store.current().into_iter().map(|it| it.message).collect()
+        store.current().into_iter().map(|finding| finding.message).collect()
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,11 +1,15 @@
-//! The declarations of all findings, by their class and the severity of their alert.
+//! Declares every finding that Catga reports. The manual, the alert rules and the dashboard's list of findings are
+//! generated from this table.
 //!
-//! Each has a code, parameters, a [`Lifetime`], and its title in the dashboard. Its comment becomes its text in
-//! `docs/operate/health.md`. The findings of one [`FindingClass`] and severity share an alert. A viewer sees only
-//! `pub` parameters, so they must name declarations of the program, and never data.
+//! Each group begins with a [`FindingClass`], which says who must act, and a severity. The severity is `critical`,
+//! `warning`, or `info` if no action is needed. All findings of a group share one alert.
 //!
-//! The class says who must act. The severity is `critical`, `warning`, or `info` if no action is needed. A title
-//! may name the parameters, and `{node}`.
+//! A row has the form `Variant = "code" (parameters), Lifetime, "title";`.
+//! - The doc comment of the row becomes the finding's text in `docs/operate/health.md`.
+//! - A user with the role of a viewer sees only the parameters that are marked `pub`. So a `pub` parameter must name
+//!   something that the program declares, such as a subscriber, and must never contain data.
+//! - The [`Lifetime`] says how long the finding lasts.
+//! - The dashboard shows the title. A title may contain `{node}`, and the name of any parameter in braces.
 //!
 //! After a change, run `UPDATE_MANUAL=1 cargo xtask test runtime findings`, and `cargo xtask dashboard`.
 

@@ -1,3 +1,5 @@
+//! Fuzzes [`SearchText`]: a search for any text must find that text.
+
 use super::SearchText;
 
 #[test]

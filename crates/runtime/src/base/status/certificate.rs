@@ -1,3 +1,5 @@
+//! The status of a node's TLS certificate, and the health warnings when it expires soon or its renewal was rejected.
+
 use std::time::Duration;
 
 use crate::{Finding, FindingCode};
@@ -14,12 +16,12 @@ pub struct CertificateStatus {
     pub refused: Option<String>,
 }
 
-/// Warn when less than this fraction of the validity is left. Certificates are usually renewed when a third
-/// is left.
-const WARN_FRACTION: u32 = 4;
+/// The node warns when less than a quarter of the validity period is left. Certificates are usually renewed when a
+/// third is left, so the renewal is overdue by then.
+const WARN_DIVISOR: u32 = 4;
 
 impl CertificateStatus {
-    /// The status of the newest certificate.
+    /// The status of the certificate in use, when no newer certificate has been rejected.
     pub fn new(valid_for: Duration, life: Duration) -> Self {
         Self { valid_for, life, refused: None }
     }
@@ -33,9 +35,11 @@ impl CertificateStatus {
 
     /// Problems with the certificate, for the health of the node.
     pub(crate) fn warnings(&self) -> Vec<Finding> {
-        let refused = self.refused.iter().map(|why| FindingCode::CertificateRefused.finding(why));
-        let mut warnings: Vec<_> = refused.collect();
-        if self.valid_for < self.life / WARN_FRACTION {
+        let mut warnings = Vec::new();
+        if let Some(why) = &self.refused {
+            warnings.push(FindingCode::CertificateRefused.finding(why));
+        }
+        if self.valid_for < self.life / WARN_DIVISOR {
             let message = match self.valid_for.as_secs() {
                 0 => "this node's certificate has expired: peers reject new connections".to_owned(),
                 left => format!("this node's certificate expires in {left} s"),
@@ -52,10 +56,11 @@ mod tests {
 
     #[test]
     fn a_certificate_that_expires_soon_or_was_rejected_gives_a_warning() {
-        let left = |s| CertificateStatus::new(Duration::from_secs(s), Duration::from_secs(40));
+        let left =
+            |seconds| CertificateStatus::new(Duration::from_secs(seconds), Duration::from_secs(40));
         assert!(left(10).warnings().is_empty());
         let soon = left(7).with_refused("no key");
-        let messages: Vec<_> = soon.warnings().into_iter().map(|it| it.message).collect();
+        let messages: Vec<_> = soon.warnings().into_iter().map(|finding| finding.message).collect();
         assert_eq!(messages, ["no key", "this node's certificate expires in 7 s"]);
         assert!(left(0).warnings()[0].message.contains("has expired"));
     }

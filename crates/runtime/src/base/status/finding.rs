@@ -1,3 +1,8 @@
+//! [`Finding`], one entry in the health report of a node, such as "subscriber `mail` has 3 dead letters".
+//!
+//! Catga creates its own findings from a [`FindingCode`](crate::FindingCode). A program creates findings with
+//! [`Finding::new`].
+
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -15,9 +20,12 @@ pub struct Finding {
     pub parameters: BTreeMap<&'static str, String>,
     /// The problem and its remedy, for operators. It may quote the data of any caller.
     pub message: String,
-    /// When its oldest saga or dead letter was blocked. For other findings, since when this node has seen them.
+    /// When the problem began.
+    ///
+    /// For a finding about sagas or dead letters, this is when the oldest of them was blocked. For any other finding,
+    /// it is when this node first saw the finding.
     pub since: Timestamp,
-    /// True if the node is not ready because of it.
+    /// True if this finding makes the node not ready.
     pub is_blocking: bool,
 }
 
@@ -45,20 +53,29 @@ impl FindingClass {
 }
 
 impl Finding {
-    /// A finding of the program, which needs an operator and leaves the node ready. The node sets its start time.
+    /// Creates a finding for a health check of the program. The finding needs an operator, and leaves the node ready.
+    /// The node fills in [`since`](Self::since).
     pub fn new(code: &'static str, message: impl Into<String>) -> Self {
-        let parameters = BTreeMap::new();
-        let since = Timestamp::from_millis(0);
-        let class = FindingClass::NeedsOperator;
-        Self { code, class, parameters, message: message.into(), since, is_blocking: false }
+        Self {
+            code,
+            class: FindingClass::NeedsOperator,
+            parameters: BTreeMap::new(),
+            message: message.into(),
+            // Zero means that the time is not set yet.
+            since: Timestamp::from_millis(0),
+            is_blocking: false,
+        }
     }
 
-    /// Sets a recorded start, which outlasts elections and restarts.
+    /// Sets `since` to a time that the journal has recorded, if there is one. Unlike the time at which this node first
+    /// saw the finding, a recorded time stays the same across elections and restarts.
     pub(crate) fn dated(self, since: Option<Timestamp>) -> Self {
         Self { since: since.unwrap_or(self.since), ..self }
     }
 
-    /// Adds a parameter. It should name the subject: a finding whose parameters change counts as a new one.
+    /// Adds a parameter that names what the finding concerns, such as a subscriber.
+    ///
+    /// Avoid values that change, such as counts: a finding with other parameters counts as a new finding.
     #[must_use]
     #[inline(never)]
     pub fn with(mut self, parameter: &'static str, value: impl fmt::Display) -> Self {

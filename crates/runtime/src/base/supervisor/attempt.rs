@@ -2,7 +2,8 @@ use std::time::Duration;
 
 use super::Work;
 use super::suspects::Noted;
-use crate::base::error_marks::{QUOTE, TIMED_OUT};
+use crate::base::retry_hints::text::TIMED_OUT;
+use crate::base::stored_texts::QUOTE;
 
 /// An attempt that is running. Dropping it shows that it did not end the process.
 #[derive(Debug)]

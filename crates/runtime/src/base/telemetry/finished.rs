@@ -1,4 +1,7 @@
-//! What a stopwatch reports to the observer.
+//! Describes a command that has ended: where it came from, its result and its timings.
+//!
+//! A [`Stopwatch`](super::Stopwatch) builds a [`FinishedCommand`], and passes it to the
+//! [`CommandObserver`](super::CommandObserver) for metrics, logs and spans.
 
 use std::time::Duration;
 
@@ -10,29 +13,30 @@ use super::stages::{PeerStages, Stages};
 /// Where a command comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CommandOrigin {
-    /// A caller, a send or a saga on this node.
+    /// A caller, a send or a saga on this node has sent the command.
     Local,
-    /// A peer has forwarded it.
+    /// Another node of the cluster has forwarded the command.
     Peer,
 }
 
-/// The result of a command without its types, for metrics, logs and spans.
+/// The result of a command without the types of its reply and its error, for metrics, logs and spans.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CommandResult<'a> {
     Done,
-    /// The code of the rejection, unless it is encoded already.
+    /// The handler has rejected the command with this code. The code is unknown if the rejection is already encoded.
     Rejected(Option<&'a str>),
     Failed(&'a Fault),
-    /// Its caller has stopped waiting.
+    /// The caller has stopped waiting for the answer.
     Dropped,
 }
 
 impl<'a> CommandResult<'a> {
+    /// Classifies `answer`. The function `code` returns the code of a rejection.
     pub(crate) fn of<R, E>(answer: &'a Answer<R, E>, code: fn(&E) -> &'static str) -> Self {
         match answer {
             Ok(_) => Self::Done,
             Err(Failure::Domain(error)) => Self::Rejected(Some(code(error))),
-            // The saga has begun, which is no failure.
+            // This fault only says that the command has started a saga which has not ended yet.
             Err(Failure::Fault(fault)) if fault.code() == FaultCode::SagaRunning => Self::Done,
             Err(Failure::Fault(fault)) => Self::Failed(fault),
         }
@@ -42,11 +46,24 @@ impl<'a> CommandResult<'a> {
 /// A command that has ended.
 pub(super) struct FinishedCommand<'a> {
     pub(super) origin: CommandOrigin,
+    /// None if the id is not known, as for a dropped command.
     pub(super) id: Option<MessageId>,
     pub(super) result: CommandResult<'a>,
+    /// None if the node exports no spans.
     pub(super) span: Option<OpenSpan>,
+    /// When the command began, on the clock of the host.
     pub(super) started: Duration,
+    /// The stages on this node.
     pub(super) stages: Stages,
-    pub(super) peer: Option<(NodeName, Box<PeerStages>)>,
+    /// Set if the command was forwarded, and the peer has reported its stages.
+    pub(super) peer: Option<PeerRun>,
     pub(super) is_saga: bool,
+}
+
+/// The run of a command on the node to which it was forwarded.
+#[derive(Debug)]
+pub(super) struct PeerRun {
+    pub(super) node: NodeName,
+    /// The stages that the peer has reported in its response.
+    pub(super) reported: Box<PeerStages>,
 }

@@ -1,4 +1,7 @@
-//! Counts the conflicts and the waiting of commands by stream. Only commands that conflict or wait come here.
+//! Finds the *hot* streams: the streams on which commands have conflicted and waited the most in the last minute.
+//!
+//! The minute is a sliding window of six buckets of ten seconds. Each bucket has a total and a count for each stream.
+//! Tags are counted like streams. A command that neither conflicts nor waits never runs this code.
 
 use std::time::Duration;
 
@@ -9,40 +12,47 @@ use parking_lot::Mutex;
 use crate::base::context::NodeContext;
 use crate::base::error_texts::ErrorWatch;
 
-/// The most streams in a part of the minute. A full part keeps its hotter half.
+/// The most streams in one bucket. A bucket that reaches this number keeps only the hotter half of its streams.
 const STREAMS_MAX: usize = 256;
-const PART_SECONDS: u64 = 10;
-const PARTS: u64 = 6;
 
-/// What commands queue for.
+/// The length of one bucket.
+const BUCKET_SECONDS: u64 = 10;
+
+/// The number of buckets in the window.
+const BUCKETS: u64 = 6;
+
+/// The kind of thing for which commands compete.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Contended {
     /// A stream.
     #[default]
     Stream,
-    /// A tag, whose text stands in the place of a stream's name.
+    /// A tag. The [`StreamName`] that comes with this value holds the text of the tag.
     Tag,
 }
 
-/// The conflicts and the waiting on one stream, or on all.
+/// The conflicts and the waits of commands on one stream, or on all streams together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Contention {
-    /// The attempts that lost against another command.
+    /// The number of attempts that ended in a conflict with another command.
     pub conflicts: u64,
-    /// The sum of all waits.
+    /// The total duration of all waits.
     pub waited: Duration,
-    /// The waits for a turn, and those for the verdict on the previous command. One command may have both.
-    waits: [u64; 2],
+    /// How often a command has waited in the queue of the stream.
+    waits_for_turn: u64,
+    /// How often a command has waited for the verdict on the previous command.
+    waits_for_verdict: u64,
 }
 
 impl Contention {
     /// The number of commands that waited.
     pub fn commands(&self) -> u64 {
-        self.waits[0].max(self.waits[1])
+        // One command may wait in both ways, so the sum could count it twice.
+        self.waits_for_turn.max(self.waits_for_verdict)
     }
 
-    /// Ranks streams: the waiting, and a millisecond for each conflict.
+    /// The measure by which streams are ranked: the time waited, plus a millisecond for each conflict.
     pub fn heat(&self) -> Duration {
         self.waited + Duration::from_millis(self.conflicts)
     }
@@ -50,87 +60,124 @@ impl Contention {
     fn add(&mut self, other: &Self) {
         self.conflicts += other.conflicts;
         self.waited += other.waited;
-        self.waits = [self.waits[0] + other.waits[0], self.waits[1] + other.waits[1]];
-    }
-}
-
-/// The parts of the last minute, oldest first. The newest is incomplete.
-#[derive(Debug, Default)]
-pub(crate) struct HotStreams(Mutex<Vec<Part>>);
-
-#[derive(Debug)]
-struct Part {
-    /// Counted from the start of the host.
-    number: u64,
-    /// A key may name a person, so an erasure ends the part.
-    since: ErrorWatch,
-    total: Contention,
-    streams: VecMap<(Contended, StreamName), Contention>,
-}
-
-/// Counts a wait when it is dropped, so also that of a command which gives up.
-pub(crate) struct StreamWait<'a> {
-    node: &'a NodeContext,
-    stream: &'a StreamName,
-    since_us: u64,
-    subject: Contended,
-    is_for_verdict: bool,
-}
-
-impl HotStreams {
-    /// The time that the parts cover at `now`, if counting began at `since`.
-    pub(super) fn covered(since: Duration, now: Duration) -> Duration {
-        let first = (now.as_secs() / PART_SECONDS).saturating_sub(PARTS - 1);
-        now.saturating_sub(since.max(Duration::from_secs(first * PART_SECONDS)))
-    }
-
-    #[cold]
-    pub(crate) fn conflict(node: &NodeContext, subject: Contended, stream: &StreamName) {
-        Self::add(node, subject, stream, &Contention { conflicts: 1, ..Contention::default() });
-    }
-
-    fn add(node: &NodeContext, subject: Contended, stream: &StreamName, more: &Contention) {
-        if !node.recorder.is_on() {
-            return;
-        }
-        let number = node.host.now().as_secs() / PART_SECONDS;
-        let mut minute = node.recorder.hot_streams.0.lock();
-        if minute.last().is_none_or(|last| last.number < number) {
-            minute.retain(|part| part.number + PARTS > number);
-            let (total, streams) = Default::default();
-            minute.push(Part { number, since: node.error_texts.watch(), total, streams });
-        }
-        let Part { total, streams, .. } = minute.last_mut().expect("a part was just added");
-        total.add(more);
-        streams.entry((subject, stream.clone())).or_default().add(more);
-        if streams.len() >= STREAMS_MAX {
-            *streams = hottest(std::mem::take(streams), STREAMS_MAX / 2).into_iter().collect();
-        }
-    }
-
-    /// The sum of all streams in the last minute, and the `most` hottest.
-    pub(crate) fn read(node: &NodeContext, most: usize) -> (Contention, Vec<HotStream>) {
-        let mut minute = node.recorder.hot_streams.0.lock();
-        let number = node.host.now().as_secs() / PART_SECONDS;
-        let texts = &node.error_texts;
-        minute.retain(|part| part.number + PARTS > number && !texts.has_erasure_after(part.since));
-        let mut total = Contention::default();
-        let mut streams = VecMap::<_, Contention>::new();
-        for part in minute.iter() {
-            total.add(&part.total);
-            for (stream, contention) in &part.streams {
-                streams.entry(stream.clone()).or_default().add(contention);
-            }
-        }
-        drop(minute);
-        (total, hottest(streams, most))
+        self.waits_for_turn += other.waits_for_turn;
+        self.waits_for_verdict += other.waits_for_verdict;
     }
 }
 
 /// A stream or a tag with its contention.
 pub type HotStream = ((Contended, StreamName), Contention);
 
-fn hottest(streams: VecMap<(Contended, StreamName), Contention>, most: usize) -> Vec<HotStream> {
+/// The contention of each stream or tag.
+type ContentionByStream = VecMap<(Contended, StreamName), Contention>;
+
+/// The buckets of the last minute, oldest first. The newest bucket may still be filling.
+#[derive(Debug, Default)]
+pub(crate) struct HotStreams(Mutex<Vec<Bucket>>);
+
+/// The contention within ten seconds.
+#[derive(Debug)]
+struct Bucket {
+    /// Which ten seconds these are, counted from the start of the host's clock.
+    number: u64,
+    /// Taken when the bucket was created. The key of a stream may name a person, so the bucket is discarded if any
+    /// person is erased after this point.
+    since: ErrorWatch,
+    /// The sum over all streams, including those that were dropped from `streams`.
+    total: Contention,
+    streams: ContentionByStream,
+}
+
+/// Measures one wait of a command. The wait is counted when this guard is dropped, so it also counts if the command
+/// gives up.
+pub(crate) struct StreamWait<'a> {
+    node: &'a NodeContext,
+    stream: &'a StreamName,
+    /// When the wait began, on the clock of the host.
+    since_us: u64,
+    subject: Contended,
+    /// True if the command waits for a verdict, and false if it waits for its turn.
+    is_for_verdict: bool,
+}
+
+impl HotStreams {
+    /// The length of the period that the buckets cover at `now`, if counting began at `since`.
+    pub(super) fn covered(since: Duration, now: Duration) -> Duration {
+        let oldest_bucket = bucket_number(now).saturating_sub(BUCKETS - 1);
+        let window_start = Duration::from_secs(oldest_bucket * BUCKET_SECONDS);
+        now.saturating_sub(since.max(window_start))
+    }
+
+    /// Counts one conflict on `stream`.
+    #[cold]
+    pub(crate) fn conflict(node: &NodeContext, subject: Contended, stream: &StreamName) {
+        Self::add(node, subject, stream, &Contention { conflicts: 1, ..Contention::default() });
+    }
+
+    /// Adds `more` to the counts of `stream` in the current bucket.
+    fn add(node: &NodeContext, subject: Contended, stream: &StreamName, more: &Contention) {
+        if !node.recorder.is_on() {
+            return;
+        }
+
+        let current = bucket_number(node.host.now());
+        let mut buckets = node.recorder.hot_streams.0.lock();
+        if buckets.last().is_none_or(|last| last.number < current) {
+            buckets.retain(|bucket| bucket.is_in_window(current));
+            buckets.push(Bucket {
+                number: current,
+                since: node.error_texts.watch(),
+                total: Contention::default(),
+                streams: VecMap::new(),
+            });
+        }
+
+        let Bucket { total, streams, .. } = buckets.last_mut().expect("a part was just added");
+        total.add(more);
+        streams.entry((subject, stream.clone())).or_default().add(more);
+        if streams.len() >= STREAMS_MAX {
+            let hotter_half = hottest(std::mem::take(streams), STREAMS_MAX / 2);
+            *streams = hotter_half.into_iter().collect();
+        }
+    }
+
+    /// Returns the contention of all streams together in the last minute, and a list of the hottest streams with at
+    /// most `most` entries.
+    pub(crate) fn read(node: &NodeContext, most: usize) -> (Contention, Vec<HotStream>) {
+        let mut buckets = node.recorder.hot_streams.0.lock();
+        let current = bucket_number(node.host.now());
+        buckets.retain(|bucket| {
+            bucket.is_in_window(current) && !node.error_texts.has_erasure_after(bucket.since)
+        });
+
+        let mut total = Contention::default();
+        let mut streams = ContentionByStream::new();
+        for bucket in buckets.iter() {
+            total.add(&bucket.total);
+            for (stream, contention) in &bucket.streams {
+                streams.entry(stream.clone()).or_default().add(contention);
+            }
+        }
+        // Commands need the lock too, so it is released before the sorting.
+        drop(buckets);
+        (total, hottest(streams, most))
+    }
+}
+
+impl Bucket {
+    /// True if this bucket belongs to the minute that ends with the bucket number `current`.
+    fn is_in_window(&self, current: u64) -> bool {
+        self.number + BUCKETS > current
+    }
+}
+
+/// The number of the bucket that contains `time`.
+fn bucket_number(time: Duration) -> u64 {
+    time.as_secs() / BUCKET_SECONDS
+}
+
+/// Sorts `streams` by their heat, hottest first, and keeps at most `most` of them.
+fn hottest(streams: ContentionByStream, most: usize) -> Vec<HotStream> {
     let mut streams = Vec::from_iter(streams);
     sort_by_key(&mut streams, |(_, contention)| std::cmp::Reverse(contention.heat()));
     streams.truncate(most);
@@ -138,7 +185,7 @@ fn hottest(streams: VecMap<(Contended, StreamName), Contention>, most: usize) ->
 }
 
 impl<'a> StreamWait<'a> {
-    /// A command begins to wait in the queue of `stream`.
+    /// Begins to measure a command's wait in the queue of `stream`.
     pub(crate) fn for_turn(
         node: &'a NodeContext,
         subject: Contended,
@@ -148,7 +195,7 @@ impl<'a> StreamWait<'a> {
         Self { node, stream, since_us, subject, is_for_verdict: false }
     }
 
-    /// A command begins to wait for the verdict on the previous one.
+    /// Begins to measure a command's wait for the verdict on the previous command on `stream`.
     pub(crate) fn for_verdict(
         node: &'a NodeContext,
         subject: Contended,
@@ -163,8 +210,12 @@ impl<'a> StreamWait<'a> {
 impl Drop for StreamWait<'_> {
     fn drop(&mut self) {
         let waited = self.node.host.now().saturating_sub(Duration::from_micros(self.since_us));
-        let waits = [u64::from(!self.is_for_verdict), u64::from(self.is_for_verdict)];
-        let more = Contention { conflicts: 0, waited, waits };
+        let more = Contention {
+            conflicts: 0,
+            waited,
+            waits_for_turn: u64::from(!self.is_for_verdict),
+            waits_for_verdict: u64::from(self.is_for_verdict),
+        };
         HotStreams::add(self.node, self.subject, self.stream, &more);
     }
 }

@@ -1,9 +1,14 @@
+//! Creates the tracing span for one attempt to deliver an event to a subscriber, or to run a step of a saga.
+
 use std::time::Duration;
 
 use catga_core::TraceContext;
 use catga_telemetry::{NodeTracer, Span, Work};
 
-/// The span of a delivery attempt or a step attempt that ends now; none if it is not sampled.
+/// Returns the span of an attempt that began at `started` and ends now, as a child of the trace context `parent`.
+///
+/// Returns none if the span is not to be exported. The tracer keeps the spans of sampled traces, and a limited number
+/// of slow or failed attempts.
 pub(crate) fn job_span(
     tracer: &NodeTracer,
     name: &str,
@@ -12,9 +17,12 @@ pub(crate) fn job_span(
 ) -> Option<Span> {
     let open = tracer.open_child(parent)?;
     let took = tracer.host().now().saturating_sub(started);
-    if !tracer.keeps(Work::Job, open, tracer.keeps_slow(Work::Job, took), error.is_some()) {
+    let is_slow = tracer.keeps_slow(Work::Job, took);
+    let has_failed = error.is_some();
+    if !tracer.keeps(Work::Job, open, is_slow, has_failed) {
         return None;
     }
+
     let mut span = open.end(name.to_owned(), started, took);
     if let Some(error) = error {
         span.set_error(error);

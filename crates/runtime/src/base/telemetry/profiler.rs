@@ -1,6 +1,10 @@
-//! Times each poll of the program's code while a profile is recorded.
+//! A profiler that shows which handlers, subscribers, sagas and folds keep the threads of a node busy.
 //!
-//! It reads the monotonic clock and not the CPU time, since a blocked thread uses no CPU.
+//! An operator starts a profile for a limited time. While it runs, each poll of the program's futures is timed, and
+//! the times are added up by the kind and the name of the code. Without a profile, a call only reads one atomic flag.
+//!
+//! The profiler reads the monotonic clock and not the CPU time. Code that blocks its thread uses no CPU, and would
+//! otherwise go unnoticed.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -14,7 +18,8 @@ use catga_host::Host;
 use parking_lot::Mutex;
 
 thread_local! {
-    /// The time of the timed code within the current poll, such as that of a handler which another one has called.
+    /// How long nested timed code has run within the current poll on this thread. If handler A calls handler B, then
+    /// B's time is collected here and subtracted from A's.
     static NESTED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
@@ -22,13 +27,13 @@ thread_local! {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PollTimes {
-    /// The calls that began.
+    /// The number of calls that began during the profile.
     pub calls: u64,
-    /// Their polls.
+    /// The number of times that these calls were polled.
     pub polls: u64,
-    /// The polls that took longer than [`Self::LONG`].
+    /// The number of polls that took longer than [`Self::LONG`].
     pub long_polls: u64,
-    /// The time within polls, without that of other timed code.
+    /// The time spent within polls. It excludes other timed code that ran within them, such as a nested handler.
     pub busy: Duration,
     /// The time between the polls of a call.
     pub waiting: Duration,
@@ -45,55 +50,74 @@ impl PollTimes {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeProfile {
-    /// The same on all nodes that record it.
+    /// Identifies the profile. All nodes that record this profile have the same id.
     pub id: u64,
-    /// The time since its start.
+    /// The time since the profile started.
     pub age: Duration,
-    /// How long it records.
+    /// How long the profile records, counted from its start.
     pub length: Duration,
-    /// The kind and the name of the code that ran, with its times.
+    /// For each piece of code that ran: its kind (such as `subscriber`), its name and its times.
     pub frames: Vec<(&'static str, String, PollTimes)>,
 }
 
 /// The profiler of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Profiler {
-    /// Cleared by the first call after the end of a profile.
+    /// Lets a call skip the lock when no profile is running. No timer ends a profile: the first call after the end
+    /// clears this flag.
     is_on: AtomicBool,
+    /// The running profile, or the last one.
     last: Mutex<Option<Recording>>,
 }
 
+/// One profile. Its start and its end are on the clock of the host.
 #[derive(Debug)]
 struct Recording {
     id: u64,
     host: Arc<dyn Host>,
     began: Duration,
     until: Duration,
-    /// By kind and name, of which a program has a fixed number.
+    /// The frames by kind and then by name. The maps need no limit, since a program has a fixed number of names.
     frames: VecMap<&'static str, VecMap<String, Arc<Frame>>>,
 }
 
+/// The times of one piece of code, such as a handler. All calls of that code share the frame.
 #[derive(Debug)]
 struct Frame {
     host: Arc<dyn Host>,
+    /// The end of the profile.
     until: Duration,
     times: Mutex<PollTimes>,
+}
+
+/// A poll that has begun.
+#[derive(Clone, Copy)]
+struct PollStart {
+    at: Duration,
+    /// The value of [`NESTED`] for the enclosing poll, which is set aside while this poll runs.
+    outer_nested: Duration,
 }
 
 /// Times the polls of one call.
 #[derive(Debug)]
 struct Timer {
     frame: Arc<Frame>,
+    /// None before the first poll.
     last_poll_end: Option<Duration>,
 }
 
 impl Profiler {
-    /// Begins the profile `id`. False if another one is running.
+    /// Begins the profile `id`, unless a profile is running. Returns false if the running profile has another id, so
+    /// a repeated request for the same profile succeeds.
     pub(crate) fn start(&self, host: &Arc<dyn Host>, id: u64, length: Duration) -> bool {
-        let (began, mut last) = (host.now(), self.last.lock());
-        if let Some(running) = last.as_ref().filter(|it| began < it.until) {
-            return running.id == id;
+        let began = host.now();
+        let mut last = self.last.lock();
+        if let Some(recording) = last.as_ref()
+            && began < recording.until
+        {
+            return recording.id == id;
         }
+
         let host = Arc::clone(host);
         let until = began + length;
         *last = Some(Recording { id, host, began, until, frames: VecMap::new() });
@@ -101,18 +125,23 @@ impl Profiler {
         true
     }
 
+    /// The times of the running profile so far, or of the last profile. None if there has been no profile.
     pub(crate) fn last(&self) -> Option<NodeProfile> {
         let last = self.last.lock();
         let Recording { id, host, began, until, frames } = last.as_ref()?;
         let mut all = Vec::new();
-        for (kind, frames) in frames {
-            frames.iter().for_each(|(name, it)| all.push((*kind, name.clone(), *it.times.lock())));
+        for (kind, frames_of_kind) in frames {
+            for (name, frame) in frames_of_kind {
+                all.push((*kind, name.clone(), *frame.times.lock()));
+            }
         }
+
         let age = host.now().saturating_sub(*began);
         let length = until.saturating_sub(*began);
         Some(NodeProfile { id: *id, age, length, frames: all })
     }
 
+    /// True if a profile may be running. It stays true after the end of a profile, until the next timed call.
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)
@@ -131,6 +160,7 @@ impl Profiler {
         Timer::around(&mut timer, run)
     }
 
+    /// Creates the timer for one call. If the profile has ended, switches the profiler off and returns none.
     #[cold]
     fn timer(&self, kind: &'static str, name: &str) -> Option<Box<Timer>> {
         let mut last = self.last.lock();
@@ -139,6 +169,8 @@ impl Profiler {
             self.is_on.store(false, Ordering::Relaxed);
             return None;
         }
+
+        // `get` comes first, because `entry` needs an allocated name.
         let frames = frames.entry(kind).or_default();
         let frame = frames.get(name).cloned().unwrap_or_else(|| {
             let frame = Frame { host: Arc::clone(host), until: *until, times: Mutex::default() };
@@ -150,34 +182,43 @@ impl Profiler {
 }
 
 impl Timer {
+    /// Calls `run`, and times it as one poll if there is a `timer`.
     #[inline]
     fn around<T>(timer: &mut Option<Box<Self>>, run: impl FnOnce() -> T) -> T {
-        let entered = timer.as_deref().map(Self::enter);
+        let start = timer.as_deref().map(Self::enter);
         let result = run();
-        if let Some((timer, entered)) = timer.as_deref_mut().zip(entered) {
-            timer.leave(entered);
+        if let Some(timer) = timer
+            && let Some(start) = start
+        {
+            timer.leave(start);
         }
         result
     }
 
-    /// Returns the start of the poll, and the nested time of the poll around it.
+    /// Begins a poll, and resets [`NESTED`] for it.
     #[cold]
-    fn enter(&self) -> (Duration, Duration) {
-        (self.frame.host.now(), NESTED.take())
+    fn enter(&self) -> PollStart {
+        PollStart { at: self.frame.host.now(), outer_nested: NESTED.take() }
     }
 
+    /// Ends a poll, and adds it to the times of the frame.
     #[cold]
-    fn leave(&mut self, (start, outer): (Duration, Duration)) {
+    fn leave(&mut self, start: PollStart) {
         let end = self.frame.host.now();
-        let took = end.saturating_sub(start);
-        let own = took.saturating_sub(NESTED.replace(outer.saturating_add(took)));
+        let took = end.saturating_sub(start.at);
+        // For the enclosing poll, the whole of this poll is nested time.
+        let nested = NESTED.replace(start.outer_nested.saturating_add(took));
+        let own = took.saturating_sub(nested);
         let last_end = self.last_poll_end.replace(end);
+
+        // A call may outlive the profile. Its waiting then counts up to the profile's end, and later polls are ignored.
         let mut times = self.frame.times.lock();
         if let Some(last_end) = last_end {
-            times.waiting += start.min(self.frame.until).saturating_sub(last_end);
+            times.waiting += start.at.min(self.frame.until).saturating_sub(last_end);
         }
-        if start < self.frame.until {
-            times.calls += u64::from(last_end.is_none());
+        if start.at < self.frame.until {
+            let is_first_poll = last_end.is_none();
+            times.calls += u64::from(is_first_poll);
             times.polls += 1;
             times.long_polls += u64::from(own > PollTimes::LONG);
             times.busy += own;

@@ -1,4 +1,6 @@
-//! Keeps the last slow and the last failed commands that were sent on this node, without their payloads.
+//! Keeps two lists for operators: the last slow commands and the last failed commands that were sent on this node.
+//!
+//! The lists are in memory and contain no payloads. Both their length and the rate of new entries are limited.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,51 +13,54 @@ use super::{CommandResult, Stopwatch};
 use crate::base::context::NodeContext;
 use crate::base::error_texts::{ErrorWatch, shortened};
 
-/// The length of each list.
+/// The most commands in each list.
 const KEPT_MAX: usize = 256;
 
-/// How many commands each list takes in a second. A flood of faults must not add to an overload.
+/// The most commands that are added to each list in one second. An overloaded node fails many commands, and listing
+/// all of them would add to its load.
 const PER_SECOND_MAX: u32 = 100;
 
 /// A command that was slow or has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NotedCommand {
-    /// Its name.
+    /// The name of the command.
     pub message: &'static str,
-    /// None if it was not admitted.
+    /// The id of the command; none if the node did not admit it.
     pub id: Option<MessageId>,
-    /// None if it is not recorded.
+    /// Where the journal has recorded the command; none if it is not recorded.
     pub position: Option<Position>,
-    /// The id of its trace.
+    /// The id of the command's trace.
     pub trace: Option<u128>,
-    /// The wall time of its answer, in milliseconds.
+    /// The wall time of the answer, in milliseconds.
     pub at_ms: u64,
-    /// The time from its call to its answer.
+    /// The time from the call to the answer.
     pub took: Duration,
-    /// The code of its rejection.
+    /// The code of the rejection, if the command was rejected.
     pub rejection: Option<String>,
-    /// The code and the text of its fault.
+    /// The code and the text of the fault, if the command has failed.
     pub fault: Option<(FaultCode, String)>,
-    /// The stages that took any time; empty without telemetry. Those of `forwarded_to` are included.
+    /// The name and the duration of each stage that took any time, including the stages on the node `forwarded_to`.
+    /// Empty without telemetry.
     pub stages: Vec<(&'static str, Duration)>,
-    /// The node that ran it, if that is another one and has reported its stages.
+    /// The node that ran the command. None if this node ran it, or if the other node has not reported its stages.
     pub forwarded_to: Option<NodeName>,
 }
 
-/// One list of commands.
+/// A list of slow commands, or of failed commands.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct NotedCommands {
-    /// Newest first.
+    /// The commands, newest first.
     pub commands: VecDeque<NotedCommand>,
-    /// The commands that came too fast to be listed, since the start.
+    /// How many commands were left out because too many came within one second, since recording began.
     pub skipped: u64,
-    /// The current second, and the commands in it.
-    second: (u64, u32),
+    /// The second that `added_in_second` refers to, on the clock of the host.
+    second: u64,
+    added_in_second: u32,
 }
 
-/// A command that has its answer.
+/// A command that has just been answered, as it is passed to [`SlowCommands::note`].
 #[derive(Clone, Copy)]
 pub(crate) struct AnsweredCommand<'a> {
     pub(crate) message: &'static str,
@@ -65,12 +70,13 @@ pub(crate) struct AnsweredCommand<'a> {
     pub(crate) id: Option<MessageId>,
     pub(crate) position: Option<Position>,
     pub(crate) context: &'a Context,
-    /// From the beginning of the call.
+    /// Taken when the call began. If a person was erased since then, the text of a fault may quote their data.
     pub(crate) watch: ErrorWatch,
-    /// It has not been finished yet.
+    /// The stopwatch of the command, which must not be finished yet. None without telemetry.
     pub(crate) stopwatch: Option<&'a Stopwatch>,
 }
 
+/// The two lists of one node. A command that is slow and fails is in both.
 #[derive(Debug, Default)]
 pub(crate) struct SlowCommands {
     slow: Mutex<NotedCommands>,
@@ -78,21 +84,24 @@ pub(crate) struct SlowCommands {
 }
 
 impl SlowCommands {
-    /// The time from which a command is slow.
+    /// A command that takes at least this long counts as slow.
     pub(crate) fn threshold(tracer: Option<&NodeTracer>) -> Duration {
         tracer.map_or(SLOW_THRESHOLD, NodeTracer::slow_threshold)
     }
 
+    /// Adds `command` to the list of slow commands, to the list of failed commands, or to both.
     #[cold]
     pub(crate) fn note(node: &NodeContext, command: &AnsweredCommand<'_>) {
         if !node.recorder.is_on() {
             return;
         }
-        let this = &node.recorder.slow_commands;
+        let lists = &node.recorder.slow_commands;
         let now = node.host.now();
         let has_failed = matches!(command.result, CommandResult::Failed(_));
+
+        // The entry is costly to build. So it is built only if a list admits it, at most once, and outside the lock.
         let mut noted = None;
-        for (list, belongs) in [(&this.slow, command.is_slow), (&this.failed, has_failed)] {
+        for (list, belongs) in [(&lists.slow, command.is_slow), (&lists.failed, has_failed)] {
             if belongs && list.lock().admit(now) {
                 let noted = noted.get_or_insert_with(|| NotedCommand::of(node, command)).clone();
                 let commands = &mut list.lock().commands;
@@ -102,16 +111,19 @@ impl SlowCommands {
         }
     }
 
-    /// The last `most` slow and failed commands, with the texts that an operator may see.
+    /// Returns the list of slow commands and the list of failed commands, each with at most `most` entries. With
+    /// `message`, they have only the commands of that name.
+    ///
+    /// The texts of faults are decrypted for an operator, so the result must not be stored or logged.
     pub(crate) fn read(
         node: &NodeContext,
         message: Option<&str>,
         most: usize,
     ) -> [NotedCommands; 2] {
-        let this = &node.recorder.slow_commands;
-        [&this.slow, &this.failed].map(|list| {
+        let lists = &node.recorder.slow_commands;
+        [&lists.slow, &lists.failed].map(|list| {
             let mut list = list.lock().last(message, most);
-            for (_, text) in list.commands.iter_mut().filter_map(|it| it.fault.as_mut()) {
+            for (_, text) in list.commands.iter_mut().filter_map(|command| command.fault.as_mut()) {
                 node.error_texts.show(text);
             }
             list
@@ -120,19 +132,28 @@ impl SlowCommands {
 }
 
 impl NotedCommands {
+    /// Copies the newest `most` commands. With `message`, only the commands of that name count.
     fn last(&self, message: Option<&str>, most: usize) -> Self {
-        let chosen =
-            self.commands.iter().filter(|it| message.is_none_or(|name| it.message == name));
+        let chosen = self
+            .commands
+            .iter()
+            .filter(|command| message.is_none_or(|name| command.message == name));
         Self { commands: chosen.take(most).cloned().collect(), ..*self }
     }
 
+    /// Counts one command against the limit of the current second. Returns true if the command may be added.
     fn admit(&mut self, now: Duration) -> bool {
-        if self.second.0 < now.as_secs() {
-            self.second = (now.as_secs(), 0);
+        if self.second < now.as_secs() {
+            self.second = now.as_secs();
+            self.added_in_second = 0;
         }
-        let is_admitted = self.second.1 < PER_SECOND_MAX;
-        self.second.1 += u32::from(is_admitted);
-        self.skipped += u64::from(!is_admitted);
+
+        let is_admitted = self.added_in_second < PER_SECOND_MAX;
+        if is_admitted {
+            self.added_in_second += 1;
+        } else {
+            self.skipped += 1;
+        }
         is_admitted
     }
 }
@@ -141,6 +162,7 @@ impl NotedCommand {
     fn of(node: &NodeContext, command: &AnsweredCommand<'_>) -> Self {
         let &AnsweredCommand { message, result, took, id, position, context, .. } = command;
         let (stages, forwarded_to) = command.stopwatch.map(Stopwatch::so_far).unwrap_or_default();
+
         let mut rejection = None;
         let mut fault = None;
         match result {
@@ -151,6 +173,7 @@ impl NotedCommand {
             }
             CommandResult::Done | CommandResult::Dropped => {}
         }
+
         let trace = context.trace.map(|trace| trace.trace_id);
         let at_ms = node.host.wall_ms();
         Self { message, id, position, trace, at_ms, took, rejection, fault, stages, forwarded_to }

@@ -1,25 +1,43 @@
+//! The stages that a command passes through, and a clock that divides the command's time among them.
+//!
+//! At any moment a command is in exactly one [`Stage`], so the stages add up to its whole duration. A command may skip
+//! stages. It goes back to an earlier stage only when it begins a new attempt, such as after a conflict.
+
 use std::fmt;
 use std::time::Duration;
 
 use catga_journal::EntryTimes;
 
-/// The stages of a command, in order.
+/// The stages of a command, in the order in which it passes through them.
 ///
-/// The numbers are positions in the responses to peers, so a new stage needs a new field there.
+/// A response to a peer lists the durations in this order, and the peer reads them by position. So a new stage cannot
+/// join that list, and needs a new field in the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
+    /// The middleware at the edge, validation, and the wait for a place among the commands in flight.
     Admit,
+    /// All earlier attempts, which ended in a conflict or a change of leader.
     Retry,
+    /// The wait for a leader and for its answer. This includes the stages on the leader.
     Forward,
+    /// The waits before the handler can run: for an earlier call with the same key, for the views, and after a conflict
+    /// for the command's turn on the stream.
     CatchUp,
+    /// The handler and its layers, including the loading of streams.
     Handler,
+    /// The wait until the effect goes into an entry of the log.
     Queue,
+    /// The wait for the disk of this node.
     Sync,
+    /// The wait for a quorum, or for the server that stores the journal.
     Replicate,
+    /// The wait until the engine has applied the entry, and a thread continues the command.
     Apply,
+    /// The wait until the views of this node include the effect.
     Show,
 }
 
+/// The name of each stage in metrics, logs and spans, indexed by [`Stage`].
 pub(super) const STAGE_NAMES: [&str; 10] = [
     "admit",
     "retry",
@@ -33,55 +51,63 @@ pub(super) const STAGE_NAMES: [&str; 10] = [
     "show",
 ];
 
-/// The microseconds of each stage. The stages follow each other without gaps.
+/// How long a command has spent in each stage. The stages follow each other without gaps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Stages(pub(crate) [u64; STAGE_NAMES.len()]);
+pub(crate) struct Stages {
+    /// The microseconds of each stage, indexed by [`Stage`].
+    pub(crate) micros: [u64; STAGE_NAMES.len()],
+}
 
 /// The stages of a command on the node that it was forwarded to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PeerStages {
     pub(crate) stages: Stages,
-    /// True if that node has exported their spans.
+    /// True if the peer has exported the spans of these stages itself.
     pub(crate) is_exported: bool,
 }
 
 impl PeerStages {
-    /// Reads the fields of a response; none if the peer measures no stages.
+    /// Reads the stages from the fields of a peer's response. None unless there is one number for each stage; a peer
+    /// that measures no stages sends an empty list.
     pub(crate) fn read(micros: &[u32], is_exported: bool) -> Option<Box<Self>> {
-        let stages = Stages(<[u32; STAGE_NAMES.len()]>::try_from(micros).ok()?.map(u64::from));
+        let micros = <[u32; STAGE_NAMES.len()]>::try_from(micros).ok()?;
+        let stages = Stages { micros: micros.map(u64::from) };
         Some(Box::new(Self { stages, is_exported }))
     }
 
+    /// The microseconds of each stage, as they are sent in a response.
     pub(crate) fn micros(&self) -> Vec<u32> {
-        self.stages.0.map(|micros| u32::try_from(micros).unwrap_or(u32::MAX)).to_vec()
+        self.stages.micros.map(|micros| u32::try_from(micros).unwrap_or(u32::MAX)).to_vec()
     }
 }
 
 impl Stages {
     /// The name and the duration of each stage that took any time.
     pub(super) fn taken(&self) -> Vec<(&'static str, Duration)> {
-        let taken = (0..self.0.len()).filter(|&at| self.0[at] > 0);
-        taken.map(|at| (STAGE_NAMES[at], Duration::from_micros(self.0[at]))).collect()
+        let taken = (0..self.micros.len()).filter(|&stage| self.micros[stage] > 0);
+        taken.map(|stage| (STAGE_NAMES[stage], Duration::from_micros(self.micros[stage]))).collect()
     }
 
     pub(super) fn total(&self) -> Duration {
-        Duration::from_micros(self.0.iter().sum())
+        Duration::from_micros(self.micros.iter().sum())
     }
 }
 
-/// Such as `admit:0.012ms,handler:301.5ms`.
+/// Lists the stages that took any time, as in `admit:0.012ms,handler:301.5ms`.
 impl fmt::Display for Stages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.taken().iter().enumerate().try_for_each(|(index, (name, took))| {
+        for (index, (name, took)) in self.taken().iter().enumerate() {
             let comma = if index == 0 { "" } else { "," };
-            write!(f, "{comma}{name}:{}ms", took.as_micros() as f64 / 1e3)
-        })
+            write!(f, "{comma}{name}:{}ms", took.as_micros() as f64 / 1e3)?;
+        }
+        Ok(())
     }
 }
 
-/// Adds the time that passes to the current stage.
+/// Tracks which stage a command is in, and adds the time that passes to that stage.
 #[derive(Debug)]
 pub(super) struct StageClock {
+    /// The times so far. The current stage is added only when the next stage is entered.
     pub(super) stages: Stages,
     current: Stage,
     /// The start of the current stage, on the clock of the host.
@@ -93,25 +119,35 @@ impl StageClock {
         Self { stages: Stages::default(), current: Stage::Admit, since_us: now.as_micros() as u64 }
     }
 
-    /// Ends the current stage at `now`. Entering an earlier stage starts a new attempt, and moves the time of the
-    /// previous attempt to [`Stage::Retry`].
+    /// Ends the current stage at `now`, and begins `stage`.
+    ///
+    /// Entering an earlier stage starts a new attempt, and moves the time of the previous attempt to [`Stage::Retry`].
     pub(super) fn enter(&mut self, stage: Stage, now: Duration) {
+        // `divide` passes times from the past, which may lie before the start of the current stage.
         let now_us = self.since_us.max(now.as_micros() as u64);
-        self.stages.0[self.current as usize] += now_us - self.since_us;
+        let micros = &mut self.stages.micros;
+        micros[self.current as usize] += now_us - self.since_us;
+
         if stage < self.current {
-            let attempt = self.stages.0[Stage::Forward as usize..].iter_mut();
-            self.stages.0[Stage::Retry as usize] += attempt.map(std::mem::take).sum::<u64>();
+            // An attempt consists of all stages from `Forward` on.
+            let attempt = &mut micros[Stage::Forward as usize..];
+            let attempt_us: u64 = attempt.iter_mut().map(std::mem::take).sum();
+            micros[Stage::Retry as usize] += attempt_us;
         }
-        (self.current, self.since_us) = (stage, now_us);
+
+        self.current = stage;
+        self.since_us = now_us;
     }
 
-    /// Divides the current stage, the wait for a verdict, by the times of the effect's entry.
+    /// Splits the current stage, the wait for a verdict, into `Queue`, `Sync`, `Replicate` and `Apply`.
     ///
-    /// The log syncs and replicates at the same time. If a quorum was reached before this node had synced, the
-    /// command has not waited for that sync.
+    /// The command cannot observe these stages while it waits. They are reconstructed afterwards, from the `times` of
+    /// the log entry with its effect, and from the time at which this node `synced` that entry.
     pub(super) fn divide(&mut self, times: &EntryTimes, synced: Option<Duration>) {
         self.current = Stage::Queue;
         self.enter(Stage::Sync, times.appended);
+        // The log syncs and replicates at the same time. If a quorum was reached before this node had synced, the
+        // command has not waited for the sync, and the stage `Sync` stays empty.
         let synced = synced.filter(|synced| *synced <= times.delivered);
         self.enter(Stage::Replicate, synced.unwrap_or(times.appended));
         self.enter(Stage::Apply, times.delivered);

@@ -5,7 +5,7 @@ use std::task::{Poll, ready};
 use std::time::Duration;
 
 use catga_calls::{CallError, CallRequest, header};
-use catga_core::{Fault, FaultCode, Outcome};
+use catga_core::{Fault, FaultCode, FaultReason, Outcome};
 use catga_host::Backoff;
 use catga_journal::failpoints::Failpoint;
 use futures_util::stream::FuturesUnordered;
@@ -14,7 +14,7 @@ use futures_util::{FutureExt, StreamExt};
 use super::pace::Pace;
 use super::{Link, NODES_TRIED, PATIENCE, Repeat};
 use crate::base::context::NodeContext;
-use crate::base::error_marks::AT_WORK;
+use crate::base::retry_hints::text::AT_WORK;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::permits::CallKind;
 use crate::calls::request;
@@ -96,7 +96,7 @@ impl Attempts {
                 Next::Answer(answer) => break Some(answer),
                 Next::Stop => {
                     pace.stop();
-                    self.last_error = Some(Fault::new(FaultCode::InDoubt, AT_WORK));
+                    self.last_error = Some(callee_at_work());
                 }
                 Next::Wait(fault) => self.note(fault),
                 Next::Retry(fault) => {
@@ -135,9 +135,7 @@ impl Attempts {
             Ok(CallAnswer { said: Said::NotRepeated, .. })
                 if kind == CallKind::Job && was_last && self.failures < NODES_TRIED =>
             {
-                Next::Retry(
-                    Fault::new(FaultCode::InDoubt, AT_WORK).with_outcome(Outcome::NotExecuted),
-                )
+                Next::Retry(callee_at_work().with_outcome(Outcome::NotExecuted))
             }
             Ok(CallAnswer { said: Said::NotRepeated, .. }) => Next::Stop,
             Ok(CallAnswer { said: Said::Fault(fault), recorded_at: None, .. })
@@ -170,6 +168,10 @@ impl Attempts {
             Err(error) => Next::Retry(Fault::new(FaultCode::InDoubt, error.to_string())),
         }
     }
+}
+
+fn callee_at_work() -> Fault {
+    Fault::new(FaultCode::InDoubt, AT_WORK).with_reason(FaultReason::CalleeAtWork)
 }
 
 /// Gives the callee a little less than the time `left`. Returns that time, within its limit.

@@ -1,56 +1,62 @@
+//! Defines the state that a command carries from its admission to its answer, across all its attempts on this node.
+
 use std::time::Duration;
 
 use catga_core::{Failure, HashKey, MessageId, Outcome, Timestamp};
 use catga_engine::{IdempotencyKey, RecordedAnswer};
 use tokio::sync::SemaphorePermit;
 
+use super::PayloadHashes;
 use super::backlog::BacklogEntry;
 use crate::base::telemetry::{Stage, Stopwatch};
-use crate::command::admission::PayloadHashes;
 use crate::command::commit::JoinedJob;
 use crate::command::forward::Orderer;
 use crate::command::ids::SessionGuard;
 use crate::command::ids::session::SessionAcks;
 
-/// A durable command in flight.
+/// A command in flight. Dropping it releases the command's message id, its permits and its entry in the backlog.
 #[derive(Debug)]
 pub(crate) struct AdmittedCommand<'c> {
     pub(crate) id: MessageId,
     pub(crate) key: Option<IdempotencyKey>,
+    /// The plain hashes of the payload, which tell a retry from a different command with the same id or key.
     pub(crate) hashes: PayloadHashes,
-    /// What the effect records in place of `hashes`, if the command has `Private` fields. Boxed, since few have.
+    /// The hashes that the effect records in place of `hashes` if the command has `Private` fields. Boxed, since few
+    /// commands have such fields.
     pub(crate) keyed_hashes: Option<Box<PayloadHashes>>,
-    /// The key of the node that was called, for `tx.new_id()` of every attempt.
+    /// The secret from which `tx.new_id()` derives ids. It comes from the node that was called, so that every attempt
+    /// gets the same ids.
     pub(crate) id_key: HashKey,
-    /// The wall time at the node that was called; `tx.now()` of every attempt.
+    /// The wall time at the node that was called. `tx.now()` returns this time in every attempt.
     pub(crate) at: Timestamp,
     /// The deadline, on the host's clock.
     pub(crate) until: Duration,
-    /// Boxed, since most commands are called on this node.
+    /// Set if a peer has forwarded the command. Boxed, since most commands are called on this node.
     pub(crate) forwarded: Option<Box<ForwardedState>>,
-    /// Some if a send or a saga runs the command.
+    /// Set if a send or a saga runs the command. The writes of that job then commit together with the command's effect.
     pub(crate) joined: Option<&'c JoinedJob<'c>>,
-    /// Some while the handler runs on a balanced follower.
+    /// Set while the handler runs on a follower of a balanced cluster. It names the leader that orders the effect.
     pub(crate) orderer: Option<Box<Orderer>>,
-    /// None without telemetry.
+    /// Measures the stages of the command. It is `None` without telemetry.
     pub(crate) stopwatch: Option<&'c Stopwatch>,
     /// The term in which this node led when the handler began. If set, the effect is valid only in that term.
     pub(crate) term: Option<u64>,
     /// True if an overloaded peer may reject the command early.
     pub(crate) is_rejectable: bool,
+    /// Holds `id` in the session, and knows whether the outcome of an attempt is unknown.
     pub(in crate::command) session_guard: SessionGuard<'c>,
     pub(super) _permit: SemaphorePermit<'c>,
     pub(super) _backlog: BacklogEntry<'c>,
 }
 
-/// The leader's state for a command that a peer forwarded.
+/// What the receiving node keeps for a command that a peer has forwarded.
 #[derive(Debug, Default)]
 pub(crate) struct ForwardedState {
-    /// The acknowledgements of the peer's session.
+    /// The ids that the peer will never retry. The effect passes them on to the engine.
     pub(crate) acks: SessionAcks,
-    /// The answer that the last attempt proposed; the peer gets these bytes.
+    /// The answer that the last attempt has proposed. The peer gets these bytes.
     pub(crate) proposed: RecordedAnswer,
-    /// The version of the command at the peer; zero if its build sends none.
+    /// The version of the command at the peer, or zero if the peer's build sends no version.
     pub(crate) version: u32,
 }
 
@@ -84,18 +90,18 @@ impl<'c> AdmittedCommand<'c> {
         }
     }
 
-    /// The hashes that an effect of the command has.
+    /// The hashes that an effect of the command records.
     #[inline]
     pub(crate) fn recorded_hashes(&self) -> &PayloadHashes {
         self.keyed_hashes.as_deref().unwrap_or(&self.hashes)
     }
 
-    /// True if no other call can be a retry of this command, since its id is new and it has no key.
-    pub(crate) fn is_new(&self, is_retry: bool) -> bool {
-        self.key.is_none() && !is_retry
+    /// True if no earlier attempt of this command can exist: it has no key, and its caller has not supplied its id.
+    pub(crate) fn is_new(&self, has_id_of_caller: bool) -> bool {
+        self.key.is_none() && !has_id_of_caller
     }
 
-    /// Gives a fault the outcome `Unknown` if an attempt is in doubt.
+    /// Gives a fault the outcome `Unknown` if some attempt of the command may have committed.
     pub(crate) fn mark_if_in_doubt<E>(&self, failure: Failure<E>) -> Failure<E> {
         match failure {
             Failure::Fault(fault) if self.session_guard.in_doubt => {
@@ -105,7 +111,7 @@ impl<'c> AdmittedCommand<'c> {
         }
     }
 
-    /// The acknowledgements that an effect of the command carries.
+    /// The acknowledgements that an effect of the command carries. They come from the session that has issued its id.
     pub(crate) fn acks(&self) -> SessionAcks {
         match &self.forwarded {
             Some(forwarded) => forwarded.acks.clone(),
@@ -121,8 +127,10 @@ impl<'c> AdmittedCommand<'c> {
         }
     }
 
+    /// Notes whether the outcome of a proposed effect is unknown. If the command ends in that state, the session keeps
+    /// its id for a retry.
     pub(crate) fn set_in_doubt(&mut self, in_doubt: bool) {
-        // The id of a joined command is never retried: its conditions reject a duplicate effect.
+        // A send or a saga never retries under the same id. The conditions of the job reject a duplicate effect.
         self.session_guard.in_doubt = in_doubt && self.joined.is_none();
     }
 }

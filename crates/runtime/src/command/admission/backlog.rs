@@ -1,4 +1,14 @@
-//! Counts the commands that wait or run on this node, and predicts which would miss their deadlines.
+//! Counts the commands that wait or run on this node, and predicts whether a new command would miss its deadline.
+//!
+//! The estimated wait is the size of the backlog divided by the node's best recent throughput. For example, 6,000
+//! commands at 1,000 a second take 6 s, which is too long for a command with a deadline of 10 s (see [`MARGIN`]).
+//!
+//! Two terms describe the load:
+//!
+//! - The node is *saturated* while its backlog exceeds half of `limits.free_backlog`. Its throughput then shows its
+//!   capacity.
+//! - The node is *overloaded* once many commands are late as well, which the [`OverloadDetector`] decides. Only then
+//!   does the prediction reject commands.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,80 +19,102 @@ use std::time::Duration;
 use catga_host::Host;
 use parking_lot::Mutex;
 
+use super::in_flight::{CommandIdentity, InFlightCommands};
 use super::overload_detector::{CommandCounts, OverloadDetector};
-use super::pace::{Sample, ThroughputMeter};
-use crate::command::admission::in_flight::{CommandIdentity, InFlightCommands};
+use super::throughput_meter::{Sample, ThroughputMeter};
 
-/// A command needs a deadline of this many times its estimated wait. The estimate uses the best pace. Without a
-/// margin, a slightly slower node would reach each command just after its deadline, and complete none.
+/// A command is accepted only if the time to its deadline is at least this many times its estimated wait.
+///
+/// The estimate is optimistic, since it uses the best throughput. Without a margin, a slightly slower node would reach
+/// each command just after its deadline, and complete none.
 const MARGIN: u32 = 2;
 
+/// The shortest time between two updates of the meters.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 
+/// The shortest time between two warnings about overload in the log.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The commands of this node, from their arrival to their end.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    /// Up to this many commands, none is rejected early.
-    free: usize,
+    /// While the backlog has at most this many commands, it causes no early rejection.
+    free_backlog: usize,
+    /// The number of commands that wait or run.
     commands: AtomicUsize,
-    /// The commands among them that wait for a permit.
+    /// How many of the `commands` wait for a permit.
     waiting: AtomicUsize,
-    /// The number of calls per identity. Only calls that arrived at a saturated node are tracked.
-    identities: Mutex<HashMap<Arc<CommandIdentity>, usize>>,
-    /// As in [`CommandCounts`].
+    /// The number of calls that wait or run for each id or key, so that a retry is not counted as a further command.
+    /// Only calls that arrived while the node was saturated are tracked.
+    calls_by_identity: Mutex<HashMap<Arc<CommandIdentity>, usize>>,
+    /// See [`CommandCounts::finished`].
     finished: AtomicU64,
+    /// See [`CommandCounts::late`].
     late: AtomicU64,
+    /// See [`CommandCounts::rejected`].
     rejected: AtomicU64,
-    /// The time to the deadline, in microseconds, of the last command that arrived at a saturated node.
-    last_remaining: AtomicU64,
-    /// In microseconds on the host's clock, like `next_warning`.
-    next_sample: AtomicU64,
-    next_warning: AtomicU64,
-    meters: Mutex<(ThroughputMeter, OverloadDetector)>,
-    /// The best pace in commands per second, as `f64` bits; zero unless the node is overloaded and knows its capacity.
-    pace: AtomicU64,
+    /// The time to the deadline of the last command that arrived while the node was saturated. It serves as a typical
+    /// deadline of the backlog.
+    last_remaining_us: AtomicU64,
+    /// When the meters are updated next, on the host's clock.
+    next_sample_us: AtomicU64,
+    /// When the next warning may be logged, on the host's clock.
+    next_warning_us: AtomicU64,
+    meters: Mutex<Meters>,
+    /// The best recent throughput in commands a second, as the bits of an `f64`. It is zero unless the node is
+    /// overloaded and has measured its capacity.
+    throughput_bits: AtomicU64,
 }
 
-/// Why a command is rejected at once.
+/// The measurements that each [sample](Backlog::sample) updates.
+#[derive(Debug, Default)]
+struct Meters {
+    throughput: ThroughputMeter,
+    overload: OverloadDetector,
+}
+
+/// The estimate by which a new command would wait too long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Overload {
+    /// The number of commands in the backlog.
     pub(super) commands: usize,
     /// The estimated time to finish these commands.
     pub(super) wait: Duration,
-    /// The time until the deadline of the command.
+    /// The time until the deadline of the new command.
     remaining: Duration,
 }
 
-/// Counts a command until it is dropped.
+/// Keeps one command in the backlog. When the entry is dropped, an admitted command counts as finished or as late.
 #[derive(Debug)]
 pub(super) struct BacklogEntry<'a> {
     backlog: &'a Backlog,
     host: &'a dyn Host,
-    /// The deadline; zero until the command has its permit.
+    /// The deadline of the command, on the host's clock. It is zero until the command is admitted.
     until: Duration,
+    /// The key of this call in [`Backlog::calls_by_identity`], if the call is tracked there.
     identity: Option<Arc<CommandIdentity>>,
-    /// True for a retry of a command that is already counted.
-    is_repeat: bool,
+    /// True if an earlier attempt of the command is already in the backlog. This entry then changes no counter.
+    is_retry: bool,
 }
 
-/// Counts a command that waits for a permit until it is dropped.
+/// Counts a command as waiting for a permit, until the guard is dropped.
 pub(super) struct WaitingGuard<'a>(&'a Backlog);
 
 impl Backlog {
     /// A `free_backlog` of zero disables overload detection.
     pub(super) fn new(free_backlog: usize) -> Self {
-        let free = if free_backlog == 0 { usize::MAX } else { free_backlog };
-        Self { free, ..Self::default() }
+        let free_backlog = if free_backlog == 0 { usize::MAX } else { free_backlog };
+        Self { free_backlog, ..Self::default() }
     }
 
-    /// The threshold is below `free`, since rejections may keep the backlog at that level.
+    /// True if the backlog exceeds half of `free_backlog`. Early rejections may hold the backlog at `free_backlog`, and
+    /// the node must still count as saturated then.
     fn is_saturated(&self) -> bool {
-        self.commands.load(Relaxed) > self.free / 2
+        self.commands.load(Relaxed) > self.free_backlog / 2
     }
 
-    /// Adds a command. Calls `identity` only if the node is saturated.
+    /// Adds a command whose deadline is `remaining` from now. Calls `identity` only if the node is saturated, so that
+    /// a quiet node neither allocates nor locks here.
     pub(super) fn enter<'a>(
         &'a self,
         host: &'a dyn Host,
@@ -91,87 +123,119 @@ impl Backlog {
         identity: impl FnOnce() -> Option<CommandIdentity>,
     ) -> BacklogEntry<'a> {
         let is_saturated = self.is_saturated();
-        let identity = is_saturated.then(identity).flatten().map(Arc::new);
-        let is_repeat = identity.as_ref().is_some_and(|identity| {
-            let calls = *self
-                .identities
-                .lock()
-                .entry(identity.clone())
-                .and_modify(|calls| *calls += 1)
-                .or_insert(1);
+        let identity = if is_saturated { identity().map(Arc::new) } else { None };
+        let is_retry = identity.as_ref().is_some_and(|identity| {
+            let calls = self.track_call(identity);
+            // An attempt that arrived before the node was saturated is known only to `in_flight`.
             calls > 1 || in_flight.contains(identity)
         });
-        if !is_repeat {
+
+        if !is_retry {
             self.commands.fetch_add(1, Relaxed);
             if is_saturated {
-                self.last_remaining.store(micros(remaining), Relaxed);
+                self.last_remaining_us.store(micros(remaining), Relaxed);
             }
         }
-        BacklogEntry { backlog: self, host, until: Duration::ZERO, identity, is_repeat }
+        BacklogEntry { backlog: self, host, until: Duration::ZERO, identity, is_retry }
     }
 
-    /// True if a call with this identity has arrived at a saturated node, and has not ended.
+    /// Tracks one more call with `identity`, and returns how many such calls are tracked.
+    fn track_call(&self, identity: &Arc<CommandIdentity>) -> usize {
+        let mut calls_by_identity = self.calls_by_identity.lock();
+        let calls = calls_by_identity.entry(identity.clone()).or_insert(0);
+        *calls += 1;
+        *calls
+    }
+
+    fn untrack_call(&self, identity: &CommandIdentity) {
+        let mut calls_by_identity = self.calls_by_identity.lock();
+        match calls_by_identity.get_mut(identity) {
+            Some(calls) if *calls > 1 => *calls -= 1,
+            _ => drop(calls_by_identity.remove(identity)),
+        }
+    }
+
+    /// True if a call with this identity arrived while the node was saturated, and has not ended yet.
     pub(super) fn contains(&self, identity: &CommandIdentity) -> bool {
-        self.identities.lock().contains_key(identity)
+        self.calls_by_identity.lock().contains_key(identity)
     }
 
-    /// Updates the pace, if that is due. `term` returns the term of the leader, and none without a leader.
-    pub(super) fn sample(&self, now: Duration, term: impl FnOnce() -> Option<u64>) {
-        if !is_due(&self.next_sample, now, SAMPLE_INTERVAL) {
+    /// Updates the meters and the throughput, at most once in each [`SAMPLE_INTERVAL`]. `leader_term` returns the term
+    /// of the leader, or `None` if there is no leader.
+    pub(super) fn sample(&self, now: Duration, leader_term: impl FnOnce() -> Option<u64>) {
+        if !is_due(&self.next_sample_us, now, SAMPLE_INTERVAL) {
             return;
         }
-        let saturated_in = self.is_saturated().then(term).flatten();
-        let (meter, detector) = &mut *self.meters.lock();
-        let [finished, late, rejected] =
-            [&self.finished, &self.late, &self.rejected].map(|count| count.load(Relaxed));
-        meter.add(Sample { at: now, finished, saturated_in });
-        let is_overloaded =
-            detector.add(now, CommandCounts { finished, late, rejected }, saturated_in.is_some());
-        let pace = meter.best().filter(|_| is_overloaded);
-        self.pace.store(pace.unwrap_or(0.0).to_bits(), Relaxed);
+        let saturated_in_term = if self.is_saturated() { leader_term() } else { None };
+
+        let mut meters = self.meters.lock();
+        let counts = CommandCounts {
+            finished: self.finished.load(Relaxed),
+            late: self.late.load(Relaxed),
+            rejected: self.rejected.load(Relaxed),
+        };
+        meters.throughput.add(Sample { at: now, finished: counts.finished, saturated_in_term });
+        let is_saturated = saturated_in_term.is_some();
+        let is_overloaded = meters.overload.add(now, counts, is_saturated);
+
+        let throughput = if is_overloaded { meters.throughput.best() } else { None };
+        self.throughput_bits.store(throughput.unwrap_or(0.0).to_bits(), Relaxed);
     }
 
-    /// Some if the node is overloaded, and a command that arrives now would not end within `remaining`, or get no
-    /// permit within `queue_wait`.
+    /// Predicts whether a command that arrives now would wait too long. Returns the estimate if the node is overloaded,
+    /// and the command would probably not end within `remaining` or not get a permit within `queue_wait`.
     pub(super) fn overload(&self, remaining: Duration, queue_wait: Duration) -> Option<Overload> {
         let commands = self.commands.load(Relaxed);
-        if commands <= self.free {
+        if commands <= self.free_backlog {
             return None;
         }
-        let pace = Some(f64::from_bits(self.pace.load(Relaxed))).filter(|pace| *pace > 0.0)?;
-        let time_of = |commands: usize| Duration::from_secs_f64(commands as f64 / pace);
-        let wait = time_of(commands);
-        let is_late =
-            wait > remaining / MARGIN || time_of(self.waiting.load(Relaxed)) > queue_wait / MARGIN;
-        is_late.then_some(Overload { commands, wait, remaining })
+        let throughput = self.overloaded_throughput()?;
+
+        let time_for = |commands: usize| Duration::from_secs_f64(commands as f64 / throughput);
+        let wait = time_for(commands);
+        let would_be_late =
+            wait > remaining / MARGIN || time_for(self.waiting.load(Relaxed)) > queue_wait / MARGIN;
+        would_be_late.then_some(Overload { commands, wait, remaining })
     }
 
-    /// Counts a rejection, unless its deadline is far shorter than the deadlines in the backlog. Such commands are
-    /// always rejected, so counting them would keep the node overloaded forever.
+    /// The best recent throughput in commands a second, if the node is overloaded and has measured its capacity.
+    fn overloaded_throughput(&self) -> Option<f64> {
+        let throughput = f64::from_bits(self.throughput_bits.load(Relaxed));
+        (throughput > 0.0).then_some(throughput)
+    }
+
+    /// Counts an early rejection, unless the deadline of the rejected command is far shorter than the deadlines in the
+    /// backlog. Such commands are always rejected, so counting them would keep the node overloaded forever.
     pub(super) fn count_rejection(&self, overload: Overload) {
-        if micros(overload.remaining) >= self.last_remaining.load(Relaxed) / 2 {
+        if micros(overload.remaining) >= self.last_remaining_us.load(Relaxed) / 2 {
             self.rejected.fetch_add(1, Relaxed);
         }
     }
 
-    /// True once in each [`WARNING_INTERVAL`].
+    /// Returns true at most once in each [`WARNING_INTERVAL`].
     pub(super) fn is_warning_due(&self, now: Duration) -> bool {
-        is_due(&self.next_warning, now, WARNING_INTERVAL)
+        is_due(&self.next_warning_us, now, WARNING_INTERVAL)
     }
 }
 
 impl<'a> BacklogEntry<'a> {
-    pub(super) fn wait(&self) -> Option<WaitingGuard<'a>> {
-        (!self.is_repeat).then(|| {
-            self.backlog.waiting.fetch_add(1, Relaxed);
-            WaitingGuard(self.backlog)
-        })
+    /// Counts the command as waiting for a permit, until the returned guard is dropped. A retry is not counted.
+    pub(super) fn count_as_waiting(&self) -> Option<WaitingGuard<'a>> {
+        if self.is_retry {
+            return None;
+        }
+        self.backlog.waiting.fetch_add(1, Relaxed);
+        Some(WaitingGuard(self.backlog))
     }
 
-    pub(super) fn got_no_permit(&self) {
-        self.backlog.late.fetch_add(u64::from(!self.is_repeat), Relaxed);
+    /// Counts the command as late, since it got no permit in time. A retry is not counted.
+    pub(super) fn count_permit_timeout(&self) {
+        if !self.is_retry {
+            self.backlog.late.fetch_add(1, Relaxed);
+        }
     }
 
+    /// Marks the command as admitted, with the deadline `until`.
     pub(super) fn admitted(mut self, until: Duration) -> Self {
         self.until = until;
         self
@@ -182,20 +246,18 @@ impl Drop for BacklogEntry<'_> {
     fn drop(&mut self) {
         let backlog = self.backlog;
         if let Some(identity) = &self.identity {
-            let mut identities = backlog.identities.lock();
-            match identities.get_mut(identity) {
-                Some(calls) if *calls > 1 => *calls -= 1,
-                _ => drop(identities.remove(identity)),
-            }
+            backlog.untrack_call(identity);
         }
-        if self.is_repeat {
+        if self.is_retry {
             return;
         }
-        if !self.until.is_zero() {
-            // Only a saturated node reads the clock.
+
+        let was_admitted = !self.until.is_zero();
+        if was_admitted {
+            // Only a saturated node reads the clock. On a quiet node, every command counts as finished in time.
             let is_late = backlog.is_saturated() && self.host.now() >= self.until;
-            let count = if is_late { &backlog.late } else { &backlog.finished };
-            count.fetch_add(1, Relaxed);
+            let counter = if is_late { &backlog.late } else { &backlog.finished };
+            counter.fetch_add(1, Relaxed);
         }
         backlog.commands.fetch_sub(1, Relaxed);
     }
@@ -207,10 +269,11 @@ impl Drop for WaitingGuard<'_> {
     }
 }
 
-/// True for one caller in each `interval`.
-fn is_due(next: &AtomicU64, now: Duration, interval: Duration) -> bool {
-    let advance = |next| (micros(now) >= next).then(|| micros(now + interval));
-    next.fetch_update(Relaxed, Relaxed, advance).is_ok()
+/// Returns true if `now` has reached `next_us`, and then moves `next_us` to one `interval` from now. The update is
+/// atomic, so only one of several concurrent callers gets true.
+fn is_due(next_us: &AtomicU64, now: Duration, interval: Duration) -> bool {
+    let advance = |due_us| (micros(now) >= due_us).then(|| micros(now + interval));
+    next_us.fetch_update(Relaxed, Relaxed, advance).is_ok()
 }
 
 fn micros(time: Duration) -> u64 {

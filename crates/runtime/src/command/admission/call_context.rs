@@ -1,3 +1,9 @@
+//! Derives the idempotency key and the recorded metadata of a command from the [`Context`] of its call.
+//!
+//! A key is scoped to its owner, usually the authenticated caller, and to the name of the command. So two callers can
+//! both use the key `order-1` without getting each other's answers. This module also reports empty keys, and detects
+//! a key that two tenants share.
+
 use catga_core::{Context, Fault};
 use catga_engine::{IdempotencyKey, Metadata};
 
@@ -15,12 +21,13 @@ pub(crate) fn metadata(context: &Context) -> Metadata {
     }
 }
 
-/// Scopes the caller's key to its owner and the command, so that other callers can use the same key.
+/// The idempotency key of a call to the command `name`, scoped to its owner and that command, if the call has a key.
 pub(crate) fn idempotency_key(name: &str, context: &Context) -> Option<IdempotencyKey> {
     context.key.as_ref().map(|key| scoped_key(context.owner_of_key(), name, key.to_string()))
 }
 
-/// An empty or blank key is usually a variable that was not set. It is not refused, since earlier releases have accepted it.
+/// Warns that `command` was sent with an empty or blank key, which usually comes from a variable that was not set. The
+/// command is not refused, since earlier releases have accepted such keys.
 #[cold]
 pub(crate) fn report_empty_key(node: &NodeContext, command: &str) {
     let message = format!(
@@ -30,39 +37,48 @@ pub(crate) fn report_empty_key(node: &NodeContext, command: &str) {
     node.findings.warn(FindingCode::KeyEmpty.finding(message).with("command", command));
 }
 
+/// Gives `key` its scope: the owner, which is empty if there is none, a line break, and the command's `name`.
 pub(super) fn scoped_key(owner: Option<&str>, name: &str, key: String) -> IdempotencyKey {
     IdempotencyKey { scope: format!("{}\n{name}", owner.unwrap_or_default()), key }
 }
 
-/// The parts of the scope of a caller's key.
+/// Splits the scope that [`scoped_key`] has made into the owner and the name of the command.
 pub(super) fn owner_and_command(key: &IdempotencyKey) -> (&str, &str) {
     key.scope.rsplit_once('\n').unwrap_or_default()
 }
 
-/// The tenant of a call whose key is not scoped by it: the key belongs to the program, or to a principal that the
-/// program has named.
+/// The tenant of a call, if the call has a key whose scope does not include that tenant.
+///
+/// That is the case if the key belongs to the program itself, or to a principal that the program has named. Two tenants
+/// can then use the same key by mistake, which [`check_tenant`] detects.
 pub(crate) fn tenant_beside_key(context: &Context) -> Option<&str> {
     let tenant = context.tenant.as_deref()?;
-    (context.key.is_some() && context.key_owner.as_deref().is_none_or(str::is_empty))
-        .then_some(tenant)
+    let is_scope_without_tenant =
+        context.key.is_some() && context.key_owner.as_deref().is_none_or(str::is_empty);
+    is_scope_without_tenant.then_some(tenant)
 }
 
-/// Refuses a call whose key is `recorded` for another tenant. The scope of keys cannot get the tenant
-/// instead: the retry of a command that an earlier build has recorded would then run again.
+/// Refuses a call whose key is recorded for another tenant, so that no tenant gets the answer of another.
 ///
-/// A key without a recorded tenant is only reported, since the first builds recorded none.
+/// Adding the tenant to the scope of keys would be simpler. But the retry of a command that an earlier build has
+/// recorded would then have a different key, and run again.
+///
+/// If the key is recorded without a tenant, the call is reported but not refused, since the first builds recorded no
+/// tenants.
 pub(crate) fn check_tenant(
     node: &NodeContext,
     command: &str,
     context: &Context,
-    recorded: Option<&str>,
+    recorded_tenant: Option<&str>,
 ) -> Result<(), Fault> {
-    if tenant_beside_key(context).is_none_or(|own| recorded == Some(own)) {
+    if tenant_beside_key(context).is_none_or(|tenant| recorded_tenant == Some(tenant)) {
         return Ok(());
     }
-    // Only the program can correct its key, and a fault may reach only its caller.
-    if recorded.is_none() || context.owner_of_key().is_none() {
-        let what = match recorded {
+
+    // A key without an owner is the program's own, so only the program can correct it. The fault may reach no one but
+    // the program's caller, so a warning is raised too. A call that is not refused always gets the warning.
+    if recorded_tenant.is_none() || context.owner_of_key().is_none() {
+        let what = match recorded_tenant {
             Some(_) => "by two tenants, so the second was refused",
             None => "without a tenant and then by one, which got the first answer",
         };
@@ -72,7 +88,11 @@ pub(crate) fn check_tenant(
         );
         node.findings.warn(FindingCode::KeyShared.finding(message).with("command", command));
     }
-    recorded.map_or(Ok(()), |_| {
-        Err(Fault::invalid("the key was used in another tenant; put the tenant into the key"))
-    })
+
+    if recorded_tenant.is_some() {
+        return Err(Fault::invalid(
+            "the key was used in another tenant; put the tenant into the key",
+        ));
+    }
+    Ok(())
 }

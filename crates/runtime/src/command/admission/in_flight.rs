@@ -1,3 +1,9 @@
+//! Tracks the commands that run on this node, so that a concurrent retry waits for the first attempt instead of running
+//! the handler a second time.
+//!
+//! For example, a client times out and sends its command again while the handler still runs. The journal has no answer
+//! yet, so only this table shows that the second call is a retry.
+
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
@@ -14,37 +20,47 @@ pub(crate) enum CommandIdentity {
     Key(IdempotencyKey),
 }
 
-/// The value of a command's watermark once it has finished.
+impl CommandIdentity {
+    /// The identity that all attempts of a command share: its key if it has one, or else its id. A call with neither
+    /// cannot be a retry, and has no identity.
+    pub(super) fn of(key: Option<&IdempotencyKey>, id: Option<MessageId>) -> Option<Self> {
+        key.cloned().map(Self::Key).or(id.map(Self::Id))
+    }
+}
+
+/// The value to which the watermark of a command advances when the command ends. The watermark serves only as a
+/// one-time signal, so this is not an offset of the journal.
 pub(crate) const FINISHED: Offset = Offset(1);
 
-/// Tracks the commands that this node runs, so that a concurrent retry waits for the first attempt
-/// instead of running the handler again.
+/// The commands that run on this node, by id or key.
 ///
-/// A command with a new message id is not tracked: no retry can exist yet.
+/// A command with a new message id and no key is not tracked, since no retry of it can exist yet.
 #[derive(Debug, Default)]
 pub(crate) struct InFlightCommands {
     by_identity: Mutex<HashMap<Arc<CommandIdentity>, InFlight>>,
 }
 
+/// The running attempt of a command.
 #[derive(Debug)]
 struct InFlight {
+    /// Tells a retry from a different command with the same id or key.
     payload_digest: u64,
-    /// Wakes the waiting retries in the order in which they came.
+    /// Reaches [`FINISHED`] when the attempt ends, which wakes the waiting retries in the order of their arrival.
     finished: Arc<Watermark>,
 }
 
 /// The result of [`InFlightCommands::register`].
 #[derive(Debug)]
 pub(crate) enum Registration {
-    /// The command was not in flight: run it and drop the guard afterwards.
+    /// The command was not in flight. Run it, and drop the guard afterwards.
     Registered(InFlightGuard),
-    /// The command is in flight: wait until it has [`FINISHED`] and register again.
+    /// An earlier attempt is in flight. Wait until the watermark reaches [`FINISHED`], and register again.
     Wait(Arc<Watermark>),
-    /// A command with the same id or key and another payload is in flight.
+    /// A command with the same id or key but a different payload is in flight.
     Mismatch,
 }
 
-/// Removes the command from the in-flight commands when dropped.
+/// Keeps a command registered. Dropping the guard removes the command, and wakes the retries that wait for it.
 #[derive(Debug)]
 pub(crate) struct InFlightGuard {
     commands: Arc<InFlightCommands>,
@@ -53,6 +69,7 @@ pub(crate) struct InFlightGuard {
 }
 
 impl InFlightCommands {
+    /// Registers a command as running, unless a command with the same `identity` already runs.
     pub(crate) fn register(
         self: &Arc<Self>,
         identity: &Arc<CommandIdentity>,
@@ -66,9 +83,11 @@ impl InFlightCommands {
             Entry::Vacant(vacant) => {
                 let finished = Arc::<Watermark>::default();
                 vacant.insert(InFlight { payload_digest, finished: finished.clone() });
-                let commands = self.clone();
-                let identity = identity.clone();
-                Registration::Registered(InFlightGuard { commands, identity, finished })
+                Registration::Registered(InFlightGuard {
+                    commands: self.clone(),
+                    identity: identity.clone(),
+                    finished,
+                })
             }
         }
     }
@@ -84,6 +103,7 @@ impl InFlightCommands {
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
+        // The entry is removed first, so that a woken retry does not find it when it registers again.
         self.commands.by_identity.lock().remove(&self.identity);
         self.finished.advance(FINISHED);
     }

@@ -1,7 +1,9 @@
-//! The keys under which a callee records the jobs of other applications.
+//! Defines the idempotency keys under which this application records the jobs of other applications. Such a job is a
+//! send or a saga step of the calling application, whose command runs here.
 //!
-//! The engine counts the first effect with a key. An effect that is not that of a handler says by its payload hash what
-//! it stands for, so the engine needs no rule of its own for it.
+//! The engine commits only the first effect with a given key. For example, a job and its withdrawal use the same key,
+//! so only one of them commits. An effect that does not come from a handler records a [`JobMark`] in place of its
+//! payload hash, so the engine needs no special rule for such effects.
 
 use catga_core::Context;
 use catga_engine::IdempotencyKey;
@@ -9,37 +11,42 @@ use catga_engine::IdempotencyKey;
 use super::PayloadHashes;
 use super::call_context::scoped_key;
 
-/// The owner of all such keys. It is stored, and the id of a user has no blanks.
+/// The owner in the scope of every job key. The text is stored, so it must not change. It cannot collide with the id of
+/// a user, since those ids have no blanks.
 pub(crate) const OWNER: &str = "remote job";
 
-/// Follows the key of a job whose caller does not wait for its saga.
+/// The suffix that the key of a job gets if the caller does not wait for the job's saga to end.
 pub(crate) const SENT: &str = "/sent";
 
-/// What an effect with the key of a job stands for, if it has no answer of the program.
+/// The meaning of an effect that has the key of a job, but is not the effect of the command's handler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JobMark {
+    /// The caller has withdrawn the job, so it must never run.
     Withdrawn = 1,
     /// The effect begins the saga of the job.
     SagaBegun = 2,
     /// A handler without a `Tx` may have run. Its answer is recorded under a second key.
     HandlerBegun = 3,
-    /// The answer is the code of a fault that no retry can change.
+    /// The job has failed with a fault that no retry can change. The recorded answer is the code of that fault.
     Failed = 4,
-    /// The answer is one that the path of a command has not recorded, such as that of an edge layer.
+    /// The effect holds an answer that running the command did not record, such as the answer of an edge layer.
     Answered = 5,
 }
 
 impl JobMark {
-    /// The payload hash of a command is one of these with a chance of 3 in 10^19.
+    /// The reserved hashes that an effect with this mark records. The payload of a real command has the hash of a mark
+    /// with a chance of only 3 in 10^19.
     pub(crate) fn hashes(self) -> PayloadHashes {
         PayloadHashes { exact: 0x6361_7467_612e_6a00 + self as u64, digest: 0 }
     }
 }
 
+/// True if the call runs a job of another application.
 pub(crate) fn is_job(context: &Context) -> bool {
     context.key_owner.as_deref() == Some(OWNER)
 }
 
+/// The idempotency key under which the job with the caller's `key` is recorded.
 pub(crate) fn job_key(command: &str, key: &str) -> IdempotencyKey {
     scoped_key(Some(OWNER), command, key.to_owned())
 }

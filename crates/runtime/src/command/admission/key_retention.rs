@@ -1,4 +1,5 @@
-//! Validates the retention that a caller requests for its idempotency key.
+//! Validates the key retention of a call: how long the caller wants its idempotency key to be remembered. A caller sets
+//! it with `remembered`, and the default is a day.
 
 use std::time::Duration;
 
@@ -7,7 +8,8 @@ use catga_engine::KEYS_IN_STATE;
 
 use crate::base::context::{Feature, NodeContext};
 
-/// A compaction removes answers after this time, unless their keys are remembered.
+/// The longest retention that a caller may request. It equals the age at which a compaction removes a recorded answer,
+/// unless the key of that answer is still remembered.
 const RETENTION_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// Checks that `time` is a valid key retention.
@@ -18,27 +20,35 @@ pub fn check_key_retention(time: Duration) -> Result<(), String> {
     Err(format!("`remembered` is {time:?}, and must be from 1 ms to 30 days"))
 }
 
-/// The key retention of a call, as stored in effects and requests: zero for the default.
+/// The key retention of a call in the form that effects and requests store: milliseconds, or zero for the default.
 pub(crate) fn key_retention_ms(context: &Context) -> u64 {
     context.key_retention.map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Rejects the command `name` if its key would not be remembered for `time`. Waits briefly for the engine version,
-/// which a cluster activates within a second after its last upgrade.
+/// Checks that the journal can remember the key of the command `name` for `retention`. `remaining` is the time until
+/// the deadline of the command.
+///
+/// # Errors
+/// When `retention` is out of range, or the active engine version cannot store a retention for each key.
 pub(super) async fn admit_key_retention(
     node: &NodeContext,
     name: &str,
-    time: Duration,
-    deadline: Duration,
+    retention: Duration,
+    remaining: Duration,
 ) -> Result<(), Fault> {
-    check_key_retention(time).map_err(|why| Fault::invalid(format!("`{name}`: {why}")))?;
+    check_key_retention(retention).map_err(|why| Fault::invalid(format!("`{name}`: {why}")))?;
+
+    // A cluster activates a new engine version within a second after its last member is upgraded, so a short wait may
+    // save the command from failing.
     if node.journal.engine().active < KEYS_IN_STATE {
-        node.wait_for(Feature::Forgetting, node.host.now().saturating_add(deadline)).await;
+        let until = node.host.now().saturating_add(remaining);
+        node.wait_for(Feature::Forgetting, until).await;
     }
     let active = node.journal.engine().active;
     if active >= KEYS_IN_STATE {
         return Ok(());
     }
+
     let message = format!(
         "`{name}`: `remembered` needs engine version {KEYS_IN_STATE}, and version {active} is active; a cluster \
              activates it once all members support it, a single node a day after its upgrade"

@@ -1,3 +1,9 @@
+//! Finds out whether a command is a retry, and returns the recorded answer if it is.
+//!
+//! The journal remembers each recorded command by its message id and its idempotency key, together with hashes of its
+//! payload. A call with a known id or key and the same payload gets the recorded answer, and its handler does not run
+//! again. A call with a different payload fails with `payload-mismatch`.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -5,23 +11,25 @@ use catga_core::{Fault, Offset, Outcome};
 use catga_engine::Lookup;
 use catga_journal::RecordedOutcome;
 
-use crate::command::admission::in_flight::{
-    CommandIdentity, FINISHED, InFlightGuard, Registration,
-};
-use crate::command::admission::payload_hashes::with_order;
-use crate::command::admission::{Admission, AdmittedCommand, InspectPayload, PayloadForm};
+use super::in_flight::{CommandIdentity, FINISHED, InFlightGuard, Registration};
+use super::payload_hashes::with_order;
+use super::{Admission, AdmittedCommand, InspectPayload, PayloadForm};
 use crate::command::faults::{ambiguous_payload, expired, in_doubt, keys_exhausted, mismatch};
 
 /// The result of looking up a command that may be a retry.
 pub(crate) enum CommandLookup {
-    /// Its answer is recorded.
+    /// The command is a retry, and its answer is recorded at this offset.
     Recorded(Offset, RecordedOutcome),
-    /// It is new; concurrent retries wait until the guard is dropped.
+    /// The command is not recorded, so its handler must run. Concurrent retries wait until the guard is dropped.
     Run(InFlightGuard),
 }
 
 impl Admission {
-    /// Looks for a recorded answer to the command. Waits first while an earlier attempt runs.
+    /// Looks for a recorded answer to the command. If an earlier attempt still runs on this node, waits for it first.
+    ///
+    /// # Errors
+    /// When the id or key belongs to a different command, the id has expired, or the earlier attempt outlasts the
+    /// deadline. Also when a new key has already begun a saga or exceeds `limits.keys`, or a read fails.
     pub(crate) async fn look_up(
         &self,
         call: &AdmittedCommand<'_>,
@@ -31,18 +39,24 @@ impl Admission {
             Some(key) => CommandIdentity::Key(key.clone()),
             None => CommandIdentity::Id(call.id),
         });
+
         let guard = loop {
             match self.in_flight.register(&identity, call.hashes.digest) {
+                // No other attempt runs here, and none can begin while the guard lives.
                 Registration::Registered(guard) => break guard,
+                // A different command is using the id or key.
                 Registration::Mismatch => return Err(mismatch(call.id, call.key.as_ref())),
+                // After the wait, another waiting retry may register first, so the loop repeats.
                 Registration::Wait(finished) => {
                     let wait = self.node.deadlines.by(call.until, finished.reach(FINISHED));
                     if wait.await.is_err() {
+                        // The deadline has passed, and the earlier attempt may still commit.
                         return Err(in_doubt("an earlier attempt of the command has not ended"));
                     }
                 }
             }
         };
+
         let exact = call.recorded_hashes().exact;
         let offset = match self.node.journal.lookup(call.id, call.key.as_ref(), exact) {
             Lookup::New => {
@@ -50,26 +64,36 @@ impl Admission {
                     if self.saga_keys.may_have(key) {
                         Box::pin(self.saga_keys.admit_tx(&*self.node.journal, key)).await?;
                     }
-                    let keys = self.node.journal.keys();
-                    let most = self.node.limits.keys;
-                    if !keys.have_room(most) {
-                        return Err(keys_exhausted(most, Duration::from_millis(keys.next_over_ms)));
-                    }
+                    self.check_room_for_key()?;
                 }
                 return Ok(CommandLookup::Run(guard));
             }
             Lookup::Known { offset } => offset,
+            // Different bytes may still encode the same command.
             Lookup::PayloadMismatch => self.same_command(call, inspect).await?,
             Lookup::Expired => return Err(expired(call.id)),
         };
         Ok(CommandLookup::Recorded(offset, self.node.outcome(offset).await?))
     }
 
-    /// The offset at which the command is recorded with other hashes: its sets and maps had another order, or another
-    /// release has hashed its secret fields in another way.
+    /// Fails if the journal already remembers as many idempotency keys as `limits.keys` allows.
+    fn check_room_for_key(&self) -> Result<(), Fault> {
+        let keys = self.node.journal.keys();
+        let limit = self.node.limits.keys;
+        if !keys.have_room(limit) {
+            return Err(keys_exhausted(limit, Duration::from_millis(keys.next_over_ms)));
+        }
+        Ok(())
+    }
+
+    /// Checks that `call` is the command that is recorded under its id or key, although the exact hashes differ.
+    /// Returns the offset of the recorded effect.
+    ///
+    /// The hashes of the same command differ if its sets and maps were encoded in another order, or if another release
+    /// has hashed its secret fields in another way.
     ///
     /// # Errors
-    /// When another command is recorded under the id or key, or the record cannot be read.
+    /// When a different command is recorded under the id or key, or the record cannot be read.
     pub(crate) async fn same_command(
         &self,
         call: &AdmittedCommand<'_>,
@@ -77,26 +101,34 @@ impl Admission {
     ) -> Result<Offset, Fault> {
         let journal = &*self.node.journal;
         let key = call.key.as_ref();
-        let unknown = |fault: Fault| fault.with_outcome(Outcome::Unknown);
-        let Some((offset, digest)) = journal.recorded(call.id, key).await.map_err(unknown)? else {
+        // If a read fails, this command may be the recorded one, so its outcome is unknown.
+        let with_unknown_outcome = |fault: Fault| fault.with_outcome(Outcome::Unknown);
+        let Some((offset, recorded_digest)) =
+            journal.recorded(call.id, key).await.map_err(with_unknown_outcome)?
+        else {
             return Err(mismatch(call.id, key));
         };
-        let secret = Box::pin(self.secrets.for_hashes()).await.map_err(unknown)?;
+        let secret = Box::pin(self.secrets.for_hashes()).await.map_err(with_unknown_outcome)?;
+
         let is_recorded = |form: &PayloadForm| {
             form.hashes.plain_and_keyed(secret).any(|hashes| {
                 let has_same_bytes =
                     matches!(journal.lookup(call.id, key, hashes.exact), Lookup::Known { .. });
                 let ordered_digests = form.orders.map(|order| with_order(hashes.digest, order));
-                // The earliest builds have recorded the digest without any order.
-                has_same_bytes || ordered_digests.contains(&digest) || hashes.digest == digest
+                has_same_bytes
+                    || ordered_digests.contains(&recorded_digest)
+                    // The earliest builds have recorded the digest without any order hash.
+                    || hashes.digest == recorded_digest
             })
         };
+
         let shape = inspect();
         let as_sent = PayloadForm { hashes: call.hashes, orders: shape.orders };
         if is_recorded(&as_sent) || shape.password_forms.iter().any(is_recorded) {
             Ok(offset)
-        } else if digest == 0 && shape.has_unordered_data {
-            // Recorded without a digest.
+        } else if recorded_digest == 0 && shape.has_unordered_data {
+            // The effect was recorded without a digest. So this may be a different command, or the same one with its
+            // sets and maps in another order.
             Err(ambiguous_payload(call.id, key))
         } else {
             Err(mismatch(call.id, key))

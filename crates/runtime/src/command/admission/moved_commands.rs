@@ -1,4 +1,7 @@
-//! Finds the retry of a command that ran in this journal before its handler moved to another application.
+//! Recognizes the retry of a command that ran in this journal before its handler moved to another application.
+//!
+//! The other application knows neither the key nor the id of such a command, and would run it a second time. So this
+//! application looks in its own journal before it calls the other one.
 
 use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode, Outcome};
@@ -8,7 +11,11 @@ use super::call_context::{check_tenant, idempotency_key};
 use super::{Admission, PayloadHashes};
 
 impl Admission {
-    /// The answer that this journal has for the key or the id in `context`. The callee would not know either.
+    /// The answer that this journal has recorded for the key or the id in `context`. `None` means that the command has
+    /// not run here, and may be sent to the other application. `version` is the command's version in this build.
+    ///
+    /// # Errors
+    /// When the key or id was used here but its answer cannot be returned, or the journal cannot be read.
     pub(crate) async fn answer_before_move(
         &self,
         (name, version): (&str, u32),
@@ -21,32 +28,42 @@ impl Admission {
         if key.is_none() && id.is_none() {
             return Ok(None);
         }
-        if let Some(key) = key.as_ref().filter(|key| self.saga_keys.may_have(key)) {
+
+        // The key may have begun a saga here, whose answer this lookup cannot return.
+        if let Some(key) = &key
+            && self.saga_keys.may_have(key)
+        {
             self.saga_keys.admit_tx(journal, key).await.map_err(|fault| match fault.code() {
-                FaultCode::WrongState => unavailable(name),
+                FaultCode::WrongState => answer_unavailable(name),
                 _ => fault,
             })?;
         }
+
         let id = id.unwrap_or_default();
         let Some((offset, _)) = journal.recorded(id, key.as_ref()).await? else { return Ok(None) };
         let outcome = self.node.outcome(offset).await?;
         check_tenant(&self.node, name, context, outcome.tenant.as_deref())?;
+
+        // The recorded answer fits only the same payload, in the same version of the command.
         let secret = self.secrets.for_hashes().await?;
-        let is_same = hashes.plain_and_keyed(secret).any(|hashes| {
+        let is_same_payload = hashes.plain_and_keyed(secret).any(|hashes| {
             matches!(journal.lookup(id, key.as_ref(), hashes.exact), Lookup::Known { .. })
         });
-        if !is_same || outcome.version.is_some_and(|it| it.handler != version) {
-            return Err(unavailable(name));
+        if !is_same_payload || outcome.version.is_some_and(|recorded| recorded.handler != version) {
+            return Err(answer_unavailable(name));
         }
-        Ok(Some(if outcome.refused {
+
+        let answer = if outcome.refused {
             StepResult::Rejection(outcome.rejection())
         } else {
             StepResult::Reply(outcome.payload)
-        }))
+        };
+        Ok(Some(answer))
     }
 }
 
-fn unavailable(command: &str) -> Fault {
+/// The fault for a command that has run here before the move, and whose answer cannot be returned.
+fn answer_unavailable(command: &str) -> Fault {
     let message = format!(
         "`{command}` has run with this key or id before it moved to another application, and its answer is not available \
          here; check the state before you use a new key"

@@ -1,64 +1,75 @@
-//! Sheds load: rejects new commands immediately if they would miss their deadlines in the backlog, or if a table
-//! is too far behind.
+//! Sheds load: rejects a new command at once if it would miss its deadline in the backlog, or if a table is too far
+//! behind the journal. The caller gets the fault `overloaded`, with the time after which to try again.
 
 use std::time::Duration;
 
-use catga_core::{CallSite, Context, Fault, FaultCode, MessageId};
-use catga_engine::{IdempotencyKey, Lookup};
+use catga_core::{CallSite, Context, Fault, FaultCode};
+use catga_engine::Lookup;
 
 use super::backlog::Overload;
 use super::call_context::idempotency_key;
-use crate::command::admission::in_flight::CommandIdentity;
-use crate::command::admission::{Admission, PayloadHashes, TableGate};
+use super::in_flight::CommandIdentity;
+use super::{Admission, PayloadHashes, TableGate};
 
 const LOG_TARGET: &str = "catga_runtime::command::admission::overload";
 
 /// Why a new command is rejected at once.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Shed<'a> {
+pub(crate) enum ShedReason<'a> {
+    /// The command would wait too long behind the commands in the backlog.
     Backlog(Overload),
+    /// The table with this gate is too far behind the journal.
     Table(&'a TableGate),
 }
 
 impl Admission {
-    /// The [overload](Self::overload) for the command of a caller of this node.
+    /// The reason to reject a command that the program has sent on this node, or `None` if it may be admitted.
     pub(crate) fn overload_of_call(
         &self,
         name: &str,
         hashes: PayloadHashes,
         context: &Context,
-    ) -> Option<Shed<'_>> {
+    ) -> Option<ShedReason<'_>> {
+        if !is_call_rejectable() {
+            return None;
+        }
         let remaining = context.deadline.unwrap_or(self.node.limits.deadline);
-        is_call_rejectable().then(|| self.overload(name, hashes, context, remaining))?
+        self.reason_to_shed(name, hashes, context, remaining)
     }
 
-    /// Some if the command is new, and would wait too long in the backlog or for a table.
-    pub(super) fn overload(
+    /// The reason to reject a new command that would wait too long, in the backlog or for a table. `remaining` is the
+    /// time until its deadline. A retry is never rejected.
+    pub(super) fn reason_to_shed(
         &self,
         name: &str,
         hashes: PayloadHashes,
         context: &Context,
         remaining: Duration,
-    ) -> Option<Shed<'_>> {
-        let overload = match self.backlog.overload(remaining, self.node.limits.queue_wait) {
-            Some(overload) => Shed::Backlog(overload),
-            None => Shed::Table(self.throttle.overrun(&self.node)?),
+    ) -> Option<ShedReason<'_>> {
+        let reason = match self.backlog.overload(remaining, self.node.limits.queue_wait) {
+            Some(overload) => ShedReason::Backlog(overload),
+            None => ShedReason::Table(self.throttle.overrun_gate(&self.node)?),
         };
+
         // During an election no command is rejected, however long the backlog is.
-        (self.term_of_leader().is_some() && !self.is_retry(name, hashes, context))
-            .then_some(overload)
+        let has_leader = self.term_of_leader().is_some();
+        if !has_leader || self.is_retry(name, hashes, context) {
+            return None;
+        }
+        Some(reason)
     }
 
-    /// Counts the early rejection of the command `name`, and returns its fault.
-    pub(crate) fn reject(&self, name: &str, why: Shed<'_>) -> Fault {
-        match why {
-            Shed::Backlog(overload) => self.reject_for_backlog(name, overload),
-            Shed::Table(gate) => self.reject_for_table(name, gate),
+    /// Counts the early rejection of the command `name`, and returns the fault for its caller.
+    pub(crate) fn reject(&self, name: &str, reason: ShedReason<'_>) -> Fault {
+        match reason {
+            ShedReason::Backlog(overload) => self.reject_for_backlog(name, overload),
+            ShedReason::Table(gate) => self.reject_for_table(name, gate),
         }
     }
 
     fn reject_for_table(&self, name: &str, gate: &TableGate) -> Fault {
-        gate.count(self.node.host.now());
+        gate.count_throttled(self.node.host.now());
+
         let node = &self.node.name;
         let table = gate.table;
         if self.backlog.is_warning_due(self.node.host.now()) {
@@ -69,6 +80,7 @@ impl Admission {
                  statements, or let it fall behind with `limits.table_lag = 0`"
             );
         }
+
         let message = format!(
             "`{name}` is rejected while table `{table}` is too far behind (`limits.table_lag`); try again later"
         );
@@ -77,33 +89,42 @@ impl Admission {
 
     fn reject_for_backlog(&self, name: &str, overload: Overload) -> Fault {
         self.backlog.count_rejection(overload);
+        // A rejected command never enters the backlog, where samples are usually taken. Without a sample here, a node
+        // that rejects all commands would not update its estimate.
         let now = self.node.host.now();
         self.backlog.sample(now, || self.term_of_leader());
+
         let Overload { commands, wait, .. } = overload;
         let wait_ms = wait.as_millis() as u64;
         if self.backlog.is_warning_due(now) {
             let node = &self.node.name;
             tracing::warn!(target: LOG_TARGET, %node, commands, wait_ms, "overloaded: rejecting new commands");
         }
+
         let message = format!(
             "`{name}` would wait too long behind {commands} commands, which need {wait_ms} ms; try again later"
         );
         Fault::new(FaultCode::Overloaded, message).with_retry_after(wait)
     }
 
-    /// None while this node knows no leader.
+    /// The term of the current leader, or `None` while this node knows no leader.
     pub(super) fn term_of_leader(&self) -> Option<u64> {
         let leadership = self.node.journal.leadership();
-        (self.node.runs_here() || leadership.leader.is_some()).then_some(leadership.term)
+        let has_leader = self.node.runs_here() || leadership.leader.is_some();
+        has_leader.then_some(leadership.term)
     }
 
-    /// True if an earlier attempt waits, runs or is recorded. A retry adds no work. Peers resend each slow command to
-    /// get its answer, and a rejection would leave its outcome unknown.
+    /// True if an earlier attempt of the command waits, runs or is recorded.
+    ///
+    /// Such a retry adds no work, so it is not rejected. Peers also resend each slow command to get its answer, and a
+    /// rejection would leave the outcome of that command unknown.
     fn is_retry(&self, name: &str, hashes: PayloadHashes, context: &Context) -> bool {
         let key = idempotency_key(name, context);
         let id = context.message_id;
-        let Some(identity) = identity(key.as_ref(), id) else { return false };
-        // Checked in the order in which a command passes through these states, so that none is missed.
+        let Some(identity) = CommandIdentity::of(key.as_ref(), id) else { return false };
+
+        // The earlier attempt may advance during these checks. They follow the order in which a command passes through
+        // the three states, so that the attempt is found in at least one.
         self.backlog.contains(&identity)
             || self.in_flight.contains(&identity)
             || self.node.journal.lookup(id.unwrap_or_default(), key.as_ref(), hashes.exact)
@@ -111,20 +132,15 @@ impl Admission {
     }
 }
 
-/// False for the commands of deliveries, sends and steps: their number is bounded, and they would starve.
+/// True if the command that the current task sends may be rejected early.
+///
+/// The commands of deliveries, sends and saga steps may not. Their number is already bounded, and they would starve
+/// for as long as other callers keep the node overloaded.
 pub(super) fn is_call_rejectable() -> bool {
     CallSite::current() != CallSite::Attempt
 }
 
-/// The key or id that all retries of a command share; none if it cannot be a retry.
-pub(super) fn identity(
-    key: Option<&IdempotencyKey>,
-    id: Option<MessageId>,
-) -> Option<CommandIdentity> {
-    key.cloned().map(CommandIdentity::Key).or(id.map(CommandIdentity::Id))
-}
-
-/// True if `fault` rejects a command at its admission, because of the backlog or a table.
+/// True if `fault` says that a command was rejected at its admission, because of the backlog or a lagging table.
 pub(crate) fn is_of_backlog(fault: &Fault) -> bool {
     fault.retry_after().is_some() && fault.code() == FaultCode::Overloaded
 }

@@ -1,19 +1,31 @@
 //! Detects overload from the share of commands that miss their deadlines.
 //!
-//! A large backlog alone is not overload: slow handlers without a shared bottleneck all finish in time.
+//! A large backlog alone is not overload: slow handlers without a shared bottleneck all finish in time. The detector
+//! therefore counts the commands that end in a window of time. *Many are late* if at least 16 commands of the window
+//! are late, and these are at least a quarter of the commands that have ended.
+//!
+//! | state | window | condition | next state |
+//! |---|---|---|---|
+//! | normal | up to 1 s | the node is saturated, and many are late | overloaded |
+//! | normal | up to 1 s | otherwise | normal |
+//! | overloaded | 10 s | many are late, or more commands were rejected than finished | overloaded |
+//! | overloaded | 10 s | otherwise | normal |
+//!
+//! The detector is updated only when a command arrives, so an idle time can stretch a window. The counts of a window
+//! that is far too long are stale, and lead to the normal state.
 
 use std::time::Duration;
 
-/// The measurement window while the node is not overloaded.
-const WINDOW: Duration = Duration::from_secs(1);
+/// The length of a window while the node is not overloaded.
+const NORMAL_WINDOW: Duration = Duration::from_secs(1);
 
-/// The measurement period while the node is overloaded.
-const PERIOD: Duration = Duration::from_secs(10);
+/// The length of a window while the node is overloaded.
+const OVERLOADED_WINDOW: Duration = Duration::from_secs(10);
 
-/// The minimum number of late commands that indicates overload.
+/// The minimum number of late commands in a window that indicates overload.
 const LATE_MIN: u64 = 16;
 
-/// Command counters since the start of the node.
+/// How many commands have ended in each way since the node started.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct CommandCounts {
     /// Commands that finished before their deadlines.
@@ -24,35 +36,45 @@ pub(super) struct CommandCounts {
     pub(super) rejected: u64,
 }
 
+/// Decides whether the node is overloaded.
 #[derive(Debug, Default)]
 pub(super) struct OverloadDetector {
-    /// The start of the window or the period, and the counts then.
-    first: (Duration, CommandCounts),
+    /// When the current window began, on the host's clock.
+    window_start: Duration,
+    /// The counts at `window_start`.
+    counts_at_start: CommandCounts,
     is_overloaded: bool,
 }
 
 impl OverloadDetector {
-    /// Returns true if the node is overloaded. Overload begins only while the node `is_saturated` and has a leader.
+    /// Takes the current `counts`, and returns true if the node is overloaded.
+    ///
+    /// Overload begins only while `is_saturated` is true, which means that the node has a large backlog and a leader.
     pub(super) fn add(&mut self, now: Duration, counts: CommandCounts, is_saturated: bool) -> bool {
-        let (start, first) = self.first;
-        let length = now.saturating_sub(start);
-        let finished = counts.finished.saturating_sub(first.finished);
-        let late = counts.late.saturating_sub(first.late);
-        let is_late = late >= LATE_MIN && 4 * late >= late + finished;
-        let starts_again = if !self.is_overloaded {
-            self.is_overloaded = is_saturated && is_late && length < PERIOD;
-            self.is_overloaded || !is_saturated || length >= WINDOW
-        } else if length >= PERIOD {
-            // With its margin of two, the estimate rejects up to half of the commands that would all end in time. So
-            // the node stays overloaded only if it rejects more than that.
-            let rejects_most = counts.rejected.saturating_sub(first.rejected) > finished;
-            self.is_overloaded = (is_late || rejects_most) && length < 2 * PERIOD;
+        let length = now.saturating_sub(self.window_start);
+        let finished = counts.finished.saturating_sub(self.counts_at_start.finished);
+        let late = counts.late.saturating_sub(self.counts_at_start.late);
+        let many_are_late = late >= LATE_MIN && 4 * late >= late + finished;
+
+        let begins_new_window = if !self.is_overloaded {
+            let is_stale = length >= OVERLOADED_WINDOW;
+            self.is_overloaded = is_saturated && many_are_late && !is_stale;
+            self.is_overloaded || !is_saturated || length >= NORMAL_WINDOW
+        } else if length >= OVERLOADED_WINDOW {
+            // The backlog estimates waits with a margin of two, so it may reject up to half of the commands even if all
+            // could finish in time. Rejections prove that the overload lasts only if they exceed that half.
+            let rejected = counts.rejected.saturating_sub(self.counts_at_start.rejected);
+            let most_are_rejected = rejected > finished;
+            let is_stale = length >= 2 * OVERLOADED_WINDOW;
+            self.is_overloaded = (many_are_late || most_are_rejected) && !is_stale;
             true
         } else {
             false
         };
-        if starts_again {
-            self.first = (now, counts);
+
+        if begins_new_window {
+            self.window_start = now;
+            self.counts_at_start = counts;
         }
         self.is_overloaded
     }
@@ -62,17 +84,26 @@ impl OverloadDetector {
 mod tests {
     use super::*;
 
-    /// The state after phases of seconds, each with its finished, late and rejected commands in a second.
-    fn is_overloaded(is_saturated: bool, phases: &[(u64, [u64; 3])]) -> bool {
+    /// A time of constant load, with the commands that end in each of its seconds.
+    #[derive(Clone, Copy)]
+    struct Phase {
+        seconds: u64,
+        finished: u64,
+        late: u64,
+        rejected: u64,
+    }
+
+    /// The state of a detector after `phases`.
+    fn is_overloaded(is_saturated: bool, phases: &[Phase]) -> bool {
         let mut detector = OverloadDetector::default();
         let mut counts = CommandCounts::default();
         let mut now = Duration::ZERO;
-        for &(seconds, [finished, late, rejected]) in phases {
-            for _ in 0..seconds {
-                now += WINDOW;
-                counts.finished += finished;
-                counts.late += late;
-                counts.rejected += rejected;
+        for phase in phases {
+            for _ in 0..phase.seconds {
+                now += NORMAL_WINDOW;
+                counts.finished += phase.finished;
+                counts.late += phase.late;
+                counts.rejected += phase.rejected;
                 detector.add(now, counts, is_saturated);
             }
         }
@@ -81,12 +112,19 @@ mod tests {
 
     #[test]
     fn overload_starts_with_late_commands_and_lasts_while_most_are_rejected() {
-        let late = (1, [300, 100, 0]);
-        assert!(is_overloaded(true, &[late]));
-        assert!(!is_overloaded(false, &[late]));
-        assert!(!is_overloaded(true, &[(60, [400, 100, 0])]));
-        assert!(!is_overloaded(true, &[(60, [0, 15, 0])]));
-        assert!(is_overloaded(true, &[late, (60, [100, 0, 900])]));
-        assert!(!is_overloaded(true, &[late, (10, [175, 0, 75])]));
+        let saturated = true;
+        let quarter_late = Phase { seconds: 1, finished: 300, late: 100, rejected: 0 };
+        assert!(is_overloaded(saturated, &[quarter_late]));
+        assert!(!is_overloaded(!saturated, &[quarter_late]));
+
+        let fifth_late = Phase { seconds: 60, finished: 400, late: 100, rejected: 0 };
+        let few_late = Phase { seconds: 60, finished: 0, late: 15, rejected: 0 };
+        assert!(!is_overloaded(saturated, &[fifth_late]));
+        assert!(!is_overloaded(saturated, &[few_late]));
+
+        let most_rejected = Phase { seconds: 60, finished: 100, late: 0, rejected: 900 };
+        let some_rejected = Phase { seconds: 10, finished: 175, late: 0, rejected: 75 };
+        assert!(is_overloaded(saturated, &[quarter_late, most_rejected]));
+        assert!(!is_overloaded(saturated, &[quarter_late, some_rejected]));
     }
 }

@@ -1,50 +1,60 @@
+//! Hashes the payload of a command, to tell a retry from a different command with the same id or key.
+//!
+//! A hash of the bytes is not enough, since a command with a `HashSet` may be encoded in another order each time. So an
+//! effect also records a *digest*, which ignores the order of elements. An *order hash* of the decoded command is mixed
+//! into the digest, so that the order still matters in lists and tuples.
+
 use catga_core::{Format, HashKey, payload_hash};
 use prost::Message;
 
-/// Decodes the payload of a retry whose bytes are not the recorded ones.
-pub(crate) type InspectPayload<'a> = &'a (dyn Fn() -> PayloadShape + Sync);
-
-/// What only the type of a command tells about its payload.
-#[derive(Default)]
-pub(crate) struct PayloadShape {
-    /// True if equal commands may have different payloads, since a map or set has no fixed order.
-    pub(crate) has_unordered_data: bool,
-    /// The [order](crate::command::payload_order::list_order) that this build records, and that of earlier ones.
-    pub(crate) orders: [u64; 2],
-    /// The command with and without its passwords; empty if it has none. A release in which the field was a `String`
-    /// has hashed the password.
-    pub(crate) password_forms: Vec<PayloadForm>,
-}
-
-/// One way in which a command may have been hashed.
-pub(crate) struct PayloadForm {
-    pub(crate) hashes: PayloadHashes,
-    /// As in [`PayloadShape`].
-    pub(crate) orders: [u64; 2],
-}
-
-/// The digest that an effect records. Peers send the plain one, so that a leader of any build can compare it.
-pub(crate) const fn with_order(digest: u64, order: u64) -> u64 {
-    if digest == 0 { 0 } else { digest ^ order }
-}
-
-/// Distinguishes a retry from another command under the same id or key.
+/// The hashes that tell a retry from a different command with the same id or key.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct PayloadHashes {
     /// The hash of the payload's bytes.
     #[prost(fixed64, tag = "1")]
     pub(crate) exact: u64,
-    /// Equal for payloads that differ only in the order of their elements; never zero for a command.
+    /// A hash that is equal for payloads that differ only in the order of their elements. Zero means that there is no
+    /// digest, so the digest of a command is never zero.
     #[prost(fixed64, tag = "2")]
     pub(crate) digest: u64,
 }
 
+/// Decodes a payload to find its [`PayloadShape`]. It is called only if the bytes of a retry are not the recorded ones.
+pub(crate) type InspectPayload<'a> = &'a (dyn Fn() -> PayloadShape + Sync);
+
+/// The facts about a payload that are known only after decoding it as the type of its command.
+#[derive(Default)]
+pub(crate) struct PayloadShape {
+    /// True if equal commands may have different payloads, since a map or set has no fixed order.
+    pub(crate) has_unordered_data: bool,
+    /// The two order hashes that a recorded digest may include. This build records the first, which is the
+    /// [`list_order`](crate::command::payload_order::list_order). Earlier builds have recorded the second, which is the
+    /// [`tuple_order`](crate::command::payload_order::tuple_order).
+    pub(crate) orders: [u64; 2],
+    /// The hashes of the command without and with its passwords; empty if it has no password. This build never hashes
+    /// a password, but a release in which the field was a `String` did.
+    pub(crate) password_forms: Vec<PayloadForm>,
+}
+
+/// One way in which a command may have been hashed when it was recorded.
+pub(crate) struct PayloadForm {
+    pub(crate) hashes: PayloadHashes,
+    /// See [`PayloadShape::orders`].
+    pub(crate) orders: [u64; 2],
+}
+
 impl PayloadHashes {
+    /// The hashes of a payload in the format `F`.
     pub(crate) fn of<F: Format>(payload: &[u8]) -> Self {
         Self { exact: payload_hash(payload), digest: F::digest(payload).max(1) }
     }
 
-    /// Hashes both hashes again, so that a guess of the payload can only be tested with `key`.
+    /// The hashes of a payload of unknown format. There is no digest, so a retry must repeat the payload byte for byte.
+    pub(crate) fn of_bytes(payload: &[u8]) -> Self {
+        Self { exact: payload_hash(payload), digest: 0 }
+    }
+
+    /// Hashes both hashes again with the secret `key`, so that a guess of the payload cannot be tested without the key.
     pub(crate) fn keyed(self, key: HashKey) -> Self {
         Self {
             exact: key.hash([self.exact]) as u64,
@@ -52,14 +62,17 @@ impl PayloadHashes {
         }
     }
 
-    /// These hashes, and the keyed ones if the journal has a `key`. A release may make a field `Private` or public, so
-    /// the retry of any command may find either.
+    /// These hashes, followed by their [keyed](Self::keyed) form if the journal has a secret `key`.
+    ///
+    /// A release may add `Private` to a field or remove it. So any command may have been recorded in either form.
     pub(crate) fn plain_and_keyed(self, key: Option<HashKey>) -> impl Iterator<Item = Self> {
         [self].into_iter().chain(key.map(|key| self.keyed(key)))
     }
+}
 
-    /// The hashes of a payload of unknown format, which is retried byte for byte.
-    pub(crate) fn of_bytes(payload: &[u8]) -> Self {
-        Self { exact: payload_hash(payload), digest: 0 }
-    }
+/// Combines a digest with an order hash, which gives the digest that an effect records. A missing digest stays zero.
+///
+/// Peers send each other the digest without the order hash, so that a leader of any build can compare it.
+pub(crate) const fn with_order(digest: u64, order: u64) -> u64 {
+    if digest == 0 { 0 } else { digest ^ order }
 }

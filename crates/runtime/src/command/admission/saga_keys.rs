@@ -1,8 +1,13 @@
-//! Keeps a key from running twice after a release has changed a handler from `Tx` to `Saga`, or back.
+//! Keeps a command with an idempotency key from running twice after a release has changed its handler from `Tx` to
+//! `Saga`, or back.
 //!
-//! The engine has the keys of transactions, and the key of a saga is in the name of its stream. So each side looks at
-//! the other. The first saga with a key leaves an empty record, `catga.agenda/keyed/COMMAND`. A transaction looks only
-//! if that exists.
+//! The two kinds of handler store their keys in different places. The engine remembers the key of a transaction, while
+//! the key of a saga is part of the name of the saga's stream. So a new saga checks the engine, and a new transaction
+//! checks for the stream.
+//!
+//! Most commands never begin a saga, and should not pay for that read. The first saga of a command that has a key
+//! therefore writes an empty *marker record*, `catga.agenda/keyed/COMMAND`. A transaction checks for the stream only if
+//! the marker exists.
 
 use std::sync::Arc;
 
@@ -21,18 +26,28 @@ use crate::command::commit::Writes;
 use crate::command::handled;
 use crate::command::sends::ids::{saga_parts, saga_stream};
 
-/// The commands that are known to lack the record, each with a watch of it.
+/// Remembers the commands that have no marker record, so that their transactions need not read the journal.
 #[derive(Debug, Default)]
-pub(crate) struct SagaKeys(Mutex<VecMap<String, Arc<RecordWatch>>>);
+pub(crate) struct SagaKeys {
+    /// The commands whose marker record was absent when it was read. Each has a watch that reports a later write.
+    unmarked: Mutex<VecMap<String, Arc<RecordWatch>>>,
+}
 
 impl SagaKeys {
-    /// False if no saga has a key of this command. It neither reads the journal nor allocates.
+    /// True if `key` may have begun a saga. False if its command is known never to have begun a saga with any key.
+    ///
+    /// This check neither reads the journal nor allocates.
     pub(super) fn may_have(&self, key: &IdempotencyKey) -> bool {
-        let ((_, command), mut watches) = (owner_and_command(key), self.0.lock());
-        if watches.get(command).is_some_and(|it| it.take_lowest().is_none()) {
+        let (_, command) = owner_and_command(key);
+        let mut unmarked = self.unmarked.lock();
+        let is_still_unmarked =
+            unmarked.get(command).is_some_and(|watch| watch.take_lowest().is_none());
+        if is_still_unmarked {
             return false;
         }
-        watches.remove(command);
+
+        // A watch reports each write only once, so the entry must not stay.
+        unmarked.remove(command);
         true
     }
 
@@ -43,13 +58,15 @@ impl SagaKeys {
         key: &IdempotencyKey,
     ) -> Result<(), Fault> {
         let (_, command) = owner_and_command(key);
-        let record = record_of(command);
-        let watch = journal.watch_records(record.as_str());
-        if journal.record(&record).await?.is_none() {
-            self.0.lock().insert(command.to_owned(), watch);
+        let marker = marker_of(command);
+        // The watch begins before the read, so that no write between the two is missed.
+        let watch = journal.watch_records(marker.as_str());
+        if journal.record(&marker).await?.is_none() {
+            self.unmarked.lock().insert(command.to_owned(), watch);
             return Ok(());
         }
-        for saga in sagas_of(key) {
+
+        for saga in saga_streams_of(key) {
             if last_event(journal, &saga).await?.is_some() {
                 return Err(used_before(key, "Saga"));
             }
@@ -57,44 +74,55 @@ impl SagaKeys {
         Ok(())
     }
 
-    /// Makes the effect of a transaction fail if its key has begun a saga while the handler ran.
+    /// Adds conditions to the effect of a transaction, so that it fails if `key` began a saga while the handler ran.
     pub(crate) fn guard(&self, key: &IdempotencyKey, effect: &mut Effect) {
         if self.may_have(key) {
-            effect
-                .conditions
-                .extend(sagas_of(key).map(|stream| Condition::StreamAbsent { stream }));
+            let no_saga = saga_streams_of(key).map(|stream| Condition::StreamAbsent { stream });
+            effect.conditions.extend(no_saga);
         }
     }
 }
 
-/// Refuses a saga whose key a transaction has recorded. Returns writes for its first effect.
+/// Refuses a saga whose key a transaction has recorded.
+///
+/// Returns the writes to add to the first effect of the saga. If the command has no marker record yet, they create the
+/// marker and the record that the command was [`handled`] in this journal.
 pub(crate) async fn admit_saga(
     journal: &dyn Journal,
     key: &IdempotencyKey,
 ) -> Result<Writes, Fault> {
     check_no_tx(journal, key)?;
-    let record = record_of(owner_and_command(key).1);
+
+    let (_, command) = owner_and_command(key);
+    let marker = marker_of(command);
     let mut writes = Writes::default();
-    if journal.record(&record).await?.is_none() {
-        writes.put(record, Bytes::new());
-        writes.put(handled::key(owner_and_command(key).1), Bytes::new());
+    if journal.record(&marker).await?.is_none() {
+        writes.put(marker, Bytes::new());
+        writes.put(handled::key(command), Bytes::new());
     }
     Ok(writes)
 }
 
-/// Repeats that check on the leader if `effect` begins a saga, since the follower may lag.
+/// Refuses a follower's `effect` if it begins a saga whose key a transaction has recorded. The follower has checked
+/// this in [`admit_saga`], but it may lag, so the leader checks again.
 pub(crate) fn admit_forwarded(journal: &dyn Journal, effect: &Effect) -> Result<(), Fault> {
-    effect.conditions.iter().try_for_each(|condition| {
-        let Condition::StreamAbsent { stream } = condition else { return Ok(()) };
-        let Some((CATEGORY, job)) = stream.as_str().split_once('/') else { return Ok(()) };
-        let (command, key, owner) = saga_parts(job);
-        check_no_tx(journal, &scoped_key(owner.as_deref(), &command, key))
-    })
+    for condition in &effect.conditions {
+        // An effect that begins a saga requires the stream of that saga to be absent.
+        let Condition::StreamAbsent { stream } = condition else { continue };
+        let Some((CATEGORY, saga_name)) = stream.as_str().split_once('/') else { continue };
+
+        let (command, key, owner) = saga_parts(saga_name);
+        check_no_tx(journal, &scoped_key(owner.as_deref(), &command, key))?;
+    }
+    Ok(())
 }
 
-/// Reports a transaction that was being committed while the saga with its key began.
+/// Warns if a transaction has recorded `key`, although a saga has begun with that key. This happens if the transaction
+/// was being committed at the moment when the saga began, so that neither check saw the other.
 pub(crate) fn report_overlap(node: &NodeContext, key: &IdempotencyKey) {
-    if check_no_tx(&*node.journal, key).is_err_and(|it| it.code() == FaultCode::WrongState) {
+    let has_tx =
+        check_no_tx(&*node.journal, key).is_err_and(|fault| fault.code() == FaultCode::WrongState);
+    if has_tx {
         let (_, command) = owner_and_command(key);
         let message = format!(
             "`{command}` and its retry have run at the same moment in two releases, with a `Tx` and with a `Saga`; \
@@ -105,25 +133,33 @@ pub(crate) fn report_overlap(node: &NodeContext, key: &IdempotencyKey) {
     }
 }
 
+/// Fails with `WrongState` if a transaction has recorded `key`.
 fn check_no_tx(journal: &dyn Journal, key: &IdempotencyKey) -> Result<(), Fault> {
+    // The payload hash is arbitrary, since a match and a mismatch both show that the key is recorded.
     match journal.lookup_key(key, 0)? {
         Lookup::New | Lookup::Expired => Ok(()),
         Lookup::Known { .. } | Lookup::PayloadMismatch => Err(used_before(key, "Tx")),
     }
 }
 
-fn record_of(command: &str) -> StreamName {
+/// The key of the marker record of `command`.
+fn marker_of(command: &str) -> StreamName {
     StreamName::from_stored(["catga.agenda/keyed/", command].concat())
 }
 
-/// The streams of the sagas with `key`. Only sagas tell the empty principal from none.
-fn sagas_of(key: &IdempotencyKey) -> impl Iterator<Item = StreamName> {
+/// The streams that a saga with `key` can have.
+///
+/// A key without an owner has two. The name of a saga's stream distinguishes an empty principal from no principal,
+/// while the scope of a key does not.
+fn saga_streams_of(key: &IdempotencyKey) -> impl Iterator<Item = StreamName> {
     let (owner, command) = owner_and_command(key);
     let key = key.key.as_str();
-    let of_empty = owner.is_empty().then(|| StreamName::new(CATEGORY, &(command, key, "")));
-    of_empty.into_iter().chain([saga_stream(command, key, Some(owner))])
+    let with_empty_principal =
+        owner.is_empty().then(|| StreamName::new(CATEGORY, &(command, key, "")));
+    with_empty_principal.into_iter().chain([saga_stream(command, key, Some(owner))])
 }
 
+/// The fault for a key that the other kind of handler has used. `scope` names that kind: `Tx` or `Saga`.
 fn used_before(key: &IdempotencyKey, scope: &str) -> Fault {
     let (_, command) = owner_and_command(key);
     let message = format!(

@@ -1,7 +1,17 @@
-//! Slows commands to the pace of the tables. Each table says up to which offset the journal may grow; a command that
-//! arrives beyond that offset waits, or is rejected.
+//! Slows commands down when a table, which is a view in a database, cannot keep up with the journal.
 //!
-//! Every wait ends by itself, so a table that hangs, ends or needs a command blocks none for ever.
+//! Each table has a [`TableGate`], which says up to which offset the journal may grow. The table's projector moves the
+//! gate forward as it stores events.
+//!
+//! | the gate | the journal | a new command |
+//! |---|---|---|
+//! | is open or has expired | is at any offset | runs |
+//! | is closed | is within the allowed offset | runs |
+//! | is closed | is beyond the allowed offset | waits, and then runs |
+//! | is closed | is beyond the allowed offset plus a margin | is rejected, or waits if it must not be rejected |
+//!
+//! Every wait has a time limit. So no command is blocked forever by a table that hangs, has stopped, or itself waits
+//! for a command.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -14,76 +24,105 @@ use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;
 
-/// The gates of the tables of a node.
+/// A table counts as slow once it has throttled commands for this long. A break of this length ends the period.
+const LONG_PERIOD: Duration = Duration::from_secs(10);
+
+/// The gates of all tables of a node.
 #[derive(Debug, Default)]
-pub(crate) struct Throttle(OnceLock<Vec<Arc<TableGate>>>);
+pub(crate) struct Throttle {
+    gates: OnceLock<Vec<Arc<TableGate>>>,
+}
 
-/// Waits with shorter breaks than this count as one period, and a period of this length is a finding.
-const LASTING: Duration = Duration::from_secs(10);
-
-/// How far one table lets the journal grow.
+/// The limit that one table sets on the growth of the journal.
 #[derive(Debug, Default)]
 pub(crate) struct TableGate {
+    /// The name of the table.
     pub(super) table: &'static str,
-    /// An offset. It moves back when the table becomes slower.
+    /// The offset up to which the journal may grow before commands wait. It moves back when the table becomes slower.
     allowed: AtomicU64,
-    /// The number of effects beyond that offset from which commands are rejected.
+    /// How many effects the journal may grow beyond `allowed` before new commands are rejected.
     margin: AtomicU64,
-    /// From this time on, the gate is open at any offset.
+    /// From this time on the host's clock, the gate is open at any offset.
     expires: Mutex<Duration>,
     /// Counts the changes of the gate, to wake the commands that wait.
     changes: Watermark,
-    /// The commands that have waited or were rejected.
+    /// The number of commands that have waited or were rejected at this gate.
     throttled: AtomicU64,
-    /// The first and the last time of the newest period with such commands.
-    period: Mutex<Option<(Duration, Duration)>>,
+    /// The latest period in which the gate has throttled commands.
+    period: Mutex<Option<ThrottledPeriod>>,
+}
+
+/// A time in which a gate has throttled commands, with no break as long as [`LONG_PERIOD`].
+#[derive(Clone, Copy, Debug)]
+struct ThrottledPeriod {
+    /// When the first command of the period was throttled.
+    first: Duration,
+    /// When the latest command was throttled.
+    last: Duration,
+}
+
+impl ThrottledPeriod {
+    fn continues_at(&self, now: Duration) -> bool {
+        now < self.last + LONG_PERIOD
+    }
+
+    fn is_long(&self) -> bool {
+        self.first + LONG_PERIOD <= self.last
+    }
 }
 
 impl Throttle {
     /// Called once, when the node starts.
     pub(crate) fn set_gates(&self, gates: Vec<Arc<TableGate>>) {
-        let _ = self.0.set(gates);
+        let _ = self.gates.set(gates);
     }
 
-    /// True if a command may have to [wait](Self::wait). It takes no lock and reads no clock.
+    /// True if a command may have to [wait](Self::wait). Every command runs this check, so it takes no lock and reads
+    /// no clock.
     #[inline]
     pub(super) fn is_needed(&self, node: &NodeContext) -> bool {
         self.gates().iter().any(|gate| gate.excess(node) > 0)
     }
 
-    /// The gate of a table that is twice as far behind as it may be. Waits have not slowed the callers enough then.
-    pub(super) fn overrun(&self, node: &NodeContext) -> Option<&TableGate> {
+    /// The gate of a table whose lag is more than twice the allowed lag, if there is one. Waiting has not slowed the
+    /// callers enough then, so new commands are rejected.
+    pub(super) fn overrun_gate(&self, node: &NodeContext) -> Option<&TableGate> {
         let mut gates = self.gates().iter().map(Arc::as_ref);
         gates.find(|gate| {
             gate.excess(node) > gate.margin.load(Relaxed) && gate.closed_until(node).is_some()
         })
     }
 
-    /// Waits until all gates allow the present offset, at most for `limits.queue_wait` and half of the time to
-    /// `deadline`.
+    /// Waits until every gate allows the offset that the journal has at the time of the call.
+    ///
+    /// The wait takes at most `limits.queue_wait`, and at most half of the time to `deadline`. The command runs
+    /// afterwards in any case.
     #[cold]
     pub(super) async fn wait(&self, node: &NodeContext, deadline: Duration) {
         let now = node.host.now();
         let applied = node.journal.applied().get();
-        let latest = now + node.limits.queue_wait.min(deadline.saturating_sub(now) / 2);
+        let wait_max = node.limits.queue_wait.min(deadline.saturating_sub(now) / 2);
+        let wait_until = now + wait_max;
+
         for gate in self.gates() {
-            let holds = || gate.closed_until(node).filter(|_| gate.allowed() < applied);
-            let mut seen = gate.changes.get();
-            if holds().is_some() {
-                gate.count(now);
+            // Read before the gate is checked, so that a change in between ends the wait below.
+            let mut seen_changes = gate.changes.get();
+            if gate.blocks_until(node, applied).is_some() {
+                gate.count_throttled(now);
             }
-            while let Some(expires) = holds() {
-                let changed = gate.changes.reach(seen.next());
-                if node.deadlines.by(latest.min(expires), changed).await.is_err() {
+            while let Some(expires) = gate.blocks_until(node, applied) {
+                let changed = gate.changes.reach(seen_changes.next());
+                if node.deadlines.by(wait_until.min(expires), changed).await.is_err() {
+                    // The gate has expired, or the command has waited as long as it may.
                     break;
                 }
-                seen = gate.changes.get();
+                seen_changes = gate.changes.get();
             }
         }
     }
 
-    /// As [`wait`](Self::wait), for events that the node records without a command. Otherwise a copy or a replay would
-    /// take a table so far behind that all callers are rejected.
+    /// Like [`wait`](Self::wait), for events that the node records without a command. Without this wait, a copy or a
+    /// replay of many events would leave a table so far behind that all callers are rejected.
     pub(crate) async fn wait_in_background(&self, node: &NodeContext) {
         if self.is_needed(node) {
             Box::pin(self.wait(node, Duration::MAX)).await;
@@ -91,34 +130,37 @@ impl Throttle {
     }
 
     fn gates(&self) -> &[Arc<TableGate>] {
-        self.0.get().map_or(&[], Vec::as_slice)
+        self.gates.get().map_or(&[], Vec::as_slice)
     }
 }
 
 impl TableGate {
-    /// An open gate.
+    /// Creates an open gate for `table`.
     pub(crate) fn new(table: &'static str) -> Self {
         Self { table, ..Self::default() }
     }
 
-    /// Closes the gate beyond `offset`, until the time `expires`. `margin` effects further, it rejects commands.
+    /// Lets the journal grow up to `offset`. Beyond that offset commands wait, and `margin` effects further they are
+    /// rejected. At the time `expires`, the gate opens by itself.
     pub(crate) fn allow(&self, offset: Offset, margin: u64, expires: Duration) {
         self.allowed.store(offset.0, Relaxed);
         self.margin.store(margin, Relaxed);
         self.expire_at(expires);
     }
 
-    /// Opens the gate, also for the commands that wait.
+    /// Opens the gate, and releases the commands that wait at it.
     pub(crate) fn open(&self) {
         self.expire_at(Duration::ZERO);
     }
 
-    /// Only the projector of the table changes its gate.
+    /// Sets the time at which the gate opens, and wakes the waiting commands so that they check the gate again.
     fn expire_at(&self, expires: Duration) {
         *self.expires.lock() = expires;
+        // Reading and advancing the counter need not be atomic, since only the table's projector changes its gate.
         self.changes.advance(self.changes.get().next());
     }
 
+    /// The offset up to which the journal may grow before commands wait.
     pub(crate) fn allowed(&self) -> Offset {
         Offset(self.allowed.load(Relaxed))
     }
@@ -127,33 +169,47 @@ impl TableGate {
         now >= *self.expires.lock()
     }
 
+    /// The number of commands that have waited or were rejected at this gate.
     pub(crate) fn throttled(&self) -> u64 {
         self.throttled.load(Relaxed)
     }
 
-    /// True if the gate has held back commands for some time, and still does.
+    /// True if the gate has been throttling commands for at least [`LONG_PERIOD`], and still is. The node then reports
+    /// the finding `table-slow`.
     pub(crate) fn throttles_for_long(&self, now: Duration) -> bool {
-        self.period
-            .lock()
-            .is_some_and(|(first, last)| first + LASTING <= last && now < last + LASTING)
+        self.period.lock().is_some_and(|period| period.is_long() && period.continues_at(now))
     }
 
-    pub(super) fn count(&self, now: Duration) {
+    /// Counts a command that has to wait or is rejected at this gate.
+    pub(super) fn count_throttled(&self, now: Duration) {
         self.throttled.fetch_add(1, Relaxed);
+
         let mut period = self.period.lock();
-        let continued = period.filter(|(_, last)| now < *last + LASTING);
-        *period = Some((continued.map_or(now, |(first, _)| first), now));
+        let first = match *period {
+            Some(current) if current.continues_at(now) => current.first,
+            _ => now,
+        };
+        *period = Some(ThrottledPeriod { first, last: now });
     }
 
-    /// The number of effects beyond the allowed offset.
+    /// The number of effects by which the journal has grown beyond the allowed offset.
     fn excess(&self, node: &NodeContext) -> u64 {
         node.journal.applied().get().0.saturating_sub(self.allowed().0)
     }
 
-    /// None if the gate is open. That of a follower always is: it would only starve its own callers, while those of
-    /// the other nodes go on.
+    /// The time at which the gate expires, or `None` if it does not block a command that arrived at `offset`.
+    fn blocks_until(&self, node: &NodeContext, offset: Offset) -> Option<Duration> {
+        let expires = self.closed_until(node)?;
+        (self.allowed() < offset).then_some(expires)
+    }
+
+    /// The time at which the gate expires, or `None` if it is open.
+    ///
+    /// The gates of a follower are always open. Closing them would only starve the follower's own callers, while the
+    /// callers of the other nodes keep the journal growing.
     fn closed_until(&self, node: &NodeContext) -> Option<Duration> {
         let expires = *self.expires.lock();
-        (node.host.now() < expires && node.runs_here()).then_some(expires)
+        let is_closed = node.host.now() < expires && node.runs_here();
+        is_closed.then_some(expires)
     }
 }

@@ -1,15 +1,18 @@
+//! The message in which a balanced node tells its peers which commands, schedules and subscribers it can run.
+
 use catga_core::sorted::sort;
 use prost::Message;
 
-/// The commands, schedules and subscribers that a balanced node can run. Each list is sorted.
+/// What one balanced node can run. Each list of names is sorted, for binary search.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Announcement {
     /// The commands whose handlers take a `Tx`.
     #[prost(string, repeated, tag = "1")]
     pub(crate) durable: Vec<String>,
-    /// The commands whose handlers record nothing.
+    /// The commands whose handlers take no `Tx`. They record nothing, and run only on the node that is called.
     #[prost(string, repeated, tag = "2")]
     pub(crate) plain: Vec<String>,
+    /// The commands that start a saga.
     #[prost(string, repeated, tag = "3")]
     pub(crate) sagas: Vec<String>,
     #[prost(string, repeated, tag = "4")]
@@ -20,45 +23,54 @@ pub(crate) struct Announcement {
     /// The URL of the node, once it serves HTTP.
     #[prost(string, optional, tag = "6")]
     pub(crate) endpoint: Option<String>,
-    /// The crates of the subscribers, if the node has no other work by which to recognize its program.
+    /// The crates that define the subscribers; see [`set_origin`](Self::set_origin).
     #[prost(string, repeated, tag = "7")]
     pub(crate) crates: Vec<String>,
-    /// The build of such a node, if it is known.
+    /// Identifies the node's build, if it is known. Set only together with `crates`.
     #[prost(fixed64, optional, tag = "8")]
     pub(crate) build: Option<u64>,
 }
 
 impl Announcement {
-    /// Names the code of a node that has nothing but subscribers.
+    /// Records the crates and the build of a node that has nothing but subscribers. Does nothing for any other node.
+    ///
+    /// Peers recognize another release of their own program by the names that they have in common. If a node has only
+    /// subscribers, and the new release renames them, then only the crates are left in common.
     pub(crate) fn set_origin(&mut self, crates: &[&str], build: Option<u64>) {
-        if self.commands().next().is_none() && self.schedules.is_empty() && !crates.is_empty() {
-            self.crates = crates.iter().map(|it| (*it).to_owned()).collect();
-            sort(&mut self.crates);
-            self.crates.dedup();
-            self.build = build;
+        let has_other_work = self.commands().next().is_some() || !self.schedules.is_empty();
+        if has_other_work || crates.is_empty() {
+            return;
         }
+        self.crates = crates.iter().map(|name| (*name).to_owned()).collect();
+        sort(&mut self.crates);
+        self.crates.dedup();
+        self.build = build;
     }
 
-    /// True if both have a command, a schedule or a subscriber of one name, or are two builds of one crate. One build
-    /// with other subscribers is another role of that executable, and no release.
+    /// True if the two nodes may run releases of the same program.
+    ///
+    /// They may if they share the name of a command, a schedule or a subscriber, or if they are different builds of one
+    /// crate. Two nodes of the same build with different subscribers are two roles of one executable, not two releases.
     pub(super) fn may_be_release_of(&self, other: &Self) -> bool {
         let is_same_build = self.build.is_some() && self.build == other.build;
-        self.commands().any(|it| other.has_command(it))
-            || self.schedules.iter().any(|it| contains(&other.schedules, it))
-            || self.subscribers.iter().any(|it| contains(&other.subscribers, it))
-            || (!is_same_build && self.crates.iter().any(|it| contains(&other.crates, it)))
+        self.commands().any(|name| other.has_command(name))
+            || self.schedules.iter().any(|name| contains(&other.schedules, name))
+            || self.subscribers.iter().any(|name| contains(&other.subscribers, name))
+            || (!is_same_build && self.crates.iter().any(|name| contains(&other.crates, name)))
     }
 
-    /// The commands of all kinds.
+    /// The names of all commands: durable ones, plain ones and sagas.
     pub(super) fn commands(&self) -> impl Iterator<Item = &String> {
         self.durable.iter().chain(&self.plain).chain(&self.sagas)
     }
 
+    /// True if `name` is among the [`commands`](Self::commands).
     pub(super) fn has_command(&self, name: &str) -> bool {
         [&self.durable, &self.plain, &self.sagas].into_iter().any(|names| contains(names, name))
     }
 }
 
+/// True if the sorted list has `name`.
 pub(super) fn contains(sorted: &[String], name: &str) -> bool {
     sorted.binary_search_by(|other| other.as_str().cmp(name)).is_ok()
 }

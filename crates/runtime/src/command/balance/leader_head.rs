@@ -1,31 +1,40 @@
+//! Reports the leader's head to balanced followers, and keeps the latest report on each follower.
+//!
+//! The *head* is the leader's term, applied offset and journal time. A follower's own journal may be behind or ahead of
+//! the leader's. So the follower uses the reported head to estimate the journal time, and to check that the leader has
+//! applied an effect.
+
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use catga_core::Offset;
+use catga_journal::Role;
 use parking_lot::Mutex;
 
 use crate::command::balance::Balancer;
 use crate::command::forward::{ForwardResponse, LeaderHead, head_request};
 
+/// The pause between two requests for the head, while a follower waits for the leader to apply an effect.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
 
 /// The latest head that a leader has reported to this node.
 #[derive(Debug, Default)]
 pub(crate) struct LastHead(Mutex<ReportedHead>);
 
-/// A head that the leader had at some time between the request and the response.
+/// A head that the leader had at some moment between `asked_at` and `received_at`, which are on this host's clock.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReportedHead {
     head: LeaderHead,
-    asked: Duration,
-    received: Duration,
+    asked_at: Duration,
+    received_at: Duration,
 }
 
 impl Balancer {
-    /// The head of this node; none unless it leads.
+    /// The head to report to a follower; none unless this node leads. `has_handler` says whether this node has the
+    /// handler that the follower has asked about.
     pub(crate) fn own_head(&self, has_handler: bool) -> Option<LeaderHead> {
         let leadership = self.node.journal.leadership();
-        (leadership.role == catga_journal::Role::Leader).then(|| LeaderHead {
+        (leadership.role == Role::Leader).then(|| LeaderHead {
             term: leadership.term,
             applied: self.node.journal.applied().get().0,
             time_ms: self.node.journal.time_ms().unwrap_or_default(),
@@ -34,14 +43,20 @@ impl Balancer {
         })
     }
 
-    /// Notes the response to a request from the time `asked`.
-    pub(crate) fn note_head(&self, head: &LeaderHead, asked: Duration) {
-        let Some(balance) = self.balance.as_ref().filter(|_| !self.node.leads()) else { return };
+    /// Stores a `head` that the leader has reported in response to a request from the time `asked_at`.
+    pub(crate) fn note_head(&self, head: &LeaderHead, asked_at: Duration) {
+        let Some(balance) = &self.balance else { return };
+        if self.node.leads() {
+            return;
+        }
+
         let mut last = balance.last_head.0.lock();
-        let order = |head: &LeaderHead| (head.term, head.applied, head.time_ms);
-        if order(head) >= order(&last.head) {
-            *last = ReportedHead { head: *head, asked, received: self.node.host.now() };
-            self.sends.correct(self.sends.get(), head.sends.min(u32::MAX.into()) as usize);
+        // Responses can overtake each other, and an older head must not replace a newer one.
+        let progress = |head: &LeaderHead| (head.term, head.applied, head.time_ms);
+        if progress(head) >= progress(&last.head) {
+            *last = ReportedHead { head: *head, asked_at, received_at: self.node.host.now() };
+            let sends_at_leader = head.sends.min(u32::MAX.into()) as usize;
+            self.sends.correct(self.sends.get(), sends_at_leader);
         }
     }
 
@@ -50,57 +65,70 @@ impl Balancer {
         *self.journal_times_ms().start()
     }
 
-    /// The earliest and the latest value that the journal time may have. What is due follows from the first, and new
-    /// durations count from the second.
+    /// The range in which the current journal time lies. So that no timer fires early, the start of the range decides
+    /// what is due, and a new duration counts from the end of the range.
     ///
-    /// A follower's journal time lags by the replication delay, which is unbounded, so a balanced follower uses its
-    /// leader's.
+    /// A follower's own journal time lags by the replication delay, which is unbounded. So a balanced follower takes
+    /// the time in the leader's last head, and adds the time that has passed since. On any other node, the range has a
+    /// single value.
     pub(crate) fn journal_times_ms(&self) -> RangeInclusive<u64> {
         let own = self.node.journal.time_ms().unwrap_or_default();
         let Some(balance) = &self.balance else { return own..=own };
-        let ReportedHead { head, asked, received } = *balance.last_head.0.lock();
+        let ReportedHead { head, asked_at, received_at } = *balance.last_head.0.lock();
+        // The stored head is of no use if it is of another term, if none has arrived yet, or if this node leads.
         if head.term != self.node.journal.term() || head.term == 0 || self.node.leads() {
             return own..=own;
         }
+
         let now = self.node.host.now();
-        let counted_since = |time| {
-            own.max(head.time_ms.saturating_add(now.saturating_sub(time).as_millis() as u64))
+        let if_read_at = |read_at| {
+            let elapsed_ms = now.saturating_sub(read_at).as_millis() as u64;
+            own.max(head.time_ms.saturating_add(elapsed_ms))
         };
-        // The leader's reading is rounded down too.
-        counted_since(received)..=counted_since(asked).saturating_add(1)
+        let earliest = if_read_at(received_at);
+        // One millisecond more, since the leader's reading is rounded down, as is the elapsed time.
+        let latest = if_read_at(asked_at).saturating_add(1);
+        earliest..=latest
     }
 
-    /// Waits a bounded time until the leader has applied `offset`, before a balanced node answers locally.
+    /// Waits up to `limits.visible_wait` until the leader has applied `offset`. A balanced node calls this before it
+    /// answers a command from its own journal.
     ///
-    /// If all nodes read the log from an external server, a follower may apply an entry before the leader. The
-    /// caller's next command starts from the leader's head, and must see this effect.
+    /// If all nodes read the log from an external server, a follower may apply an entry before the leader does. The
+    /// caller's next command starts from the leader's head, and would then miss the effect that was just acknowledged.
     pub(crate) async fn wait_for_leader(&self, offset: Offset) {
         let Some(balance) = &self.balance else { return };
         let has_applied =
             || self.node.leads() || balance.last_head.0.lock().head.applied >= offset.0;
         let until = self.node.host.now().saturating_add(self.node.limits.visible_wait);
-        let ask = async {
+
+        let poll_leader = async {
             let mut is_first = true;
             while !has_applied() {
-                if !std::mem::take(&mut is_first) {
+                if !is_first {
                     self.node.host.sleep(RETRY_AFTER).await;
                 }
-                let Some(leader) = self.node.journal.leadership().leader.filter(|_| !has_applied())
-                else {
+                is_first = false;
+
+                let Some(leader) = self.node.journal.leadership().leader else { continue };
+                // Another task may have received a newer head during the pause.
+                if has_applied() {
                     continue;
-                };
-                let asked = self.node.host.now();
+                }
+
+                let asked_at = self.node.host.now();
                 let request = head_request("", self.node.limits.visible_wait);
-                match balance.heads.send(&leader, request, until).await.map(ForwardResponse::decode)
-                {
-                    Ok(Ok(ForwardResponse::Head(head))) => self.note_head(&head, asked),
-                    // The leader's release has no balanced execution, so it uses a Raft log and the wait is
-                    // unnecessary.
+                let response = balance.heads.send(&leader, request, until).await;
+                match response.map(ForwardResponse::decode) {
+                    Ok(Ok(ForwardResponse::Head(head))) => self.note_head(&head, asked_at),
+                    // The leader's release has no balanced execution. Such a release uses a Raft log, with which the
+                    // wait is unnecessary.
                     Ok(Ok(ForwardResponse::Failed { retry: false, .. })) => break,
+                    // No response, or the leader has changed: ask again.
                     _ => {}
                 }
             }
         };
-        let _ = self.node.deadlines.by(until, ask).await;
+        let _ = self.node.deadlines.by(until, poll_leader).await;
     }
 }

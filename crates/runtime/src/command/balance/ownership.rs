@@ -1,5 +1,8 @@
-//! Assigns each singleton workload to a node. Conditions keep two owners from both proceeding, so nodes need not agree
-//! at every moment.
+//! Decides which node runs each workload that must run only once in a cluster, such as a subscriber or a schedule.
+//!
+//! Each node computes its own workloads from the announcements that it knows. While the nodes know different
+//! announcements, two of them may claim the same workload. That is safe: each effect of a workload has the condition
+//! that its cursor or record is unchanged, so only one of two competing effects counts.
 
 use std::cmp::Reverse;
 
@@ -16,62 +19,77 @@ use crate::command::balance::Balancer;
 pub(crate) enum Workload<'a> {
     /// The subscriber with this name and `each = "cluster"`.
     Subscriber(&'a str),
+    /// The schedule with this name.
     Schedule(&'a str),
     /// The sends of the command with this name.
     Sends(&'a str),
-    /// All sagas, since they share the cursor of the events that they wait for.
+    /// All sagas together. They cannot be split, since they share one cursor over the events that they wait for.
     Sagas,
 }
 
-/// The workloads of a balanced node.
+/// The workloads that one balanced node owns. The default owns nothing.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Ownership {
-    /// The term in which this node leads.
+    /// The term in which this node leads; none on a follower.
     leads_in: Option<u64>,
     subscribers: Vec<String>,
     schedules: Vec<String>,
-    /// The commands whose sends this node runs. On the leader the set is inverted: it lists the commands that are left
-    /// to peers. The leader thus also runs sends that no node handles, so that they fail visibly.
+    /// On a follower: the commands whose sends this node runs.
+    ///
+    /// On the leader the set is inverted: it has the commands whose sends are left to peers. So the leader also runs
+    /// the sends that no node has a handler for, and they fail visibly.
     commands: VecSet<String>,
     has_sagas: bool,
 }
 
 impl Ownership {
-    /// The leader owns every workload that it can run. Any other goes to the first node, by name, that can run it.
+    /// The workloads of the node with the name `node` and the announcement `own`.
+    ///
+    /// The leader owns every workload that it can run. Each other workload goes to the first node, by name, that can
+    /// run it. Sagas are the exception; see [`saga_owner`].
     pub(super) fn of(
-        (node, own): (&NodeName, &Announcement),
+        node: &NodeName,
+        own: &Announcement,
         peers: &VecMap<NodeName, Announcement>,
         leadership: &Leadership,
     ) -> Self {
-        let all = peers.iter().chain([(node, own)]);
+        let all_nodes = peers.iter().chain([(node, own)]);
         if leadership.role == Role::Leader {
-            let of_peers = peers.values().flat_map(Announcement::commands);
+            let peer_commands = peers.values().flat_map(Announcement::commands);
+            let left_to_peers = peer_commands.filter(|name| !own.has_command(name));
             return Self {
                 leads_in: Some(leadership.term),
                 subscribers: own.subscribers.clone(),
                 schedules: own.schedules.clone(),
-                commands: of_peers.filter(|name| !own.has_command(name)).cloned().collect(),
-                has_sagas: saga_owner(all, node) == Some(node),
+                commands: left_to_peers.cloned().collect(),
+                has_sagas: saga_owner(all_nodes, node) == Some(node),
             };
         }
-        // A leader that announces nothing is not balanced, and runs everything itself.
+
+        // A follower owns nothing without a leader that has announced itself. A leader that announces nothing is taken
+        // to be not balanced, and such a leader runs everything itself.
         let Some(leader) = leadership.leader.as_ref().filter(|leader| peers.contains_key(*leader))
         else {
             return Self::default();
         };
-        let before = peers.iter().filter(|(name, _)| *name == leader || *name < node);
-        let is_first = |has: &dyn Fn(&Announcement) -> bool| !before.clone().any(|it| has(it.1));
-        let first_of = |list: fn(&Announcement) -> &Vec<String>| {
-            let names = list(own).iter();
-            names.filter(|name| is_first(&|peer| contains(list(peer), name))).cloned().collect()
+
+        // The peers that take precedence over this node: the leader, and those whose names sort first.
+        let preceding = peers.iter().filter(|(name, _)| *name == leader || *name < node);
+        let is_unclaimed = |can_run: &dyn Fn(&Announcement) -> bool| {
+            !preceding.clone().any(|(_, peer)| can_run(peer))
         };
-        let commands = own.commands().filter(|name| is_first(&|peer| peer.has_command(name)));
+        // The names in one list of this node's announcement that no preceding peer has in the same list.
+        let unclaimed_in = |list: fn(&Announcement) -> &Vec<String>| {
+            let names = list(own).iter();
+            names.filter(|name| is_unclaimed(&|peer| contains(list(peer), name))).cloned().collect()
+        };
+        let commands = own.commands().filter(|name| is_unclaimed(&|peer| peer.has_command(name)));
         Self {
             leads_in: None,
-            subscribers: first_of(|node| &node.subscribers),
-            schedules: first_of(|node| &node.schedules),
+            subscribers: unclaimed_in(|announcement| &announcement.subscribers),
+            schedules: unclaimed_in(|announcement| &announcement.schedules),
             commands: commands.cloned().collect(),
-            has_sagas: saga_owner(all, leader) == Some(node),
+            has_sagas: saga_owner(all_nodes, leader) == Some(node),
         }
     }
 
@@ -79,11 +97,16 @@ impl Ownership {
         match workload {
             Workload::Subscriber(name) => contains(&self.subscribers, name),
             Workload::Schedule(name) => contains(&self.schedules, name),
-            Workload::Sends(command) => self.commands.contains(command) != self.leads_in.is_some(),
+            Workload::Sends(command) => {
+                let is_listed = self.commands.contains(command);
+                // The leader lists the commands that it does not own.
+                if self.leads_in.is_some() { !is_listed } else { is_listed }
+            }
             Workload::Sagas => self.has_sagas,
         }
     }
 
+    /// True if the node may have jobs to run: it leads, or owns sagas, a schedule or the sends of a command.
     pub(super) fn has_jobs(&self) -> bool {
         self.leads_in.is_some()
             || self.has_sagas
@@ -92,20 +115,23 @@ impl Ownership {
     }
 }
 
-/// The node with the most sagas. Ties go to the leader, then to the first node by name.
+/// The node that runs all sagas, which is the one that announces the most. Ties go to the leader, then to the first
+/// node by name. None if no node has a saga.
 pub(super) fn saga_owner<'a>(
     nodes: impl Iterator<Item = (&'a NodeName, &'a Announcement)>,
     leader: &NodeName,
 ) -> Option<&'a NodeName> {
-    let with_sagas = nodes.filter(|(_, node)| !node.sagas.is_empty());
-    let owner =
-        with_sagas.max_by_key(|(name, node)| (node.sagas.len(), *name == leader, Reverse(*name)));
+    let with_sagas = nodes.filter(|(_, announcement)| !announcement.sagas.is_empty());
+    let owner = with_sagas.max_by_key(|(name, announcement)| {
+        let is_leader = *name == leader;
+        (announcement.sagas.len(), is_leader, Reverse(*name))
+    });
     owner.map(|(name, _)| name)
 }
 
 impl Balancer {
-    /// True if this node owns `workload`. The result is valid until the next of the
-    /// [`ownership_changes`](Self::ownership_changes).
+    /// True if this node owns `workload`. The result holds until
+    /// [`ownership_changes`](Self::ownership_changes) advances.
     pub(crate) fn owns(&self, workload: Workload<'_>) -> bool {
         match &self.balance {
             Some(balance) => balance.directory.owns(workload),
@@ -121,7 +147,8 @@ impl Balancer {
         }
     }
 
-    /// Identifies the period in which this node owns the same sends, schedules and sagas; none if it owns none.
+    /// A number that stays the same while this node keeps the same workloads, so that the scheduler can notice a
+    /// change. None if this node owns no sends, schedules or sagas.
     pub(crate) fn scheduler_epoch(&self) -> Option<u64> {
         match &self.balance {
             Some(balance) => {
@@ -137,6 +164,7 @@ impl Balancer {
 mod tests {
     use super::*;
 
+    /// A node with a command, a schedule and a subscriber, all called `name`.
     fn with(name: &str) -> Announcement {
         let names = || vec![name.to_owned()];
         let durable = names();
@@ -145,7 +173,7 @@ mod tests {
         Announcement { durable, schedules, subscribers, ..Announcement::default() }
     }
 
-    /// The nodes that own `workload` if all know each other.
+    /// The indexes of the nodes that own `workload`, if all `nodes` know each other and the one at `leader` leads.
     fn owners(nodes: &[Announcement], leader: usize, workload: Workload<'_>) -> Vec<usize> {
         let name = |number: usize| NodeName::new(format!("node{number}"));
         let owns = |own: &usize| {
@@ -153,13 +181,13 @@ mod tests {
             let peers = peers.map(|(number, peer)| (name(number), peer.clone())).collect();
             let role = if *own == leader { Role::Leader } else { Role::Follower };
             let leadership = Leadership { term: 1, role, leader: Some(name(leader)) };
-            Ownership::of((&name(*own), &nodes[*own]), &peers, &leadership).includes(workload)
+            Ownership::of(&name(*own), &nodes[*own], &peers, &leadership).includes(workload)
         };
         (0..nodes.len()).filter(owns).collect()
     }
 
     #[test]
-    fn each_duty_has_one_owner_which_is_the_leader_if_it_can() {
+    fn each_workload_has_one_owner_which_is_the_leader_if_it_can() {
         let nodes = [Announcement::default(), with("a"), with("a"), with("b")];
         for workload in [Workload::Subscriber("a"), Workload::Schedule("a"), Workload::Sends("a")] {
             let by_leader = [0, 1, 2, 3].map(|leader| owners(&nodes, leader, workload));

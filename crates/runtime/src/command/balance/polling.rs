@@ -1,55 +1,79 @@
-//! Keeps the directory current: each balanced node exchanges announcements with each member.
+//! Keeps the directory current: twice a second, each balanced node exchanges announcements with every other member.
+//!
+//! The exchange also detects failures. A peer that does not respond is removed from the directory, and its workloads go
+//! to other nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::join_all;
 use futures_util::FutureExt;
 
 use super::{Announcement, Directory};
+use crate::PeerError;
 use crate::base::race::unless;
 use crate::command::balance::Balancer;
 use crate::command::forward::{ForwardResponse, announce_request};
 
+/// The pause between two rounds of exchanges.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// A peer that is silent for this long loses its workloads, and its commands go to another peer.
+/// How long an exchange waits for the response. A peer that stays silent this long loses its workloads, and the
+/// commands that were sent to it go to another peer.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Balancer {
-    /// Fetches the announcements of all members, and sends this node's if it has started.
+    /// Runs one round: fetches the announcements of all members. Each request carries this node's announcement, once
+    /// the node has [announced](Self::announce) itself.
     pub(crate) async fn exchange_announcements(&self) {
         let (Some(balance), Some(peers)) = (&self.balance, &self.node.peers) else { return };
         let directory = &balance.directory;
-        let members = peers.members().into_iter().map(|member| member.name);
-        let members: Vec<_> = members.filter(|member| *member != self.node.name).collect();
+        let names = peers.members().into_iter().map(|member| member.name);
+        let members: Vec<_> = names.filter(|name| *name != self.node.name).collect();
+
+        // A node that has left the cluster is not asked any more, so no failed exchange would remove it.
         for former in directory.peers().iter().filter(|peer| !members.contains(peer)) {
             self.note_announcement(former, None);
         }
-        // Needed even without members, since the availability of the journal may have changed.
+        // Needed even if there are no other members, since the availability of the journal may have changed.
         directory.update_ownership(&self.node.name, &*self.node.journal);
+
         let request = announce_request(directory.own(), TIMEOUT);
-        let asked = self.node.host.now();
+        let asked_at = self.node.host.now();
         let exchange = |member| {
             let call = peers.call(member, request.clone(), TIMEOUT);
             async move {
-                let (announcement, head) = match call.await.map(ForwardResponse::decode) {
-                    Ok(Ok(ForwardResponse::Announced { announcement, head })) => {
-                        (announcement.map(|announcement| *announcement), head)
-                    }
-                    _ => (None, None),
-                };
-                if let Some(head) = head {
-                    self.note_head(&head, asked);
-                }
-                self.note_announcement(member, announcement);
+                let response = call.await;
+                self.note_response(member, response, asked_at);
             }
             .boxed()
         };
         join_all(members.iter().map(exchange).collect()).await;
     }
 
+    /// Stores what `member` has responded in an exchange that began at `asked_at`.
+    fn note_response(
+        &self,
+        member: &NodeName,
+        response: Result<Bytes, PeerError>,
+        asked_at: Duration,
+    ) {
+        let Ok(Ok(ForwardResponse::Announced { announcement, head })) =
+            response.map(ForwardResponse::decode)
+        else {
+            // The member is unreachable or has stopped, or its build does not know the request.
+            self.note_announcement(member, None);
+            return;
+        };
+        if let Some(head) = head {
+            self.note_head(&head, asked_at);
+        }
+        self.note_announcement(member, announcement.map(|boxed| *boxed));
+    }
+
+    /// Stores the announcement of `peer`, or removes a peer that has none. Then recomputes this node's workloads.
     pub(crate) fn note_announcement(&self, peer: &NodeName, announcement: Option<Announcement>) {
         let Some(balance) = &self.balance else { return };
         balance.directory.set(peer, announcement);
@@ -57,34 +81,44 @@ impl Balancer {
     }
 
     /// Announces the handlers of this node to its peers, and acquires its workloads.
+    ///
+    /// `is_outdated` is true if the journal has a schema that this release cannot read. The node then announces
+    /// nothing, and owns nothing.
     pub(crate) async fn announce(&self, is_outdated: bool) {
         let Some(balance) = &self.balance else { return };
         balance.directory.set_announced(!is_outdated);
         balance.directory.update_ownership(&self.node.name, &*self.node.journal);
-        // Wait only briefly: an unreachable member has already delayed the start once.
+
+        // Wait for less than the full timeout. At the start of a node, an unreachable member has already delayed the
+        // first round by that timeout.
         let until = self.node.host.now() + INTERVAL;
         let _ = self.node.deadlines.by(until, self.exchange_announcements()).await;
     }
 
-    /// Reverts [`announce`](Self::announce), and releases the workloads of this node.
+    /// Reverts [`announce`](Self::announce), and releases the workloads of this node. The peers learn of it in their
+    /// next exchange.
     pub(crate) fn withdraw(&self) {
         let Some(balance) = &self.balance else { return };
         balance.directory.set_announced(false);
         balance.directory.update_ownership(&self.node.name, &*self.node.journal);
     }
 
-    /// Updates the directory until the journal closes. Withdraws the announcement when it ends or is dropped.
+    /// The background task that updates the directory until the journal closes. When the task ends or is dropped, this
+    /// node's announcement is withdrawn.
     pub(crate) async fn keep_directory(self: Arc<Self>) {
         let Some(balance) = &self.balance else { return };
         let directory = &balance.directory;
         let _withdrawn = WithdrawOnDrop(directory);
+
+        // Ownership depends on which node leads, so a new leader takes effect at once, and not with the next round.
         let follow_leadership = async {
             let changes = self.node.journal.leadership_changes();
             loop {
-                // Read before the leadership, so that no change in between is missed.
+                // Read the counter before the leadership, so that a change between the two reads ends the wait below.
                 let seen = changes.get();
                 directory.update_ownership(&self.node.name, &*self.node.journal);
                 if !changes.reach(seen.next()).await {
+                    // The journal has closed.
                     break;
                 }
             }
@@ -95,10 +129,12 @@ impl Balancer {
                 self.exchange_announcements().await;
             }
         };
+        // `poll` never ends by itself: it runs until `follow_leadership` ends.
         unless(follow_leadership, poll).await;
     }
 }
 
+/// On drop, withdraws this node's announcement, and ends all waits for a change of ownership.
 struct WithdrawOnDrop<'a>(&'a Directory);
 
 impl Drop for WithdrawOnDrop<'_> {

@@ -1,13 +1,66 @@
-use catga_core::{Fault, Offset};
-use catga_engine::{Effect, Verdict};
+//! Commits the effect of an admitted call that has no `Tx`, from any node. An example is a published event.
+//!
+//! Such an effect is complete before it is proposed. So a follower sends the effect itself to the leader, and sends the
+//! same effect again if the leader changes. All copies have the id of the call, so the engine counts at most one.
 
-use super::{Committer, changed_meanwhile};
+use catga_core::{Context, Fault, Offset};
+use catga_engine::{Effect, RecordedAnswer, Verdict};
+use catga_journal::RecordedOutcome;
+
+use super::Committer;
+use super::writes::{Writes, changed_meanwhile};
 use crate::command::admission::AdmittedCommand;
 use crate::command::faults::invalid_effect;
 use crate::command::forward::{Target, effect_request, is_retried_at_leader};
 
 impl Committer {
-    /// Appends through this node's own journal; returns the offset of the effect.
+    /// Commits `writes` as the effect of `call`, and returns the offset of the effect.
+    ///
+    /// # Errors
+    /// The fault is `Contention` if a condition does not hold.
+    pub(crate) async fn append_writes(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        writes: Writes,
+        context: &Context,
+    ) -> Result<Offset, Fault> {
+        let Writes { events, records, conditions } = writes;
+        let mut effect = self.effect(call, context, RecordedAnswer::None, events, conditions);
+        effect.records = records;
+        self.append(call, effect).await
+    }
+
+    /// Records `answer` under the idempotency key of `call`, unless that key already has an effect.
+    ///
+    /// `code` is the code of the rejection, if the answer is a rejection.
+    pub(crate) async fn append_answer(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        (answer, code): (RecordedAnswer, Option<&str>),
+        context: &Context,
+    ) -> Result<(), Fault> {
+        let mut effect = self.effect(call, context, answer, Vec::new(), Vec::new());
+        if let Some(code) = code {
+            effect.records.push(RecordedOutcome::code_write(code));
+        }
+        self.append(call, effect).await.map(drop)
+    }
+
+    /// Commits `effect`, through the leader if this node has peers. Returns the offset of the effect.
+    async fn append(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        effect: Effect,
+    ) -> Result<Offset, Fault> {
+        let appended = if self.node.peers.is_some() {
+            Box::pin(self.append_at_leader(call, effect)).await
+        } else {
+            self.append_locally(call, effect).await
+        };
+        appended.inspect_err(|fault| self.ids.check_expired(call.id, fault))
+    }
+
+    /// Commits `effect` through this node's own journal. Returns the offset of the effect.
     pub(crate) async fn append_locally(
         &self,
         call: &mut AdmittedCommand<'_>,
@@ -23,7 +76,9 @@ impl Committer {
         }
     }
 
-    pub(super) async fn append_at_leader(
+    /// Commits `effect` at the current leader, which may be this node. Tries again at the next leader until the effect
+    /// is recorded or the call has failed.
+    async fn append_at_leader(
         &self,
         call: &mut AdmittedCommand<'_>,
         effect: Effect,
@@ -33,9 +88,11 @@ impl Committer {
             match leader_call.next_target().await {
                 Ok(Target::Local) => {
                     match self.append_locally(call, self.restamped(&effect)).await {
+                        // This node may have lost its leadership, so the loop looks for the leader again.
                         Err(fault) if is_retried_at_leader(&fault) => {
                             leader_call.failed_locally(&fault);
                         }
+                        // The fault is final, unless this node finds that an earlier try has counted.
                         Err(fault) => break leader_call.conclude(fault).await,
                         Ok(offset) => break Ok(offset),
                     }
@@ -46,21 +103,25 @@ impl Committer {
                     let request = effect_request(effect.clone(), remaining);
                     match leader_call.send(&leader, request).await {
                         Ok(Some(answer)) => break Ok(answer.offset.unwrap_or_default()),
+                        // The request must be sent again.
                         Ok(None) => call.set_in_doubt(leader_call.is_in_doubt()),
+                        // Without an answer, this node has applied the effect or the call has failed.
                         Err(resolution) => break resolution,
                     }
                 }
+                // While it waited for a leader, this node has applied the effect or the call has failed.
                 Err(resolution) => break resolution,
             }
         };
         call.set_in_doubt(appended.is_err() && leader_call.is_in_doubt());
-        // So that the publisher can read the event on this node.
         let offset = appended?;
+
+        // The caller must be able to read its event on this node as soon as the call returns.
         self.node.wait_applied(offset).await;
         Ok(offset)
     }
 
-    /// The same effect under a new attempt id of this node.
+    /// Copies `effect`, and gives the copy a new attempt id of this node.
     pub(crate) fn restamped(&self, effect: &Effect) -> Effect {
         let mut effect = effect.clone();
         effect.attempt = self.next_attempt(effect.id);

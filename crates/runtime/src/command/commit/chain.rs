@@ -1,3 +1,8 @@
+//! Commits a series of internal effects in order, without waiting for one verdict before proposing the next effect.
+//!
+//! Imports of history and copies from other applications use this, so that many effects share the syncs of the log.
+//! A condition chains each effect to its predecessor. So if one effect does not count, no later effect counts either.
+
 use catga_core::{Condition, Fault};
 use catga_engine::{InvalidEffect, Verdict};
 use catga_journal::failpoints::Failpoint;
@@ -6,37 +11,48 @@ use super::{Committer, InternalEffect};
 use crate::command::faults::{in_doubt, invalid_effect};
 
 impl Committer {
-    /// Commits effects that have events, on the leader, without waiting in between. Each counts only if the last event
-    /// of the one before it is still the last of its stream. Returns false if one has conflicted.
+    /// Commits `effects` in order, on the leader. Returns false if one of them has conflicted.
+    ///
+    /// Each effect must have events. An effect counts only if the last event of its predecessor is still the last event
+    /// of that event's stream.
     pub(crate) async fn commit_chain(
         &self,
         effects: Vec<InternalEffect<'_>>,
     ) -> Result<bool, Fault> {
         self.ids.check_session()?;
-        let mut previous = None;
+
+        let mut after_previous = None;
         let mut proposed = Vec::new();
         for internal in effects {
-            let guard = self.ids.take(None);
-            let mut effect = self.internal_effect(internal, &guard);
+            let session_guard = self.ids.take(None);
+            let mut effect = self.internal_effect(internal, &session_guard);
             let stream = effect.events.last().expect("each effect has events").stream.clone();
-            let written = Condition::WrittenBy { stream, attempt: effect.attempt };
-            effect.conditions.extend(previous.replace(written));
+            let after_this = Condition::WrittenBy { stream, attempt: effect.attempt };
+            if let Some(condition) = after_previous.replace(after_this) {
+                effect.conditions.push(condition);
+            }
             if Failpoint::CopyWithoutCondition.is_active() {
                 effect.conditions.clear();
             }
-            proposed.push((guard, self.node.journal.commit(effect)));
+            proposed.push((session_guard, self.node.journal.commit(effect)));
         }
+
         let until = self.node.host.now().saturating_add(self.node.limits.deadline);
-        for (guard, pending) in proposed {
-            let committed = self.node.deadlines.by(until, pending).await;
-            match committed.map_err(|_| in_doubt("the journal did not answer in time"))??.verdict {
+        for (session_guard, pending) in proposed {
+            let committed = match self.node.deadlines.by(until, pending).await {
+                Ok(answer) => answer?,
+                Err(_) => return Err(in_doubt("the journal did not answer in time")),
+            };
+            match committed.verdict {
                 Verdict::Counted { .. } | Verdict::Duplicate { .. } => {}
+                // The remaining effects depend on this one, so none of them can count.
                 Verdict::Conflict { .. } => return Ok(false),
                 Verdict::Invalid(why) => {
+                    // The journal has closed this node's session, so the node needs a new one.
                     if why == InvalidEffect::Expired {
-                        self.ids.note_unknown(guard.id);
+                        self.ids.note_unknown(session_guard.id);
                     }
-                    return Err(invalid_effect(guard.id, None, why));
+                    return Err(invalid_effect(session_guard.id, None, why));
                 }
             }
         }

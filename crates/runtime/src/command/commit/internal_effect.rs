@@ -1,31 +1,71 @@
-use catga_core::{Condition, Context, Fault, MessageId, NewEvent, Timestamp};
+//! Commits the effects that the node makes for itself, such as those of subscribers and of the scheduler.
+//!
+//! Such an effect has no caller. So it passes no admission, has no idempotency key, and gets a new id each time.
+
+use catga_core::{Condition, Context, Fault, MessageId, NewEvent, Offset, Timestamp};
 use catga_engine::{Directive, Effect, InvalidEffect, RecordWrite, Verdict};
 
 use super::Committer;
+use super::writes::Writes;
 use crate::command::admission::call_context::metadata;
-use crate::command::faults::in_doubt;
+use crate::command::faults::{in_doubt, invalid_effect};
 use crate::command::ids::SessionGuard;
 use crate::command::sends::{Cause, PassedCause};
 
-/// An effect that comes from this node and not from a command: the events of a subscriber, the move of
-/// its cursor, or a directive to the engine.
+/// An effect that comes from this node and not from a command. Examples are the events of a subscriber, the move of a
+/// subscriber's cursor, and a directive to the engine.
 #[derive(Debug)]
 pub(crate) struct InternalEffect<'a> {
+    /// The wall time of the effect and of its events.
     pub(crate) at: Timestamp,
+    /// Supplies the metadata of the events, such as their tenant.
     pub(crate) context: &'a Context,
     pub(crate) events: Vec<NewEvent>,
     pub(crate) records: Vec<RecordWrite>,
     pub(crate) conditions: Vec<Condition>,
     pub(crate) directive: Option<Directive>,
-    /// What the subscribers of its events get as their cause.
+    /// The cause that the effect passes on to the subscribers of its events.
     pub(crate) cause: Option<Cause>,
 }
 
 impl Committer {
-    /// Commits the effect under a new id within the default deadline of a command.
+    /// Commits `writes` for the node that runs a job. Returns the offset of the effect; none if a condition does not
+    /// hold.
     ///
-    /// It needs no permit, since each subscriber and each running job has at most one effect in flight. After a fault
-    /// the effect may still be recorded, unless the fault says `NotExecuted`.
+    /// A node with an outdated release commits nothing, not even the record of a failed attempt, since its job may have
+    /// missed an event.
+    pub(crate) async fn commit_writes(
+        &self,
+        writes: Writes,
+        context: &Context,
+    ) -> Result<Option<Offset>, Fault> {
+        if self.releases.may_be_outdated() {
+            Box::pin(self.releases.confirm_release()).await?;
+        }
+
+        let Writes { events, records, conditions } = writes;
+        let at = Timestamp::from_millis(self.node.host.wall_ms());
+        let effect = InternalEffect {
+            at,
+            context,
+            events,
+            records,
+            conditions,
+            directive: None,
+            cause: None,
+        };
+        let (id, verdict) = self.commit_internal(effect).await;
+        match verdict? {
+            Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(Some(offset)),
+            Verdict::Conflict { .. } => Ok(None),
+            Verdict::Invalid(rejection) => Err(invalid_effect(id, None, rejection)),
+        }
+    }
+
+    /// Commits `internal` under a new id, within the default deadline of a command. Returns that id and the verdict.
+    ///
+    /// The effect needs no permit of the admission, since each subscriber and each running job has at most one effect
+    /// in flight. After a fault the effect may still be recorded, unless the fault says `NotExecuted`.
     pub(crate) async fn commit_internal(
         &self,
         internal: InternalEffect<'_>,
@@ -33,10 +73,13 @@ impl Committer {
         if let Err(fault) = self.ids.check_session() {
             return (MessageId::default(), Err(fault));
         }
-        // The id is never retried, so it must not displace the ids in doubt that callers may retry.
+
+        // The id is never marked as in doubt. It is never retried, so it must not displace the ids in doubt that
+        // callers may retry.
         let session_guard = self.ids.take(None);
         let id = session_guard.id;
         let effect = self.internal_effect(internal, &session_guard);
+
         let until = self.node.host.now().saturating_add(self.node.limits.deadline);
         let verdict =
             if self.forwarder.balancer.is_balanced_follower() && effect.directive.is_none() {
@@ -48,12 +91,15 @@ impl Committer {
                     Err(_) => Err(in_doubt("the journal did not answer in time")),
                 }
             };
+
+        // The journal has closed this node's session, so the node needs a new one.
         if matches!(verdict, Ok(Verdict::Invalid(InvalidEffect::Expired))) {
             self.ids.note_unknown(id);
         }
         (id, verdict)
     }
 
+    /// Builds the engine's effect from `internal`, under the id of `session_guard`.
     pub(super) fn internal_effect(
         &self,
         internal: InternalEffect<'_>,
@@ -64,10 +110,15 @@ impl Committer {
         let id = session_guard.id;
         let mut effect = Effect::new(id, self.next_attempt(id));
         let acks = session_guard.acks();
-        (effect.low_water, effect.kept) = (acks.low_water, acks.kept);
-        (effect.at, effect.events) = (at, events);
-        (effect.records, effect.conditions) = (records, conditions);
+        effect.low_water = acks.low_water;
+        effect.kept = acks.kept;
+
+        effect.at = at;
+        effect.events = events;
+        effect.records = records;
+        effect.conditions = conditions;
         effect.directive = directive;
+        // No caller can ask for the answer of this effect, so that field carries the cause.
         effect.answer = cause.as_ref().map(PassedCause::answer).unwrap_or_default();
         effect.metadata = metadata(context);
         self.node.check_metadata(&effect);

@@ -1,7 +1,12 @@
 //! One attempt at a command: runs its handler, proposes the effect, and turns the verdict into an answer or a conflict.
+//!
+//! [`effect::from_tx`] applies the rules that commands share with subscribers. The children add the rest:
+//!
+//! - [`author`] does what only a command does between those rules, such as encoding the answer.
+//! - [`proposal`] completes the effect, and proposes it.
 
+mod author;
 mod proposal;
-mod sends;
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -13,17 +18,18 @@ use catga_engine::{InvalidEffect, Verdict};
 use catga_journal::failpoints::Failpoint;
 use smallvec::SmallVec;
 
-use self::sends::Sends;
+use self::author::{CommandAuthor, Unproposed};
+use self::proposal::Proposed;
 use super::conflict::{Conflict, Subject};
 use super::run::{Execution, Run};
 use super::stream_reader::StreamReader;
 use super::typed_call::Handled;
 use crate::base::telemetry::Stage;
 use crate::command::commit::changed_meanwhile;
+use crate::command::effect::{self, HandlerRun};
 use crate::command::faults::{invalid_effect, too_late};
-use crate::command::streams::boundaries::check_begun;
 use crate::command::streams::queues::EffectDecision;
-use crate::command::views::{Guard, GuardedViews};
+use crate::command::views::{Decider, Guard, GuardedViews};
 
 /// One run of a handler, and what decides about its effect.
 pub(super) struct Attempt<'r, 'a> {
@@ -31,11 +37,14 @@ pub(super) struct Attempt<'r, 'a> {
     reader: Arc<StreamReader>,
     /// The order of the lists in the message, which the digest of the effect includes.
     order: u64,
+    /// How far the views were when the attempt began.
     guard: Guard,
+    /// What the handler has read and called while it ran.
     scope: HandlerScope,
-    /// The subjects of the conditions of the handler, in order. Joined conditions follow them.
+    /// What each condition of the transaction is about, by its index in the effect. The conditions of a joined job or
+    /// of a key come after these, and have no subject.
     subjects: SmallVec<[Subject; 1]>,
-    /// True if its tags must be unused, since the handler has read an incomplete view.
+    /// True if the required tags must never have been used, since the handler has read an incomplete view.
     distrusts_views: bool,
 }
 
@@ -71,27 +80,31 @@ impl<'r, 'a> Attempt<'r, 'a> {
     pub(super) async fn execute(&mut self) -> Result<Execution, Unanswered> {
         let mut tx = self.transaction();
         let answer = self.handle(&mut tx).await?;
-        self.admit(&tx, answer.is_ok()).await?;
-        let sends = Sends::prepare(self, &tx, answer.is_ok()).await?;
-        // Not async, so that the large effect is not stored in this future.
-        let (pending, decision) = match self.propose(&answer, tx, &sends) {
-            Ok(Some(proposed)) => proposed,
-            Ok(None) => return self.unrecorded(Ok(answer)).await,
-            Err(Unanswered::Failed(fault)) => return self.unrecorded(Err(fault)).await,
-            Err(queued) => return Err(queued),
+
+        let Proposed { pending, decision } = match self.propose(tx, &answer).await {
+            Ok(proposed) => proposed,
+            Err(Unproposed::NotAdmitted(fault)) => return Err(fault.into()),
+            Err(Unproposed::UnrecordedAnswer) => return self.unrecorded(Ok(answer)).await,
+            Err(Unproposed::Failed(fault)) => return self.unrecorded(Err(fault)).await,
+            Err(Unproposed::Queued(conflict)) => return Err(conflict),
         };
+
         let committer = &self.run.path.commands.committer;
-        let verdict =
-            committer.wait_for_verdict(&mut self.run.call, pending).await.map(|it| it.verdict);
+        let verdict = committer
+            .wait_for_verdict(&mut self.run.call, pending)
+            .await
+            .map(|committed| committed.verdict);
         if let Some(decision) = decision {
             self.announce(decision, verdict.as_ref().ok());
         }
+
         match verdict? {
             Verdict::Counted { offset } => Ok(Execution::Completed(answer, Some(offset))),
             Verdict::Duplicate { of } => Ok(self.run.recorded(of).await?),
             Verdict::Conflict { at, condition } => {
                 Err(self.failed_condition(condition as usize, at))
             }
+            // A retry may have another hash only because its sets and maps are in another order.
             Verdict::Invalid(InvalidEffect::PayloadMismatch) => match self.run.same_command().await
             {
                 Ok(of) => Ok(self.run.recorded(of).await?),
@@ -131,24 +144,29 @@ impl<'r, 'a> Attempt<'r, 'a> {
         node.deadlines.by(until, handled).await.map_err(|_| too_late())
     }
 
-    /// Checks that this node may record what the handler has staged.
-    async fn admit(&self, tx: &Tx, is_reply: bool) -> Result<(), Fault> {
-        let commands = &*self.run.path.commands;
-        let call = &self.run.call;
-        if let continued @ [_, ..] = &tx.take_continued_streams()[..]
-            && is_reply
-        {
-            let node = &commands.node;
-            let begun = node.deadlines.by(call.until, check_begun(&*node.journal, continued));
-            Box::pin(begun).await.map_err(|_| too_late())??;
-        }
-        if self.run.context.tenant.is_some() && is_reply {
-            Box::pin(commands.streams.tenants.admit_appends(tx)).await?;
-        }
-        commands.gate.admit_tx(call, tx, is_reply).await
+    /// Turns `tx` and `answer` into an effect, and proposes the effect.
+    async fn propose(&mut self, tx: Tx, answer: &Handled) -> Result<Proposed, Unproposed> {
+        let path = self.run.path;
+        let context = self.run.context;
+        let run = HandlerRun {
+            commands: &path.commands,
+            context,
+            command: Some(path.name),
+            until: Some(self.run.call.until),
+            has_succeeded: answer.is_ok(),
+            views: &path.views.guarded,
+            guard: self.guard,
+            read: self.scope.views(),
+            decider: Decider::command(path.name, self.run.call.id, context.causation),
+        };
+        let mut author = CommandAuthor::new(self, answer);
+        let draft = effect::from_tx(&tx, &run, &mut author).await?;
+        // No await in between: the last checks of `from_tx` must still hold at the proposal.
+        author.propose(draft)
     }
 
-    /// No condition guards an unrecorded `result`, so the effects from which it started must have been recorded.
+    /// Ends an attempt whose `result` is not recorded. No condition guards such a result, so it is valid only if the
+    /// undecided effects from which the handler started have counted.
     async fn unrecorded(&self, result: Result<Handled, Fault>) -> Result<Execution, Unanswered> {
         if !self.reader.start_counted().await {
             return Err(self.conflict(Conflict::RAN_AHEAD));
@@ -156,7 +174,7 @@ impl<'r, 'a> Attempt<'r, 'a> {
         Ok(Execution::Completed(result?, None))
     }
 
-    /// Tells the commands that have started from the effect whether it has counted.
+    /// Tells the commands that have started from this attempt's effect whether that effect has counted.
     fn announce(&self, decision: EffectDecision, verdict: Option<&Verdict>) {
         let commands = &*self.run.path.commands;
         // Cache only applied states: a follower may get the verdict before it applies the effect.
@@ -168,7 +186,7 @@ impl<'r, 'a> Attempt<'r, 'a> {
         }
     }
 
-    /// The result of an attempt whose condition `index` does not hold since the effect `at`.
+    /// The result of an attempt whose condition at `index` was broken by the effect at the offset `at`.
     fn failed_condition(&self, index: usize, at: Offset) -> Unanswered {
         match self.subjects.get(index) {
             None => changed_meanwhile().into(),

@@ -85,7 +85,9 @@ impl JoinedHandler for UntypedDispatch {
                 Err(Failure::Domain(_)) => {
                     Failure::Domain(texts.clean(watch, run.typed.rejection_text()))
                 }
-                Err(Failure::Fault(fault)) => Failure::Fault(texts.clean_fault(watch, fault)),
+                Err(Failure::Fault(fault)) => {
+                    Failure::Fault(texts.clean_fault(watch, fault.unwrapped()))
+                }
                 Ok(()) => Failure::Domain(String::new()),
             })
         })

@@ -1,20 +1,23 @@
-//! Forwards a command to another node.
+//! Sends an admitted command to the node that is to run its handler.
+//!
+//! [`Forwarder::forward`] makes one attempt, at a node that the router of the command has chosen.
+//! [`Forwarder::pass_on`] is for a command that has no handler on this node: it chooses a peer, and retries by itself.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::{Context, Fault, FaultCode, NodeName, ReadLevel, Report};
 
-use super::request::SentCall;
+use super::request::command::OutgoingCommand;
+use super::{
+    EncodedAnswer, ForwardContext, LeaderCall, Placement, RequestBatcher, Resolution, SentVersion,
+    Target,
+};
 use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
 use crate::command::admission::call_context::check_tenant;
 use crate::command::balance::Balancer;
 use crate::command::faults::too_late;
-use crate::command::forward::{
-    EncodedAnswer, ForwardContext, LeaderCall, Placement, RequestBatcher, Resolution, SentVersion,
-    Target, command_request,
-};
 use crate::command::sends::{CurrentJob, cause_of_call};
 use crate::command::views::Views;
 
@@ -26,7 +29,7 @@ pub(crate) type CommandParts<'a> = (&'a str, SentVersion, &'a Bytes, &'a Context
 pub(crate) struct Forwarder {
     pub(super) node: Arc<NodeContext>,
     pub(crate) balancer: Arc<Balancer>,
-    /// None without peers.
+    /// Batches the forwarded requests; none on a node without peers.
     requests: Option<Arc<RequestBatcher>>,
 }
 
@@ -37,28 +40,27 @@ impl Forwarder {
         Self { node, balancer, requests }
     }
 
-    /// The number of requests that wait for their batch.
+    /// The number of requests in batches that are not sent yet.
     pub(crate) fn gathered(&self) -> usize {
         self.requests.as_ref().map_or(0, |requests| requests.len())
     }
 
+    /// Creates the [`LeaderCall`] that tracks all attempts at `command`.
+    ///
     /// # Panics
-    /// Without peers.
+    /// On a node without peers.
     pub(crate) fn leader_call(&self, command: &AdmittedCommand<'_>) -> LeaderCall<'_> {
         let context = self.forward_context().expect("only a node with peers forwards commands");
-        let counted = self.node.journal.counted(
-            command.id,
-            command.key.as_ref(),
-            command.recorded_hashes().exact,
-        );
+        let payload_hash = command.recorded_hashes().exact;
+        let counted = self.node.journal.counted(command.id, command.key.as_ref(), payload_hash);
         let leader_call = LeaderCall::new(context, counted, command.until);
-        match self.balancer.balance.is_some() && command.joined.is_none() {
-            true => leader_call.behind_leader(&self.balancer),
-            false => leader_call,
-        }
+
+        let is_balanced = self.balancer.balance.is_some();
+        let is_job = command.joined.is_some();
+        if is_balanced && !is_job { leader_call.behind_leader(&self.balancer) } else { leader_call }
     }
 
-    /// None without peers.
+    /// The handles that a [`LeaderCall`] needs; none on a node without peers.
     pub(crate) fn forward_context(&self) -> Option<ForwardContext<'_>> {
         Some(ForwardContext {
             node: &self.node.name,
@@ -73,50 +75,67 @@ impl Forwarder {
     /// before.
     ///
     /// # Errors
-    /// When the leader of `call` does not lead any more, or there is no quorum until the deadline.
+    /// `NotLeader` if no leader is confirmed, or if this node ran `call` as the leader and has lost the leadership.
+    /// Also fails when the deadline of `call` passes first.
     pub(crate) async fn confirm_leadership(&self, call: &AdmittedCommand<'_>) -> Result<(), Fault> {
         let head = self.node.journal.head(ReadLevel::Linearizable);
         match self.node.deadlines.by(call.until, head).await {
+            // A call with an orderer runs on a balanced follower, so this node need not lead.
             Ok(Ok(_)) if self.node.leads() || call.orderer.is_some() => Ok(()),
             Ok(_) => Err(Fault::new(FaultCode::NotLeader, "the leader does not lead any more")),
             Err(_) => Err(too_late()),
         }
     }
 
-    /// Sends the command to the node `to` once; see [`LeaderCall::send`].
+    /// Sends the command to the node `to` once. Returns the answer, or none if the command must be tried again.
+    ///
+    /// # Errors
+    /// The [`Resolution`] that ends the call: this node has applied the effect, or the command has failed.
     pub(crate) async fn forward(
         &self,
         leader_call: &mut LeaderCall<'_>,
         call: &mut AdmittedCommand<'_>,
-        (name, version, payload, context): CommandParts<'_>,
+        command: CommandParts<'_>,
         to: &NodeName,
         placement: Placement,
     ) -> Result<Option<EncodedAnswer>, Resolution> {
+        let (name, version, payload, context) = command;
         let job = CurrentJob::of_call(&*self.node.journal, context);
-        let context = match cause_of_call(job, &*self.node.journal, (name, call.id)).await {
-            Ok(cause) => (context, cause),
+        let cause = match cause_of_call(job, &*self.node.journal, (name, call.id)).await {
+            Ok(cause) => cause,
             Err(fault) => return Err(Box::pin(leader_call.conclude(fault)).await),
         };
+
         let remaining = call.until.saturating_sub(self.node.host.now());
-        let command = SentCall {
-            id: call.id,
-            at: call.at,
+        // If an earlier attempt may have been recorded, an overloaded receiver must not shed this one: the caller
+        // would never learn the outcome.
+        let is_rejectable = call.is_rejectable && !leader_call.is_in_doubt();
+        let outgoing = OutgoingCommand {
+            name,
+            payload,
+            version,
             hashes: Some(call.hashes),
             keyed_hashes: call.keyed_hashes.as_deref().copied(),
             id_key: Some(call.id_key),
+            id: call.id,
+            at: call.at,
+            acks: call.acks(),
+            context,
+            cause,
+            placement,
+            is_rejectable,
         };
-        // A command in doubt must not be rejected early, since its outcome would stay unknown.
-        let handling = (placement, call.is_rejectable && !leader_call.is_in_doubt());
-        let name = (name, version);
-        let acks = call.acks();
-        let request = command_request(name, payload, command, acks, context, handling, remaining);
-        // Set before the await, since this future may be dropped during it.
+        let request = outgoing.encode(remaining);
+
+        // Set before the await, since the caller may drop this future while the request is in flight.
         call.set_in_doubt(true);
-        let mut sent =
-            match self.balancer.balance.as_ref().filter(|_| placement != Placement::Leader) {
-                Some(balance) => leader_call.pass(&balance.directory, to, request).await,
-                None => leader_call.send(to, request).await,
-            };
+        let mut sent = match &self.balancer.balance {
+            Some(balance) if placement != Placement::Leader => {
+                leader_call.send_to_peer(&balance.directory, to, request).await
+            }
+            _ => leader_call.send(to, request).await,
+        };
+
         if let (Some(stopwatch), Ok(Some(answer))) = (call.stopwatch, &mut sent) {
             stopwatch.answered_by(to, answer.stages.take());
         }
@@ -127,7 +146,11 @@ impl Forwarder {
         sent
     }
 
-    /// Forwards a command without a local handler to a peer that announces a handler. Fails over to other peers.
+    /// Forwards a command that has no handler on this node to a peer that announces one, and fails over to other peers.
+    /// While no running node has the handler, the call waits until its deadline.
+    ///
+    /// # Panics
+    /// On a node that is not balanced.
     pub(crate) async fn pass_on(
         &self,
         call: &mut AdmittedCommand<'_>,
@@ -135,55 +158,69 @@ impl Forwarder {
     ) -> Result<EncodedAnswer, Fault> {
         let balance =
             self.balancer.balance.as_ref().expect("only a balanced node has remote commands");
-        let name = command.0;
         let directory = &balance.directory;
+        let (name, _, _, context) = command;
         let mut leader_call = self.leader_call(call);
-        let mut next = None;
+        // The peer that gets the next attempt, in place of the round-robin choice.
+        let mut preferred = None;
+        // The peers that have refused this node's version of the command.
         let mut refused_by = Vec::new();
+
         let resolution = loop {
+            // Waits out the backoff. Ends the loop if this node has applied the effect, or cannot wait any longer.
             let target = match leader_call.next_target().await {
                 Ok(target) => target,
                 Err(resolution) => break resolution,
             };
-            let to = match (next.take().or_else(|| directory.next_handler(name)), target) {
+
+            let handler = preferred.take().or_else(|| directory.next_handler(name));
+            let to = match (handler, target) {
                 (Some(handler), _) => handler,
-                (None, _) if directory.is_plain(name) => break Err(records_nothing(name)),
-                // A leader that is not balanced announces nothing.
+                // Waiting would not help: a handler without a `Tx` never runs a forwarded command.
+                (None, _) if directory.is_plain(name) => break Err(handler_without_tx(name)),
+                // A leader that is not balanced announces nothing, but may well have the handler.
                 (None, Target::Remote(leader)) if !directory.knows(&leader) => leader,
                 (None, _) => {
                     leader_call.postpone(format!("no running node has a handler for `{name}`"));
                     continue;
                 }
             };
+
             match self.forward(&mut leader_call, call, command, &to, Placement::Any).await {
                 Ok(Some(answer)) => {
+                    // Only a recorded answer settles the doubt about earlier attempts.
                     call.set_in_doubt(answer.offset.is_none() && leader_call.is_in_doubt());
                     return Ok(answer);
                 }
-                Ok(None) => next = leader_call.is_running().then_some(to),
-                // The node has restarted with other services, or had not announced them yet.
+                // A peer that is still running the command is asked again, since it will have the answer.
+                Ok(None) => preferred = leader_call.is_running().then_some(to),
+                // The peer has restarted with other services, or had not announced its services yet.
                 Err(Err(fault)) if fault.code() == FaultCode::NoHandler => {
                     leader_call.postpone(fault.message().to_owned());
                 }
-                // Another node may have the version of this caller.
+                // During an upgrade, another peer may support this node's version of the command. A second refusal by
+                // the same peer ends the call.
                 Err(Err(fault))
                     if fault.code() == FaultCode::UpgradePending && !refused_by.contains(&to) =>
                 {
                     leader_call.postpone(fault.message().to_owned());
                     refused_by.push(to);
-                    next = directory.handler_except(name, &refused_by);
+                    preferred = directory.handler_except(name, &refused_by);
                 }
                 Err(resolution) => break resolution,
             }
         };
+
+        // This node has applied the effect before any peer answered, so the answer is read from the local journal.
         let offset = resolution?;
         call.set_in_doubt(false);
         let outcome = self.node.outcome(offset).await?;
-        check_tenant(&self.node, name, command.3, outcome.tenant.as_deref())?;
+        check_tenant(&self.node, name, context, outcome.tenant.as_deref())?;
         Ok(EncodedAnswer { outcome, offset: Some(offset), stages: None, build: 0 })
     }
 
-    /// Waits a bounded time until the effect of a peer's answer is visible on this node, and reports its position.
+    /// Fills the caller's `report` from the answer of a peer. If the answer is recorded, this waits up to
+    /// `limits.visible_wait` for the local journal and `views` to reach the effect.
     pub(crate) async fn report_answer(
         &self,
         answer: &EncodedAnswer,
@@ -194,6 +231,7 @@ impl Forwarder {
         report.message_id = answer.outcome.message_id;
         let Some(offset) = answer.offset else { return };
         report.position = Some(self.node.position(offset));
+
         let until = self.node.host.now().saturating_add(self.node.limits.visible_wait);
         let visible = async {
             self.node.journal.applied().reach(offset).await;
@@ -204,7 +242,7 @@ impl Forwarder {
 }
 
 #[cold]
-fn records_nothing(name: &str) -> Fault {
+fn handler_without_tx(name: &str) -> Fault {
     let message = format!(
         "the handler of `{name}` takes no `Tx`, so it runs only on the node that is called: add its service \
          to this node, or give the handler a `Tx`"

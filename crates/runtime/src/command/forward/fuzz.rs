@@ -1,3 +1,5 @@
+//! Fuzzes the messages between nodes: valid ones round-trip, and damaged ones cause no panic and no huge allocation.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,24 +13,24 @@ use catga_fuzz::{Choices, CountingAllocator, allocated};
 use catga_journal::{AnswerVersion, Committed, RecordedOutcome};
 
 use super::question::{IncomingQuestion, Unanswered, question_response, read_answer};
-use super::request::BATCH_REQUESTS_MAX;
+use super::request::command::OutgoingCommand;
 use super::request::{
-    IncomingRequest, PeerRequest, ReadRequestError, RequestBody, SentCall, batch_request,
+    BATCH_REQUESTS_MAX, IncomingRequest, PeerRequest, ReadRequestError, RequestBody, batch_request,
 };
 use super::response::{batch_response, responses_of};
 use super::{
-    EncodedAnswer, ForwardResponse, ForwardedCommand, OnConflict, Order, Placement, SentVersion,
-    announce_request, command_request, effect_request, head_request,
+    EncodedAnswer, ForwardResponse, ForwardedCommand, LeaderHead, OnConflict, Order, OrderVerdict,
+    Placement, SentVersion, announce_request, effect_request, head_request,
 };
 use crate::command::admission::PayloadHashes;
 use crate::command::balance::Announcement;
-use crate::command::forward::LeaderHead;
 use crate::command::ids::session::{KEPT_MAX, SessionAcks};
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const ITERATIONS: usize = 5_000;
+/// The maximum size of the input of one iteration.
 const BYTES: usize = 1024;
 
 const PAYLOAD_MAX: usize = 200;
@@ -47,7 +49,8 @@ fn context(choices: &mut Choices<'_>, id: MessageId, remaining: Duration) -> Con
     context.principal = text(choices);
     context.tenant = text(choices);
     context.key_owner = text(choices);
-    context.grants = [text(choices), text(choices)].iter().flatten().map(|it| &**it).collect();
+    let grants = [text(choices), text(choices)];
+    context.grants = grants.iter().flatten().map(|grant| &**grant).collect();
     context.causation = choices.flip().then(|| self::id(choices));
     context.trace = choices.flip().then(|| TraceContext {
         trace_id: u128::from(choices.number()) << 64 | u128::from(choices.number()),
@@ -132,38 +135,26 @@ fn balanced(choices: &mut Choices<'_>) -> PeerRequest {
 fn encoded(request: &PeerRequest) -> Bytes {
     match &request.body {
         RequestBody::Command(command) => {
-            let ForwardedCommand {
-                name,
-                payload,
-                hashes,
-                keyed_hashes,
-                id_key,
-                id,
-                at,
-                acks,
-                context,
-                cause,
-                placement,
-                is_rejectable,
-                version,
-                build,
-            } = &**command;
-            let command = SentCall {
-                id: *id,
-                at: *at,
-                hashes: *hashes,
-                keyed_hashes: *keyed_hashes,
-                id_key: *id_key,
+            let outgoing = OutgoingCommand {
+                name: &command.name,
+                payload: &command.payload,
+                version: SentVersion {
+                    version: command.version,
+                    build: command.build,
+                    is_ambiguous: false,
+                },
+                hashes: command.hashes,
+                keyed_hashes: command.keyed_hashes,
+                id_key: command.id_key,
+                id: command.id,
+                at: command.at,
+                acks: command.acks.clone(),
+                context: &command.context,
+                cause: command.cause.clone(),
+                placement: command.placement,
+                is_rejectable: command.is_rejectable,
             };
-            command_request(
-                (name, SentVersion { version: *version, build: *build, is_ambiguous: false }),
-                payload,
-                command,
-                acks.clone(),
-                (context, cause.clone()),
-                (*placement, *is_rejectable),
-                request.remaining,
-            )
+            outgoing.encode(request.remaining)
         }
         RequestBody::Effect(effect) => effect_request((**effect).clone(), request.remaining),
         RequestBody::Head(command) => head_request(command, request.remaining),
@@ -190,7 +181,9 @@ fn the_version_of_an_answer_is_read_back() {
     });
 }
 
-fn try_request(bytes: &Bytes) {
+/// Decodes arbitrary `bytes` as a request. If they are valid, the request must keep its limits, and must be unchanged
+/// after it is encoded and decoded again.
+fn check_request(bytes: &Bytes) {
     let (read, took) = allocated(|| IncomingRequest::decode(bytes.clone(), PAYLOAD_MAX));
     assert!(took.largest <= 64 * bytes.len() + 1024, "{took:?} of {} bytes", bytes.len());
     match read {
@@ -226,12 +219,12 @@ fn requests_round_trip_or_are_rejected() {
         let mut bytes = match choices.byte() % 4 {
             0 => Bytes::copy_from_slice(choices.rest()),
             1 => {
-                let all = (0..choices.below(5)).map(|_| encoded(&effect(&mut choices)));
-                let all: Vec<_> = all.collect();
-                batch_request(all, Duration::from_micros(choices.number()))
+                let count = choices.below(5);
+                let parts: Vec<_> = (0..count).map(|_| encoded(&effect(&mut choices))).collect();
+                batch_request(parts, Duration::from_micros(choices.number()))
             }
-            how => {
-                let make = match how {
+            kind => {
+                let make = match kind {
                     2 => command,
                     _ if choices.flip() => balanced,
                     _ => effect,
@@ -244,7 +237,7 @@ fn requests_round_trip_or_are_rejected() {
         }
         .to_vec();
         choices.change(&mut bytes);
-        try_request(&bytes.into());
+        check_request(&bytes.into());
     });
 }
 
@@ -261,7 +254,7 @@ fn questions_and_their_answers_round_trip_or_are_rejected() {
         let read = IncomingRequest::decode(request.clone().into(), PAYLOAD_MAX);
         assert_eq!(read, Ok(IncomingRequest::Question(question)));
         choices.change(&mut request);
-        try_request(&request.into());
+        check_request(&request.into());
 
         let reasons = [
             Unanswered::Silent,
@@ -275,10 +268,13 @@ fn questions_and_their_answers_round_trip_or_are_rejected() {
         let mut response = question_response(answer.clone()).to_vec();
         assert_eq!(read_answer(response.clone().into(), usize::MAX), answer);
         choices.change(&mut response);
-        assert!(!read_answer(response.into(), bytes_max).is_ok_and(|it| it.len() > bytes_max));
+        assert!(
+            !read_answer(response.into(), bytes_max).is_ok_and(|answer| answer.len() > bytes_max)
+        );
     });
 }
 
+/// A response of any kind.
 fn answer(choices: &mut Choices<'_>) -> ForwardResponse {
     let fault = |choices: &mut Choices<'_>| {
         let codes = [FaultCode::InvalidMessage, FaultCode::StorageFull, FaultCode::Internal];
@@ -314,10 +310,10 @@ fn answer(choices: &mut Choices<'_>) -> ForwardResponse {
                 Verdict::Invalid(InvalidEffect::PayloadMismatch),
                 Verdict::Invalid(InvalidEffect::EngineVersion),
             ]);
-            ForwardResponse::Ordered {
+            ForwardResponse::Ordered(OrderVerdict {
                 committed: Committed::new(verdict, Offset(choices.number())),
                 queue_at: choices.flip().then(|| NodeName::new(choices.text(9))),
-            }
+            })
         }
         0 => ForwardResponse::failed(fault(choices)),
         1 => ForwardResponse::retry(fault(choices)),

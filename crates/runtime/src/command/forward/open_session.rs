@@ -1,3 +1,9 @@
+//! Opens this node's session in the journal, which the node needs before it can give commands their message ids.
+//!
+//! A session is opened by an effect, and the offset of that effect becomes the id of the session. A node without peers
+//! commits the effect directly. In a cluster, the node sends the effect to the leader, and then waits until it has
+//! applied the effect itself.
+
 use std::pin::pin;
 use std::time::Duration;
 
@@ -13,15 +19,16 @@ use super::{ForwardContext, LeaderCall, Resolution, Target, effect_request, is_r
 
 const LOG_TARGET: &str = "catga_runtime::command::forward::open_session";
 
+/// The pause before another attempt, after a transient fault.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// The timeout of one attempt to find a leader. A warning with the reason is logged after it.
+/// The timeout of one attempt to reach a leader, and the interval between the warnings of a node that keeps waiting.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Opens a session for `node` in the journal, at the leader if there are peers.
+/// Opens a session for `node` in the journal. `context` is none on a node without peers.
 ///
 /// # Errors
-/// When that fails or takes longer than `start_wait`.
+/// When the journal refuses the session, or does not open it within `start_wait`.
 pub(crate) async fn open_session(
     host: &dyn Host,
     journal: &dyn Journal,
@@ -33,8 +40,8 @@ pub(crate) async fn open_session(
     let offset = match context {
         Some(context) => Box::pin(open_and_catch_up(context, effect, start_wait)).await?,
         None => {
-            let committed = timeout(host, start_wait, journal.commit(effect));
-            let committed = committed.await.map_err(|_| {
+            let commit = timeout(host, start_wait, journal.commit(effect));
+            let committed = commit.await.map_err(|_| {
                 let message = "the journal did not answer the request to open a session";
                 Fault::new(FaultCode::LogUnavailable, message)
             })??;
@@ -46,8 +53,10 @@ pub(crate) async fn open_session(
 
 /// Waits until this node has applied everything that was acknowledged before the call.
 ///
+/// Opening a session does that too. This function is for a node that cannot open one, because the journal is full.
+///
 /// # Errors
-/// When no leader confirms that within `start_wait`.
+/// When no leader confirms its head within `start_wait`.
 pub(crate) async fn catch_up(
     host: &dyn Host,
     journal: &dyn Journal,
@@ -61,11 +70,14 @@ pub(crate) async fn catch_up(
             {
                 host.sleep(RETRY_AFTER).await;
             }
+            // Success, a final fault, or a transient fault with no time left for another attempt.
             head => return head.map(drop),
         }
     }
 }
 
+/// The effect that opens a session. The node has no session for its message id yet, so the id is a random number in
+/// session zero.
 fn session_effect(host: &dyn Host, node: &NodeName) -> Effect {
     let nonce = host.random();
     let id = MessageId::new(SessionId::default(), nonce);
@@ -75,6 +87,7 @@ fn session_effect(host: &dyn Host, node: &NodeName) -> Effect {
     effect
 }
 
+/// The offset of the effect that has opened the session. A duplicate means that an earlier attempt opened it.
 fn session_offset(verdict: Verdict) -> Result<u64, Fault> {
     match verdict {
         Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(offset.0),
@@ -85,10 +98,10 @@ fn session_offset(verdict: Verdict) -> Result<u64, Fault> {
     }
 }
 
-/// Opens the session at the leader and waits until this node has applied that.
+/// Opens the session at the leader, and waits until this node has applied the effect. Returns the effect's offset.
 ///
-/// Like a read index, this shows that the node has caught up: the effect follows everything that was
-/// acknowledged before.
+/// Like a read index, the wait proves that this node has caught up: the log has the effect after everything that was
+/// acknowledged earlier.
 async fn open_and_catch_up(
     context: ForwardContext<'_>,
     effect: Effect,
@@ -99,20 +112,22 @@ async fn open_and_catch_up(
     if journal.leadership().leader.is_none() {
         tracing::info!(target: LOG_TARGET, %node, "waiting for a leader");
     }
+
+    // First, get the effect committed.
     let mut logged_at = None;
     let offset = loop {
-        let attempt = start_wait.min(ATTEMPT_TIMEOUT);
-        let attempt_until = until.min(host.now().saturating_add(attempt));
-        let opening = pin!(open_at_leader(context, &effect, attempt_until, attempt));
-        // The journal fails for good when the cluster has removed this node, and its fault says so. It is
-        // polled first, since the session fails then too.
+        let attempt_timeout = start_wait.min(ATTEMPT_TIMEOUT);
+        let attempt_until = until.min(host.now().saturating_add(attempt_timeout));
+        let opening = pin!(open_at_leader(context, &effect, attempt_until, attempt_timeout));
+        // If the cluster has removed this node, both futures fail. The journal is polled first, because its fault names
+        // the removal as the reason.
         let opened = match select(journal.failed(), opening).await {
             Either::Left((fault, _)) => return Err(fault),
             Either::Right((opened, _)) => opened,
         };
         match opened {
-            // Retry transient faults, such as overload. The effect keeps its id, so that it is recorded once. A full
-            // disk is not retried here: it may last long, and this node can serve reads meanwhile.
+            // Retry transient faults, such as overload. The effect keeps its id, so it is recorded only once. A full
+            // disk is not retried: it may stay full for long, and this node can serve reads without a session.
             Err(fault)
                 if fault.is_retryable()
                     && fault.code() != FaultCode::StorageFull
@@ -125,9 +140,12 @@ async fn open_and_catch_up(
                 }
                 host.sleep(RETRY_AFTER).await;
             }
+            // Success, a final fault, or a transient fault with no time left for another attempt.
             opened => break opened?,
         }
     };
+
+    // Then wait until this node has applied the effect. The wait is interrupted now and then, to log the progress.
     loop {
         let log_at = until.min(host.now().saturating_add(ATTEMPT_TIMEOUT));
         let caught_up = deadlines.by(log_at, journal.applied().reach(Offset(offset))).await;
@@ -138,7 +156,9 @@ async fn open_and_catch_up(
             return Err(fault);
         }
         let applied = journal.applied().get();
-        if caught_up.is_ok() || host.now() >= until {
+        // `Ok(false)` means that the journal has closed, so the offset will never be reached.
+        let is_closed = caught_up.is_ok();
+        if is_closed || host.now() >= until {
             let message = format!(
                 "this node did not catch up with the cluster within {start_wait:?}: it has applied \
                  offset {applied} and needs {offset}"
@@ -150,12 +170,14 @@ async fn open_and_catch_up(
     }
 }
 
-/// Returns the offset of the opened session.
+/// Commits `effect` at the leader, following failovers until the deadline `until`. Returns the offset of the effect.
+///
+/// `waited` is only quoted in the fault when the deadline passes.
 async fn open_at_leader(
     context: ForwardContext<'_>,
     effect: &Effect,
     until: Duration,
-    start_wait: Duration,
+    waited: Duration,
 ) -> Result<u64, Fault> {
     let ForwardContext { host, journal, deadlines, .. } = context;
     let applied = journal.counted(effect.id, None, effect.payload_hash);
@@ -172,7 +194,7 @@ async fn open_at_leader(
                     Ok(Err(fault)) => return Err(fault),
                     Err(_) => {
                         let why = "this node leads and no majority answers";
-                        return Err(no_leader(start_wait, why));
+                        return Err(no_leader(waited, why));
                     }
                 }
             }
@@ -187,21 +209,24 @@ async fn open_at_leader(
                         })?;
                         return Ok(offset.0);
                     }
+                    // The attempt has failed, and `next_target` waits for the next one.
                     Ok(None) => {}
-                    Err(resolution) => return resolved(resolution, start_wait),
+                    Err(resolution) => return offset_or_fault(resolution, waited),
                 }
             }
-            Err(resolution) => return resolved(resolution, start_wait),
+            Err(resolution) => return offset_or_fault(resolution, waited),
         }
     }
 }
 
-fn resolved(resolution: Resolution, start_wait: Duration) -> Result<u64, Fault> {
+/// The result of a call that ended without a response. A passed deadline becomes a fault that tells the operator what
+/// to check.
+fn offset_or_fault(resolution: Resolution, waited: Duration) -> Result<u64, Fault> {
     match resolution {
         Ok(offset) => Ok(offset.0),
         Err(fault) => match fault.code() {
             FaultCode::DeadlineBeforeStart | FaultCode::DeadlineInDoubt => {
-                Err(no_leader(start_wait, fault.message()))
+                Err(no_leader(waited, fault.message()))
             }
             _ => Err(fault),
         },

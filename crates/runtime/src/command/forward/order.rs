@@ -1,4 +1,6 @@
-//! The messages in which a balanced node asks the leader to order an effect.
+//! The request in which a balanced follower asks the leader to order an effect, and the leader's response.
+//!
+//! To *order* an effect is to give it a place in the log. The follower has already run the handler.
 
 use std::time::Duration;
 
@@ -9,25 +11,38 @@ use catga_journal::Committed;
 
 use super::wire::{self, Body, OnConflict, VerdictKind, encode};
 
-/// The maximum size of an order request: the largest entry plus framing.
+/// The maximum size of an encoded [`Order`]: the largest entry of the log, plus framing.
 pub(super) const ORDER_BYTES_MAX: usize = 17 << 20;
 
-/// An effect of a handler that ran on another node.
+/// An effect that a balanced follower has made, and that the leader is to commit.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Order {
     pub(crate) effect: Effect,
-    /// The only term in which the leader may commit it.
+    /// The only term in which the leader may commit the effect.
     pub(crate) term: u64,
     pub(crate) on_conflict: OnConflict,
 }
 
+/// The leader's response to an [`Order`].
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct OrderVerdict {
+    pub(crate) committed: Committed,
+    /// After a conflict: the node at which the command is to queue up. None if the sender is to run it again itself.
+    pub(crate) queue_at: Option<NodeName>,
+}
+
 impl Order {
+    /// Encodes the request. `remaining` is the time until the deadline.
     pub(super) fn encode(self, remaining: Duration) -> Bytes {
         let entry = Entry { effects: vec![self.effect], ..Entry::default() }.encode();
         let order = wire::Order { entry, term: self.term, on_conflict: self.on_conflict.into() };
         encode(Body::Order(order), remaining)
     }
 
+    /// Converts the protobuf message of a request.
+    ///
+    /// # Errors
+    /// Why the message is malformed.
     pub(super) fn read(order: &wire::Order) -> Result<Self, String> {
         let entry = Entry::decode(&order.entry).map_err(|error| error.to_string())?;
         let [effect] = <[Effect; 1]>::try_from(entry.effects)
@@ -41,9 +56,10 @@ impl Order {
     }
 }
 
-impl wire::Ordered {
-    pub(super) fn new(committed: &Committed, queue_at: Option<&NodeName>) -> Self {
-        let (kind, offset, condition) = match committed.verdict {
+impl OrderVerdict {
+    /// Converts the verdict to its protobuf message. A field that the kind of verdict does not use is zero.
+    pub(super) fn to_wire(&self) -> wire::Ordered {
+        let (kind, offset, condition) = match self.committed.verdict {
             Verdict::Counted { offset } => (VerdictKind::Counted, offset.0, 0),
             Verdict::Duplicate { of } => (VerdictKind::Duplicate, of.0, 0),
             Verdict::Conflict { condition, at } => (VerdictKind::Conflict, at.0, condition),
@@ -53,15 +69,23 @@ impl wire::Ordered {
             }
             Verdict::Invalid(InvalidEffect::EngineVersion) => (VerdictKind::EngineVersion, 0, 0),
         };
-        let applied = committed.applied.0;
-        let queue_at = queue_at.map(ToString::to_string);
-        Self { kind: kind.into(), offset, condition, applied, queue_at }
+        wire::Ordered {
+            kind: kind.into(),
+            offset,
+            condition,
+            applied: self.committed.applied.0,
+            queue_at: self.queue_at.as_ref().map(ToString::to_string),
+        }
     }
 
-    pub(super) fn read(self) -> Result<(Committed, Option<NodeName>), String> {
-        let offset = Offset(self.offset);
-        let condition = self.condition;
-        let verdict = match self.kind() {
+    /// Converts the protobuf message of a response.
+    ///
+    /// # Errors
+    /// If this build does not know the kind of the verdict.
+    pub(super) fn read(ordered: wire::Ordered) -> Result<Self, String> {
+        let offset = Offset(ordered.offset);
+        let condition = ordered.condition;
+        let verdict = match ordered.kind() {
             VerdictKind::Unknown => return Err("its verdict is unknown to this node".to_owned()),
             VerdictKind::Counted => Verdict::Counted { offset },
             VerdictKind::Duplicate => Verdict::Duplicate { of: offset },
@@ -70,6 +94,9 @@ impl wire::Ordered {
             VerdictKind::PayloadMismatch => Verdict::Invalid(InvalidEffect::PayloadMismatch),
             VerdictKind::EngineVersion => Verdict::Invalid(InvalidEffect::EngineVersion),
         };
-        Ok((Committed::new(verdict, Offset(self.applied)), self.queue_at.map(NodeName::new)))
+        Ok(Self {
+            committed: Committed::new(verdict, Offset(ordered.applied)),
+            queue_at: ordered.queue_at.map(NodeName::new),
+        })
     }
 }

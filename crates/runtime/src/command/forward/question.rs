@@ -1,4 +1,7 @@
-//! Asks a member a named question, which a part outside the runtime answers.
+//! Sends a named question to one member, and reads the answer.
+//!
+//! To this protocol, a question and its answer are opaque bytes. So other parts of Catga, also outside the runtime, can
+//! query a member without a new kind of request. `node/questions.rs` finds the code that answers each name.
 
 use std::time::Duration;
 
@@ -22,10 +25,10 @@ pub enum Unanswered {
     /// The member has no server with operator routes, or has not started it yet.
     #[error("it serves no operator routes")]
     NoOperatorRoutes,
-    /// The member shuts down.
+    /// The member is shutting down.
     #[error("it shuts down")]
     Stopping,
-    /// The answer exceeds the limit of the question.
+    /// The answer exceeds the size limit that the question has set.
     #[error("its answer is too large")]
     TooLarge,
     /// The question or its answer cannot be decoded.
@@ -33,17 +36,20 @@ pub enum Unanswered {
     Unreadable,
 }
 
-/// A decoded question of a peer.
+/// A question to a member. Both the asking and the answering node use this type.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct IncomingQuestion {
+    /// Selects the code that answers.
     pub(crate) name: String,
     pub(crate) body: Bytes,
-    /// The most bytes of the answer.
+    /// The maximum size of the answer.
     pub(crate) bytes_max: usize,
+    /// How long the asking node waits for the answer.
     pub(crate) wait: Duration,
 }
 
 impl IncomingQuestion {
+    /// Converts the protobuf message of a question.
     pub(super) fn read(question: wire::Question, wait: Duration) -> Self {
         let bytes_max = usize::try_from(question.bytes_max).unwrap_or(usize::MAX);
         Self { name: question.name, body: question.body, bytes_max, wait }
@@ -54,7 +60,7 @@ impl IncomingQuestion {
         encode(Body::Question(wire::Question { name, body, bytes_max: bytes_max as u64 }), wait)
     }
 
-    /// Sends the question to `member`.
+    /// Sends the question to `member`, and waits for the answer.
     pub(crate) async fn send(
         self,
         peers: &dyn PeerCalls,
@@ -67,6 +73,7 @@ impl IncomingQuestion {
     }
 }
 
+/// Encodes the response to a question: the answer, or the reason why there is none.
 pub(crate) fn question_response(answer: Result<Bytes, Unanswered>) -> Bytes {
     let refusal = answer.as_ref().err().map(|why| match why {
         Unanswered::Silent => Refusal::Late,
@@ -76,11 +83,11 @@ pub(crate) fn question_response(answer: Result<Bytes, Unanswered>) -> Bytes {
         Unanswered::TooLarge => Refusal::TooLarge,
         Unanswered::Unreadable => Refusal::Unreadable,
     });
-    QuestionResponse { answer: answer.ok(), refusal: refusal.map(Into::into) }
-        .encode_to_vec()
-        .into()
+    let response = QuestionResponse { answer: answer.ok(), refusal: refusal.map(Into::into) };
+    response.encode_to_vec().into()
 }
 
+/// Decodes the response to a question whose answer may have at most `bytes_max` bytes.
 pub(super) fn read_answer(response: Bytes, bytes_max: usize) -> Result<Bytes, Unanswered> {
     match QuestionResponse::decode(response.clone()) {
         Ok(QuestionResponse { answer: Some(answer), .. }) if answer.len() <= bytes_max => {
@@ -97,7 +104,8 @@ pub(super) fn read_answer(response: Bytes, bytes_max: usize) -> Result<Bytes, Un
                 Ok(Refusal::Unreadable) | Err(_) => Unanswered::Unreadable,
             })
         }
-        // An older build rejects the kind of the request, and a dropped node asks for a retry.
+        // Two kinds of member send an ordinary `Failed` response instead. A node that has shut down allows a retry. An
+        // older build, which knows no questions at all, does not.
         _ => Err(match ForwardResponse::decode(response) {
             Ok(ForwardResponse::Failed { retry: true, .. }) => Unanswered::Stopping,
             Ok(ForwardResponse::Failed { .. }) => Unanswered::OlderBuild,

@@ -1,4 +1,7 @@
-//! Asks a member which event schemas and subscribers its release has, and how far its tables are.
+//! Asks a member about its release: the event schemas, commands and subscribers of the program that it runs.
+//!
+//! The response also says whether the member could lead, and how far it has folded its tables. For example, a leader
+//! whose table fails uses this request to find a member to which it can transfer the leadership.
 
 use std::time::Duration;
 
@@ -11,26 +14,31 @@ use super::wire::{Body, ReleaseResponse, SubscriberNames, encode};
 use crate::PeerCalls;
 use crate::command::releases::Release;
 
+/// How long a request waits for its response.
 const WAIT: Duration = Duration::from_secs(1);
 
+/// What a member has responded to [`release_of`].
 #[derive(Debug)]
 pub(crate) enum ReleaseAnswer {
     Announced {
         release: Release,
+        /// Why the member would give up the leadership at once; none if it can lead.
         reason_to_yield: Option<String>,
         /// None from an older build.
         tables: Option<TableReport>,
     },
     /// The member does not know the request: its build is too old for a rolling upgrade.
     FormerBuild,
+    /// The member is not running, for example because it is shutting down or its journal has failed.
     Stopping,
+    /// No response arrived.
     Silent,
 }
 
-/// Says whether a member can serve in place of a node whose table fails.
+/// The state of a member's tables. A node whose own table fails learns from it whether the member can serve instead.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct TableReport {
-    /// Its running tables; empty if one of them fails, or the member is behind.
+    /// The member's running tables; empty if one of them fails, or if the member is behind.
     #[prost(message, repeated, tag = "1")]
     pub(crate) working: Vec<TableProgress>,
     /// True if the member is out of service because of a table.
@@ -38,15 +46,17 @@ pub(crate) struct TableReport {
     pub(crate) stands_down: bool,
 }
 
-/// The offset up to which a table has its rows.
+/// How far a member has folded the journal into one table.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct TableProgress {
     #[prost(string, tag = "1")]
     pub(crate) name: String,
+    /// The offset up to which the table has its rows.
     #[prost(uint64, tag = "2")]
     pub(crate) folded: u64,
 }
 
+/// Asks `member` about its release.
 pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> ReleaseAnswer {
     let Ok(response) = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await else {
         return ReleaseAnswer::Silent;
@@ -56,21 +66,25 @@ pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> Rele
     {
         return ReleaseAnswer::Announced { release, reason_to_yield, tables };
     }
+
+    // A member without a release to report sends an ordinary `Failed` response.
     match ForwardResponse::decode(response) {
         Ok(ForwardResponse::Failed { retry: true, .. }) => ReleaseAnswer::Stopping,
         _ => ReleaseAnswer::FormerBuild,
     }
 }
 
-/// The subscribers of `member` with `each = "cluster"`; none if it does not answer.
+/// The names of the subscribers with `each = "cluster"` that `member` has; none if the member does not report them.
 pub(crate) async fn subscribers_of(
     peers: &dyn PeerCalls,
     member: &NodeName,
 ) -> Option<Vec<String>> {
     let response = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await.ok()?;
-    Some(ReleaseResponse::decode(response).ok()?.subscribers?.names)
+    let subscribers = ReleaseResponse::decode(response).ok()?.subscribers?;
+    Some(subscribers.names)
 }
 
+/// Encodes the response that [`release_of`] and [`subscribers_of`] read.
 pub(crate) fn release_response(
     release: &Release,
     reason_to_yield: Option<String>,
@@ -82,12 +96,11 @@ pub(crate) fn release_response(
         reads_queue_changes: true,
         reads_parked_ranges: true,
     });
-    ReleaseResponse {
+    let response = ReleaseResponse {
         release: Some(release.clone()),
         reason_to_yield,
         subscribers,
         tables: Some(tables),
-    }
-    .encode_to_vec()
-    .into()
+    };
+    response.encode_to_vec().into()
 }

@@ -1,12 +1,17 @@
+//! The trait through which a node runs a command that a peer has forwarded, without knowing the type of the command.
+
 use catga_core::sorted::VecMap;
 use catga_host::BoxFuture;
 
 use super::{ForwardResponse, ForwardedCommand};
 
-/// Runs the handler of one command that peers forward. The edge layers have run at the sender.
+/// Runs the handler of one type of command for peers.
+///
+/// The edge layers do not run here, since they have already run on the node that was called.
 pub(crate) trait RemoteHandler: Send + Sync + 'static {
+    /// Runs `command`, and returns the response for its sender.
     fn run(&self, command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse>;
 }
 
-/// The handlers for forwarded commands by command name; empty without peers.
+/// The handlers for forwarded commands, by the name of the command; empty on a node without peers.
 pub(crate) type RemoteHandlers = VecMap<&'static str, Box<dyn RemoteHandler>>;

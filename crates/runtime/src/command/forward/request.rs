@@ -1,115 +1,73 @@
-//! The requests that a node forwards to the leader: their limits, and how they are encoded and read.
+//! The requests that a node sends to its peers: their kinds, their size limits, and their encoding and decoding.
+//!
+//! Two kinds have a file of their own:
+//!
+//! - [`command`] is a command whose handler the receiver is to run.
+//! - [`effect`] is an effect that the leader commits without running a handler.
 
-mod conversions;
+pub(super) mod command;
+pub(super) mod effect;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Condition, Context, HashKey, MessageId, StreamName, Timestamp};
-use catga_engine::{Directive, Effect, Entry};
+use catga_engine::Effect;
 use prost::Message;
 
+use self::command::ForwardedCommand;
+use self::effect::read_effect;
 use super::order::{ORDER_BYTES_MAX, Order};
 use super::question::IncomingQuestion;
-use super::wire;
-use super::wire::{Body, CHECKS_COMMAND_VERSIONS, Placement, VERSION, encode, encode_for};
-use crate::command::admission::{PayloadHashes, key_retention_ms};
+use super::wire::{self, Body, CHECKS_COMMAND_VERSIONS, encode};
 use crate::command::balance::Announcement;
-use crate::command::ids::session::{KEPT_MAX, SessionAcks};
-use crate::command::people::keys::is_of_person;
-use crate::command::releases::is_registration;
-use crate::command::sends::Cause;
 
-/// The most requests of a batch. The leader handles a batch in one task, so a larger one would leave its
-/// other threads idle.
+/// The maximum number of requests in a batch. The leader handles a batch in one task, so a larger batch would leave
+/// the leader's other threads idle.
 pub(super) const BATCH_REQUESTS_MAX: usize = 64;
 
-/// The most bytes of a batch, unless it has a single request.
+/// The maximum total size of the requests in a batch. A larger request is sent by itself.
 pub(super) const BATCH_BYTES_MAX: usize = 256 << 10;
 
-/// The most bytes of a request besides its payload: name, context and session acknowledgements.
+/// The maximum size of an encoded batch: the requests, and 8 bytes of protobuf framing for each.
+const ENCODED_BATCH_BYTES_MAX: usize = BATCH_BYTES_MAX + BATCH_REQUESTS_MAX * 8;
+
+/// The maximum size of a request without its payload: the name, the context and the session acknowledgements.
 const FRAME_BYTES_MAX: usize = 64 << 10;
 
-/// A decoded request of a peer.
-#[derive(Debug, PartialEq)]
-pub(crate) struct PeerRequest {
-    pub(crate) body: RequestBody,
-    /// The time until the deadline.
-    pub(crate) remaining: Duration,
-}
-
-#[derive(Debug, PartialEq)]
-pub(crate) enum RequestBody {
-    /// A command, whose handler runs on this node.
-    Command(Box<ForwardedCommand>),
-    /// An effect that needs no handler.
-    Effect(Box<Effect>),
-    /// Asks for the head, and whether this node has the handler of the named command.
-    Head(String),
-    /// An effect whose handler ran on the sender.
-    Order(Box<Order>),
-    /// Carries the sender's announcement, and asks for this node's.
-    Announce(Option<Box<Announcement>>),
-}
-
+/// Any decoded request of a peer. Only a `Single` request may be part of a batch.
 #[derive(Debug, PartialEq)]
 pub(crate) enum IncomingRequest {
     Single(PeerRequest),
     /// Independent requests, not decoded yet.
     Batch(Vec<Bytes>),
+    /// Asks for this node's wall clock.
     WallClock,
+    /// Asks what this node's release contains.
     Release,
     Question(IncomingQuestion),
 }
 
-/// A command that was called on a peer.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct ForwardedCommand {
-    pub(crate) name: String,
-    pub(crate) payload: Bytes,
-    /// The version of the command's schema; zero from an earlier build.
-    pub(crate) version: u32,
-    /// The build of the sender; zero if unknown.
-    pub(crate) build: u64,
-    /// None from older releases: hash the payload then.
-    pub(crate) hashes: Option<PayloadHashes>,
-    /// What the effect records in place of `hashes`.
-    pub(crate) keyed_hashes: Option<PayloadHashes>,
-    /// The key for `tx.new_id()`; none from an earlier build.
-    pub(crate) id_key: Option<HashKey>,
-    pub(crate) id: MessageId,
-    /// The wall time at the sender.
-    pub(crate) at: Timestamp,
-    /// The acknowledgements of the sender's session.
-    pub(crate) acks: SessionAcks,
-    /// The context of the call, with the id and the remaining time.
-    pub(crate) context: Context,
-    /// The cause of its sends, if a job has called it.
-    pub(crate) cause: Option<Box<Cause>>,
-    pub(crate) placement: Placement,
-    /// True if this node may reject the command early when it is overloaded.
-    pub(crate) is_rejectable: bool,
+/// A decoded request that is answered with a [`ForwardResponse`](super::ForwardResponse).
+#[derive(Debug, PartialEq)]
+pub(crate) struct PeerRequest {
+    pub(crate) body: RequestBody,
+    /// The time that was left until the sender's deadline.
+    pub(crate) remaining: Duration,
 }
 
-/// What the called node has decided for all attempts of a command. [`ForwardedCommand`] explains the fields.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SentCall {
-    pub(crate) id: MessageId,
-    pub(crate) at: Timestamp,
-    pub(crate) hashes: Option<PayloadHashes>,
-    pub(crate) keyed_hashes: Option<PayloadHashes>,
-    pub(crate) id_key: Option<HashKey>,
-}
-
-/// The version with which a command is sent.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SentVersion {
-    pub(crate) version: u32,
-    /// The build of the sender; zero if unknown.
-    pub(crate) build: u64,
-    /// True if a past schema reads the payload as another value. A build that ignores versions must refuse it.
-    pub(crate) is_ambiguous: bool,
+/// What a [`PeerRequest`] asks of this node.
+#[derive(Debug, PartialEq)]
+pub(crate) enum RequestBody {
+    /// Run the handler of this command.
+    Command(Box<ForwardedCommand>),
+    /// Commit this effect, which needs no handler.
+    Effect(Box<Effect>),
+    /// Report the leader's head, and whether this node has the handler of the named command.
+    Head(String),
+    /// Commit this effect, whose handler ran on the sender.
+    Order(Box<Order>),
+    /// Store the sender's announcement, and respond with this node's announcement.
+    Announce(Option<Box<Announcement>>),
 }
 
 /// Why a request cannot be decoded.
@@ -125,71 +83,18 @@ pub(crate) enum ReadRequestError {
     Newer(u32),
 }
 
-/// Encodes the request to run the command `name`.
-pub(crate) fn command_request(
-    (name, sent): (&str, SentVersion),
-    payload: &Bytes,
-    call: SentCall,
-    acks: SessionAcks,
-    (context, cause): (&Context, Option<Box<Cause>>),
-    (placement, is_rejectable): (Placement, bool),
-    remaining: Duration,
-) -> Bytes {
-    let text = |text: &Option<Arc<str>>| text.as_ref().map(ToString::to_string);
-    let command = wire::Command {
-        name: name.to_owned(),
-        payload: payload.clone(),
-        id: Some(call.id.into()),
-        at_ms: call.at.as_millis(),
-        low_water: acks.low_water,
-        kept: acks.kept,
-        key: text(&context.key),
-        key_retention_ms: key_retention_ms(context),
-        correlation: text(&context.correlation),
-        causation: context.causation.map(Into::into),
-        principal: match (&context.key, &context.key_owner) {
-            (Some(_), Some(_)) => context.owner_of_key().map(str::to_owned),
-            _ => text(&context.principal),
-        },
-        grants: context.grants.iter().map(str::to_owned).collect(),
-        caller: text(&context.key_owner)
-            .map(|key_owner| wire::Caller { principal: text(&context.principal), key_owner }),
-        tenant: text(&context.tenant),
-        trace: context.trace.map(Into::into),
-        trace_state: text(&context.trace_state),
-        after: context.after.map(Into::into),
-        payload_hash: call.hashes.map(|hashes| hashes.exact),
-        digest: call.hashes.map(|hashes| hashes.digest),
-        keyed_hashes: call.keyed_hashes,
-        id_key: call.id_key.map(Into::into),
-        placement: placement.into(),
-        is_rejectable,
-        version: sent.version,
-        build: sent.build,
-        cause,
-    };
-    let protocol = if sent.is_ambiguous { CHECKS_COMMAND_VERSIONS } else { VERSION };
-    encode_for(protocol, Body::Command(command), remaining)
-}
-
-/// Encodes the request to commit `effect`, which needs no handler.
-pub(crate) fn effect_request(effect: Effect, remaining: Duration) -> Bytes {
-    let entry = Entry { effects: vec![effect], ..Entry::default() };
-    encode(Body::Effect(entry.encode()), remaining)
-}
-
-/// Encodes the request for the leader's head, and for whether it has the handler of `command`.
+/// Encodes the request for the leader's head, which also asks whether the leader has the handler of `command`.
 pub(crate) fn head_request(command: &str, remaining: Duration) -> Bytes {
     encode(Body::Head(command.to_owned()), remaining)
 }
 
-/// Encodes the request for a member's announcement. The request carries this node's own.
+/// Encodes the request for a member's announcement. The request carries `own`, the announcement of this node.
 pub(crate) fn announce_request(own: Option<Announcement>, remaining: Duration) -> Bytes {
     let announced = wire::Announced { announcement: own.map(Box::new), head: None };
     encode(Body::Announce(announced), remaining)
 }
 
-/// Joins encoded requests; `remaining` is the latest of their deadlines.
+/// Joins encoded requests into a batch. `remaining` is the time until the latest of their deadlines.
 pub(super) fn batch_request(
     requests: impl IntoIterator<Item = Bytes>,
     remaining: Duration,
@@ -199,23 +104,28 @@ pub(super) fn batch_request(
 }
 
 impl IncomingRequest {
-    /// Decodes a request with a payload of at most `payload_max` bytes, or a batch of them.
+    /// Decodes a request with a payload of at most `payload_max` bytes, or a batch of such requests.
     pub(crate) fn decode(bytes: Bytes, payload_max: usize) -> Result<Self, ReadRequestError> {
-        let limit = payload_max + FRAME_BYTES_MAX;
-        let most = limit.max(BATCH_BYTES_MAX + BATCH_REQUESTS_MAX * 8);
+        // The size limit depends on the kind of the request, which is known only after decoding. So the size is checked
+        // three times: against the limit of an order, of a batch, and of a single request.
+        let single_max = payload_max + FRAME_BYTES_MAX;
+        let batch_max = single_max.max(ENCODED_BATCH_BYTES_MAX);
+        let order_max = batch_max.max(ORDER_BYTES_MAX);
         let length = bytes.len();
-        if length > most.max(ORDER_BYTES_MAX) {
-            return Err(ReadRequestError::TooLarge(length, limit));
+        if length > order_max {
+            return Err(ReadRequestError::TooLarge(length, single_max));
         }
-        let request = wire::Request::decode(bytes);
-        let is_order = matches!(&request, Ok(wire::Request { body: Some(Body::Order(_)), .. }));
-        if length > most && !is_order {
-            return Err(ReadRequestError::TooLarge(length, limit));
+
+        let decoded = wire::Request::decode(bytes);
+        let is_order = matches!(&decoded, Ok(wire::Request { body: Some(Body::Order(_)), .. }));
+        if length > batch_max && !is_order {
+            return Err(ReadRequestError::TooLarge(length, single_max));
         }
-        let request = request.map_err(malformed)?;
+        let request = decoded.map_err(malformed)?;
         if request.version > CHECKS_COMMAND_VERSIONS {
             return Err(ReadRequestError::Newer(request.version));
         }
+
         let remaining = Duration::from_micros(request.remaining_us);
         let body = match request.body {
             Some(Body::Batch(wire::Batch { parts })) if parts.len() > BATCH_REQUESTS_MAX => {
@@ -229,10 +139,12 @@ impl IncomingRequest {
                 RequestBody::Order(Box::new(Order::read(&order).map_err(malformed)?))
             }
             Some(Body::Announce(announced)) => RequestBody::Announce(announced.announcement),
-            _ if length > limit => return Err(ReadRequestError::TooLarge(length, limit)),
-            Some(Body::Command(command)) => RequestBody::Command(Box::new(
-                ForwardedCommand::read(command, remaining).map_err(malformed)?,
-            )),
+            // Only the kinds above may exceed the limit of a single request.
+            _ if length > single_max => return Err(ReadRequestError::TooLarge(length, single_max)),
+            Some(Body::Command(command)) => {
+                let command = ForwardedCommand::read(command, remaining).map_err(malformed)?;
+                RequestBody::Command(Box::new(command))
+            }
             Some(Body::Effect(entry)) => RequestBody::Effect(Box::new(read_effect(&entry)?)),
             Some(Body::Head(command)) => RequestBody::Head(command),
             Some(Body::WallClock(())) => return Ok(Self::WallClock),
@@ -247,7 +159,7 @@ impl IncomingRequest {
 }
 
 impl PeerRequest {
-    /// Decodes a single request; a batch is malformed.
+    /// Decodes one request of a batch. The kinds that a batch must not contain are malformed.
     pub(crate) fn decode(bytes: Bytes, payload_max: usize) -> Result<Self, ReadRequestError> {
         match IncomingRequest::decode(bytes, payload_max)? {
             IncomingRequest::Single(request) => Ok(request),
@@ -261,100 +173,4 @@ impl PeerRequest {
 
 fn malformed(why: impl ToString) -> ReadRequestError {
     ReadRequestError::Malformed(why.to_string())
-}
-
-/// True for the records and streams of jobs and subscribers, which a follower may write without a handler.
-///
-/// Older leaders have this list too, so a new kind of record belongs below `catga.agenda/`.
-fn is_forwarded_record(key: &StreamName) -> bool {
-    let below = key.as_str().strip_prefix("catga.").and_then(|rest| rest.split_once('/'));
-    matches!(
-        below,
-        Some(("agenda" | "saga" | "saga-cancel" | "schedule" | "send" | "subscriber" | "wait", _))
-    )
-}
-
-/// Decodes the only effect of `entry`, which must need no handler.
-fn read_effect(entry: &Bytes) -> Result<Effect, ReadRequestError> {
-    let entry = Entry::decode(entry).map_err(malformed)?;
-    let [effect] = <[Effect; 1]>::try_from(entry.effects)
-        .map_err(|effects| malformed(format!("it has {} effects, not one", effects.len())))?;
-    let opens = match &effect.directive {
-        None => false,
-        Some(Directive::OpenSession { .. }) => true,
-        Some(Directive::RaiseEngine { .. } | Directive::CloseSession { .. }) => {
-            return Err(malformed(
-                "its directive raises the engine version or closes a session, which only the leader may propose",
-            ));
-        }
-    };
-    let is_internal = |condition: &Condition| match condition {
-        // Events that begin their stream, or are appended at an expected version.
-        Condition::StreamAbsent { stream } | Condition::StreamAt { stream, .. }
-            if effect.events.iter().any(|it| it.stream == *stream) =>
-        {
-            true
-        }
-        Condition::RecordAt { key, .. } | Condition::StreamAbsent { stream: key } => {
-            is_forwarded_record(key)
-        }
-        _ => false,
-    };
-    let decided = !effect.conditions.iter().all(is_internal)
-        || !effect.records.iter().all(|record| {
-            is_of_person(record) || is_forwarded_record(&record.key) || is_registration(&record.key)
-        });
-    if decided || (opens && !effect.events.is_empty()) {
-        return Err(malformed(
-            "its effect has conditions, records or events that only a handler may produce",
-        ));
-    }
-    Ok(effect)
-}
-
-impl ForwardedCommand {
-    fn read(command: wire::Command, remaining: Duration) -> Result<Self, &'static str> {
-        let id: MessageId = command.id.ok_or("it has no id")?.into();
-        if command.kept.len() > KEPT_MAX {
-            return Err("its session acknowledgement lists too many individual message ids");
-        }
-        let placement = command.placement();
-        let text = |text: Option<String>| text.map(Arc::from);
-        let mut context = Context::default();
-        context.message_id = Some(id);
-        context.key = text(command.key);
-        context.key_retention =
-            (command.key_retention_ms > 0).then(|| Duration::from_millis(command.key_retention_ms));
-        context.correlation = text(command.correlation);
-        context.causation = command.causation.map(Into::into);
-        (context.principal, context.key_owner) = match command.caller {
-            Some(caller) => (text(caller.principal), Some(caller.key_owner.into())),
-            None => (text(command.principal), None),
-        };
-        context.grants = command.grants.into_iter().collect();
-        context.tenant = text(command.tenant);
-        context.trace = command.trace.map(Into::into);
-        context.trace_state = text(command.trace_state);
-        context.deadline = Some(remaining);
-        context.after = command.after.map(Into::into);
-        Ok(Self {
-            name: command.name,
-            payload: command.payload,
-            version: command.version,
-            build: command.build,
-            hashes: command
-                .payload_hash
-                .zip(command.digest)
-                .map(|(exact, digest)| PayloadHashes { exact, digest }),
-            keyed_hashes: command.keyed_hashes,
-            id_key: command.id_key.map(Into::into),
-            id,
-            at: Timestamp::from_millis(command.at_ms),
-            acks: SessionAcks { low_water: command.low_water, kept: command.kept },
-            context,
-            cause: command.cause,
-            placement,
-            is_rejectable: command.is_rejectable,
-        })
-    }
 }

@@ -1,3 +1,11 @@
+//! Joins the requests that are sent to one node at the same time into a single message, and splits the response.
+//!
+//! Commands come in bursts, since one log entry completes many of them at once. If each request were sent alone, each
+//! request and each response would wake two threads.
+//!
+//! A batch waits for no timer. Its task yields to the other tasks that are ready to run, and sends the batch once they
+//! add no more requests. A full batch is sent at once.
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -18,43 +26,47 @@ use crate::{PeerCalls, PeerError};
 /// The maximum number of times that a growing batch yields to other tasks before it is sent.
 const YIELDS_MAX: usize = 4;
 
-/// Batches the requests that are sent to the same node at the same time.
-///
-/// Commands come in bursts, since one log entry completes many of them at once. Sent alone, each
-/// request and each response would wake two threads. A batch waits for no timer: it yields to the
-/// tasks that are ready to run and is sent once they add no more requests.
+/// Batches the requests to other nodes. There is at most one open batch for each receiver.
 pub(crate) struct RequestBatcher {
     host: Arc<dyn Host>,
     peers: Arc<dyn PeerCalls>,
     open: Mutex<OpenBatches>,
 }
 
+/// The batches that still take requests.
 #[derive(Default)]
 struct OpenBatches {
-    /// By receiver; no batch is empty.
+    /// The open batch of each receiver. No batch is empty.
     batches: VecMap<NodeName, Batch>,
     next_number: u64,
 }
 
+/// The requests to one node that are sent together.
 struct Batch {
+    /// Lets the task of this batch tell it from a later batch to the same node.
     number: u64,
     requests: Vec<BatchedRequest>,
+    /// The total size of `requests`.
     bytes: usize,
-    /// Shared by all callers; `abandoned` is ready once the last of them has stopped waiting.
+    /// Each [`PendingResponse`] of the batch holds a clone. Nothing is sent on this channel: it only gets closed.
     callers: Arc<oneshot::Sender<()>>,
+    /// Ready once all clones of `callers` are dropped, that is, once no caller waits for a response.
     abandoned: oneshot::Receiver<()>,
 }
 
+/// An encoded request, and the channel to its caller.
 struct BatchedRequest {
     request: Bytes,
+    /// The deadline, on the host's clock.
     until: Duration,
     response: oneshot::Sender<Result<Bytes, PeerError>>,
 }
 
-/// The future response to a request. The request may be handled even if this is dropped.
+/// The future of the response to a batched request. The peer may handle the request even if this future is dropped.
 #[derive(Debug)]
 pub(crate) struct PendingResponse {
     response: oneshot::Receiver<Result<Bytes, PeerError>>,
+    /// Keeps the batch from being [abandoned](Batch::abandoned).
     _caller: Arc<oneshot::Sender<()>>,
 }
 
@@ -63,8 +75,10 @@ impl RequestBatcher {
         Arc::new(Self { host, peers, open: Mutex::default() })
     }
 
-    /// Sends `request` to the node `to` in a batch and waits for the response until `until`, on the
-    /// host's clock.
+    /// Adds `request` to the open batch for the node `to`, and returns the future of the response. `until` is the
+    /// deadline, on the host's clock.
+    ///
+    /// The batch waits until the latest deadline of its requests, so the caller must enforce `until` itself.
     pub(crate) fn send(
         self: &Arc<Self>,
         to: &NodeName,
@@ -74,6 +88,8 @@ impl RequestBatcher {
         let (response, receiver) = oneshot::channel();
         let mut open = self.open.lock();
         let OpenBatches { batches, next_number } = &mut *open;
+
+        // A batch without room for the request is closed here, and sent below, after the lock is released.
         let full = match batches.get(to) {
             Some(batch) if !batch.has_room(request.len()) => batches.remove(to),
             _ => None,
@@ -88,10 +104,12 @@ impl RequestBatcher {
                 batches.entry(to.clone()).or_insert(batch)
             }
         };
+
         batch.bytes += request.len();
         batch.requests.push(BatchedRequest { request, until, response });
         let pending = PendingResponse { response: receiver, _caller: Arc::clone(&batch.callers) };
         drop(open);
+
         if let Some(full) = full {
             let send = Arc::clone(self).send_batch(to.clone(), full);
             drop(self.host.spawn("forwarding", Box::pin(send)));
@@ -109,37 +127,46 @@ impl RequestBatcher {
         self.peers.call(to, request, until.saturating_sub(self.host.now()))
     }
 
+    /// The task of the batch `number`: lets the batch grow, and then sends it.
     async fn send_when_complete(self: Arc<Self>, to: NodeName, number: u64) {
-        let mut before = 0;
+        let mut previous_len = 0;
         for _ in 0..YIELDS_MAX {
             tokio::task::yield_now().await;
-            let requests = match self.open.lock().batches.get(&to) {
+            let len = match self.open.lock().batches.get(&to) {
                 Some(batch) if batch.number == number => batch.requests.len(),
-                // Sent already, since it was full.
+                // The batch became full, and another task sends it.
                 _ => return,
             };
-            if requests == before || requests == 1 {
+            // Either the burst is over, or there is none and a single request should not wait longer.
+            if len == previous_len || len == 1 {
                 break;
             }
-            before = requests;
+            previous_len = len;
         }
-        let batch = {
-            let mut open = self.open.lock();
-            let is_open = open.batches.get(&to).is_some_and(|batch| batch.number == number);
-            is_open.then(|| open.batches.remove(&to)).flatten()
-        };
-        if let Some(batch) = batch {
+        if let Some(batch) = self.close(&to, number) {
             self.send_batch(to, batch).await;
         }
     }
 
+    /// Takes the batch `number` out of the open batches; none if it became full and was taken already.
+    fn close(&self, to: &NodeName, number: u64) -> Option<Batch> {
+        let mut open = self.open.lock();
+        let is_open = open.batches.get(to).is_some_and(|batch| batch.number == number);
+        if is_open { open.batches.remove(to) } else { None }
+    }
+
+    /// Sends a closed batch, and hands each caller its response.
     async fn send_batch(self: Arc<Self>, to: NodeName, batch: Batch) {
         let Batch { mut requests, mut abandoned, callers, .. } = batch;
+        // From here on only the callers hold the sender, so `abandoned` is ready when the last of them gives up.
         drop(callers);
+        // A request whose caller has already given up is not sent.
         requests.retain(|request| !request.response.is_closed());
         let Some(until) = requests.iter().map(|request| request.until).max() else { return };
+
         let within = until.saturating_sub(self.host.now());
         let encoded = match requests.as_slice() {
+            // A single request needs no envelope, and the peer then waits for its end.
             [only] => only.request.clone(),
             all => batch_request(all.iter().map(|request| request.request.clone()), within),
         };
@@ -149,6 +176,7 @@ impl RequestBatcher {
             response = call => response,
             _ = &mut abandoned => return,
         };
+
         let count = requests.len();
         let responses = response.and_then(|response| match count {
             1 => Ok(vec![response]),
@@ -183,6 +211,7 @@ impl Batch {
         Self { number, requests: Vec::new(), bytes: 0, callers: Arc::new(callers), abandoned }
     }
 
+    /// True if one more request of `bytes` bytes keeps the batch within its limits.
     fn has_room(&self, bytes: usize) -> bool {
         self.requests.len() < BATCH_REQUESTS_MAX && self.bytes + bytes <= BATCH_BYTES_MAX
     }
@@ -199,4 +228,4 @@ impl Future for PendingResponse {
     }
 }
 
-catga_core::debug_struct!(RequestBatcher, |it| peers: it.peers);
+catga_core::debug_struct!(RequestBatcher, |batcher| peers: batcher.peers);

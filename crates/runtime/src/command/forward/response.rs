@@ -1,67 +1,75 @@
+//! The responses to forwarded commands and effects, and to the requests of balanced nodes: their kinds, and their
+//! encoding and decoding.
+
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, FieldFault, MessageId, NodeName, Offset, Outcome};
-use catga_journal::{AnswerVersion, Committed, Journal, Leadership, RecordedOutcome};
+use catga_core::{Fault, FaultCode, MessageId, NodeName, Offset, Outcome};
+use catga_journal::{Journal, Leadership, RecordedOutcome};
 use prost::Message;
 
-use super::wire;
-use super::wire::{LeaderHead, ResponseBody, VERSION};
+use super::OrderVerdict;
+use super::wire::{self, LeaderHead, ResponseBody, VERSION};
 use crate::base::telemetry::PeerStages;
 use crate::command::balance::Announcement;
 
 /// The response of a node to a forwarded request.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ForwardResponse {
+    /// The handler has answered the command, with a reply or a rejection; or a forwarded effect is recorded.
     Completed(EncodedAnswer),
     Failed {
         fault: Fault,
-        /// The sender may retry at another leader.
+        /// True if the fault concerns only the responding node, so that the sender may retry at the next leader.
         retry: bool,
     },
-    /// The command is still running. The sender resends it outside a batch to wait for its answer.
+    /// The command was still running when its batch was answered. The sender resends the command outside a batch, to
+    /// wait for the answer.
     Running,
+    /// The responding node does not lead, and has executed nothing.
     NotLeader {
+        /// The current term of the responding node.
         term: u64,
+        /// The leader of `term`, if the responding node knows one.
         leader: Option<NodeName>,
     },
+    /// The head that a balanced follower has asked for.
     Head(LeaderHead),
-    /// The verdict on the effect of a balanced node.
-    Ordered {
-        committed: Committed,
-        /// After a conflict: the node at which the command queues up, unless that is the sender.
-        queue_at: Option<NodeName>,
-    },
+    /// The verdict on the effect of a balanced follower.
+    Ordered(OrderVerdict),
+    /// The responding node's half of an exchange of announcements.
     Announced {
-        /// None from a node that is not balanced, or is not running.
+        /// None if the responding node is not balanced, or is not running.
         announcement: Option<Box<Announcement>>,
-        /// Some from the leader.
+        /// Some if the responding node leads.
         head: Option<LeaderHead>,
     },
 }
 
+/// The answer of a handler on another node. The reply or rejection in it is not decoded yet.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct EncodedAnswer {
     pub(crate) outcome: RecordedOutcome,
-    /// Where the answer is recorded; none if it is not.
+    /// The offset at which the journal has recorded the answer; none for an answer that is not recorded.
     pub(crate) offset: Option<Offset>,
-    /// None from a node without telemetry.
+    /// How long each stage of the command took on the other node; none if that node has no telemetry.
     pub(crate) stages: Option<Box<PeerStages>>,
-    /// The build that has written the answer; zero if unknown.
+    /// Identifies the build that has written the answer; zero if unknown.
     pub(crate) build: u64,
 }
 
 impl ForwardResponse {
-    /// A fault that the sender returns to its caller.
+    /// A final fault, which the sender returns to its caller.
     pub(crate) fn failed(fault: Fault) -> Self {
         Self::Failed { fault, retry: false }
     }
 
-    /// A fault of this node, after which the sender retries at another leader.
+    /// A fault of this node, after which the sender retries at the next leader.
     pub(crate) fn retry(fault: Fault) -> Self {
         Self::Failed { fault, retry: true }
     }
 
+    /// Tells the sender that this node does not lead, and which node does.
     pub(crate) fn not_leader(leadership: Leadership) -> Self {
         Self::NotLeader { term: leadership.term, leader: leadership.leader }
     }
@@ -91,9 +99,7 @@ impl ForwardResponse {
                 retry_after_ms: fault.retry_after().map(|time| time.as_millis() as u64),
             }),
             Self::Head(head) => ResponseBody::Head(head),
-            Self::Ordered { committed, queue_at } => {
-                ResponseBody::Ordered(wire::Ordered::new(&committed, queue_at.as_ref()))
-            }
+            Self::Ordered(verdict) => ResponseBody::Ordered(verdict.to_wire()),
             Self::Announced { announcement, head } => {
                 ResponseBody::Announced(wire::Announced { announcement, head })
             }
@@ -103,13 +109,15 @@ impl ForwardResponse {
                 leader: leader.map(|leader| leader.as_str().to_owned()),
             }),
         };
-        encode(body)
+        encode_body(body)
     }
 
+    /// Decodes the response to a single request.
+    ///
     /// # Errors
-    /// Why the response cannot be decoded; the outcome is unknown then.
+    /// Why the response cannot be decoded. The outcome of the request is then unknown.
     pub(crate) fn decode(bytes: Bytes) -> Result<Self, String> {
-        Ok(match decode(bytes)? {
+        Ok(match decode_body(bytes)? {
             ResponseBody::Completed(completed) => Self::Completed(EncodedAnswer {
                 outcome: RecordedOutcome {
                     message_id: MessageId::from(completed.id.ok_or("it has no id")?),
@@ -124,18 +132,14 @@ impl ForwardResponse {
                 stages: PeerStages::read(&completed.stages, completed.stages_exported),
             }),
             ResponseBody::Failed(failed) => {
-                Self::Failed { retry: failed.retry, fault: fault(failed) }
+                Self::Failed { retry: failed.retry, fault: read_fault(failed) }
             }
-            ResponseBody::NotLeader(other) => Self::NotLeader {
-                term: other.term,
-                leader: other.leader.map(|leader| NodeName::new(&*leader)),
-            },
+            ResponseBody::NotLeader(wire::NotLeader { term, leader }) => {
+                Self::NotLeader { term, leader: leader.map(|leader| NodeName::new(&*leader)) }
+            }
             ResponseBody::Running(wire::Running {}) => Self::Running,
             ResponseBody::Head(head) => Self::Head(head),
-            ResponseBody::Ordered(ordered) => {
-                let (committed, queue_at) = ordered.read()?;
-                Self::Ordered { committed, queue_at }
-            }
+            ResponseBody::Ordered(ordered) => Self::Ordered(OrderVerdict::read(ordered)?),
             ResponseBody::Announced(wire::Announced { announcement, head }) => {
                 Self::Announced { announcement, head }
             }
@@ -146,31 +150,31 @@ impl ForwardResponse {
     }
 }
 
-/// Joins the responses to the requests of a batch, in their order.
+/// Joins the encoded responses to the requests of a batch. `parts` has the order of the requests.
 pub(crate) fn batch_response(parts: Vec<Bytes>) -> Bytes {
-    encode(ResponseBody::Batch(wire::Batch { parts }))
+    encode_body(ResponseBody::Batch(wire::Batch { parts }))
 }
 
-/// Splits the response to a batch of `count` requests.
+/// Splits the response to a batch of `count` requests into one response for each request.
 ///
 /// # Errors
-/// Why the response cannot be decoded; the outcomes are unknown then.
+/// Why the response cannot be decoded. The outcomes of all requests are then unknown.
 pub(super) fn responses_of(bytes: Bytes, count: usize) -> Result<Vec<Bytes>, String> {
-    match decode(bytes.clone())? {
+    match decode_body(bytes.clone())? {
         ResponseBody::Batch(wire::Batch { parts }) if parts.len() == count => Ok(parts),
         ResponseBody::Batch(wire::Batch { parts }) => {
             Err(format!("it has {} responses to {count} requests", parts.len()))
         }
-        // A response to the batch as a whole.
+        // The peer has refused the batch as a whole, as a stopped node does. Each request gets that response.
         _ => Ok(vec![bytes; count]),
     }
 }
 
-fn encode(body: ResponseBody) -> Bytes {
+fn encode_body(body: ResponseBody) -> Bytes {
     wire::Response { version: VERSION, body: Some(body) }.encode_to_vec().into()
 }
 
-fn decode(bytes: Bytes) -> Result<ResponseBody, String> {
+fn decode_body(bytes: Bytes) -> Result<ResponseBody, String> {
     let response = wire::Response::decode(bytes).map_err(|error| error.to_string())?;
     if response.version > VERSION {
         return Err(format!(
@@ -181,14 +185,16 @@ fn decode(bytes: Bytes) -> Result<ResponseBody, String> {
     response.body.ok_or_else(|| "its kind is unknown to this node".to_owned())
 }
 
-fn fault(failed: wire::Failed) -> Fault {
+/// Rebuilds the fault that a peer has sent.
+fn read_fault(failed: wire::Failed) -> Fault {
     let (code, message) = match FaultCode::parse(&failed.code) {
         Some(code) => (code, failed.message),
-        // A code of a newer release.
+        // A newer build has sent a code that this build does not know. The code is kept in the message.
         None => (FaultCode::Internal, format!("{}: {}", failed.code, failed.message)),
     };
     let outcome = if failed.unknown { Outcome::Unknown } else { Outcome::NotExecuted };
-    let fields = failed.fields.into_iter().map(|it| FieldFault { field: it.field, what: it.what });
+    let fields = failed.fields.into_iter().map(Into::into);
+
     let mut fault = Fault::new(code, message).with_outcome(outcome).with_fields(fields.collect());
     fault.add_ended_calls(failed.ended_calls);
     match failed.retry_after_ms {
@@ -197,25 +203,9 @@ fn fault(failed: wire::Failed) -> Fault {
     }
 }
 
-impl From<AnswerVersion> for wire::AnswerVersion {
-    fn from(AnswerVersion { handler, reply_since, caller }: AnswerVersion) -> Self {
-        Self { handler, reply_since, caller }
-    }
-}
-
-impl From<wire::AnswerVersion> for AnswerVersion {
-    fn from(wire::AnswerVersion { handler, reply_since, caller }: wire::AnswerVersion) -> Self {
-        Self { handler, reply_since, caller }
-    }
-}
-
-impl From<FieldFault> for wire::Field {
-    fn from(fault: FieldFault) -> Self {
-        Self { field: fault.field, what: fault.what }
-    }
-}
-
 /// The response to a request that failed in the journal, not in a handler.
+///
+/// If `fault` concerns only this node, the response lets the sender retry at the next leader.
 pub(crate) fn journal_fault_response(journal: &dyn Journal, fault: Fault) -> ForwardResponse {
     if let Some(failure) = journal.failure() {
         // A stopped journal cannot tell whether an effect was recorded.

@@ -1,3 +1,5 @@
+//! Tests the encoding and decoding of requests and responses, and their limits.
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,14 +10,13 @@ use catga_core::{
 use catga_engine::{Directive, Effect};
 use catga_journal::{AnswerVersion, RecordedOutcome};
 
-use super::request::BATCH_REQUESTS_MAX;
+use super::request::command::OutgoingCommand;
 use super::request::{
-    IncomingRequest, PeerRequest, ReadRequestError, RequestBody, SentCall, batch_request,
+    BATCH_REQUESTS_MAX, IncomingRequest, PeerRequest, ReadRequestError, RequestBody, batch_request,
 };
 use super::response::{batch_response, responses_of};
 use super::{
-    EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, SentVersion, command_request,
-    effect_request,
+    EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, SentVersion, effect_request,
 };
 use crate::command::admission::PayloadHashes;
 use crate::command::ids::session::SessionAcks;
@@ -23,6 +24,7 @@ use crate::command::ids::session::SessionAcks;
 const ID: MessageId = MessageId::new(SessionId(3), 9);
 const REMAINING: Duration = Duration::from_micros(1_234_567);
 
+/// A context in which every field that is sent has a value.
 fn context() -> Context {
     let mut context = Context::default();
     context.message_id = Some(ID);
@@ -42,6 +44,26 @@ fn context() -> Context {
     context
 }
 
+/// A command with the given `payload` and `context`, and nothing optional.
+fn minimal_command<'a>(payload: &'a Bytes, context: &'a Context) -> OutgoingCommand<'a> {
+    OutgoingCommand {
+        name: "n",
+        payload,
+        version: SentVersion::default(),
+        hashes: None,
+        keyed_hashes: None,
+        id_key: None,
+        id: ID,
+        at: Timestamp::default(),
+        acks: SessionAcks::default(),
+        context,
+        cause: None,
+        placement: Placement::Leader,
+        is_rejectable: false,
+    }
+}
+
+/// A command in which every field has a value, and its encoded request.
 fn command() -> (ForwardedCommand, Bytes) {
     let command = ForwardedCommand {
         placement: Placement::Leader,
@@ -59,31 +81,22 @@ fn command() -> (ForwardedCommand, Bytes) {
         acks: SessionAcks { low_water: 5, kept: vec![1, 4] },
         context: context(),
     };
-    let ForwardedCommand {
-        name,
-        payload,
-        hashes,
-        keyed_hashes,
-        id_key,
-        id,
-        at,
-        acks,
-        context,
-        cause,
-        placement,
-        is_rejectable,
-        version,
-        build,
-    } = command.clone();
-    let bytes = command_request(
-        (&name, SentVersion { version, build, is_ambiguous: true }),
-        &payload,
-        SentCall { id, at, hashes, keyed_hashes, id_key },
-        acks,
-        (&context, cause),
-        (placement, is_rejectable),
-        REMAINING,
-    );
+    let outgoing = OutgoingCommand {
+        name: &command.name,
+        payload: &command.payload,
+        version: SentVersion { version: command.version, build: command.build, is_ambiguous: true },
+        hashes: command.hashes,
+        keyed_hashes: command.keyed_hashes,
+        id_key: command.id_key,
+        id: command.id,
+        at: command.at,
+        acks: command.acks.clone(),
+        context: &command.context,
+        cause: command.cause.clone(),
+        placement: command.placement,
+        is_rejectable: command.is_rejectable,
+    };
+    let bytes = outgoing.encode(REMAINING);
     (command, bytes)
 }
 
@@ -101,9 +114,12 @@ fn a_leader_of_an_earlier_release_scopes_the_key_as_this_one_does() {
 
     use super::wire;
 
-    let mut request = wire::Request::decode(command().1).expect("valid");
+    let (_, bytes) = command();
+    let mut request = wire::Request::decode(bytes).expect("valid");
     let Some(wire::Body::Command(known)) = &mut request.body else { panic!("it is a command") };
-    (known.caller, known.grants) = (None, Vec::new());
+    // The earlier release skips these two fields.
+    known.caller = None;
+    known.grants = Vec::new();
     let request = PeerRequest::decode(request.encode_to_vec().into(), 1000).expect("valid");
     let RequestBody::Command(read) = request.body else { panic!("it is a command") };
     assert_eq!(read.context.owner_of_key(), Some("ann (tenant)"));
@@ -112,14 +128,12 @@ fn a_leader_of_an_earlier_release_scopes_the_key_as_this_one_does() {
 #[test]
 fn only_an_ambiguous_command_needs_a_peer_that_checks_versions() {
     for (is_ambiguous, protocol) in [(false, 1), (true, 2)] {
-        let name = ("n", SentVersion { version: 2, build: 0, is_ambiguous });
-        let payload = &Bytes::new();
-        let call = SentCall { id: ID, ..SentCall::default() };
-        let acks = SessionAcks::default();
-        let handling = (Placement::Leader, false);
-        let bytes =
-            command_request(name, payload, call, acks, (&context(), None), handling, REMAINING);
-        // Field 1 is the version of the protocol.
+        let version = SentVersion { version: 2, build: 0, is_ambiguous };
+        let payload = Bytes::new();
+        let context = context();
+        let command = OutgoingCommand { version, ..minimal_command(&payload, &context) };
+        let bytes = command.encode(REMAINING);
+        // The byte 8 begins field 1, which is the version of the protocol.
         assert_eq!(bytes[..2], [8, protocol]);
     }
 }
@@ -131,11 +145,12 @@ fn only_effects_without_a_handler_are_forwarded() {
     effect.directive = Some(Directive::OpenSession { node: "n".to_owned(), nonce: 5 });
     let request = PeerRequest::decode(effect_request(effect.clone(), REMAINING), 100);
     assert_eq!(request.expect("valid").body, RequestBody::Effect(Box::new(effect.clone())));
-    let mut decided = effect.clone();
-    decided.conditions.push(Condition::StreamAbsent { stream: StreamName::from_stored("a") });
-    let mut raises = effect;
-    raises.directive = Some(Directive::RaiseEngine { to: 1 });
-    for refused in [decided, raises] {
+
+    let mut needs_handler = effect.clone();
+    needs_handler.conditions.push(Condition::StreamAbsent { stream: StreamName::from_stored("a") });
+    let mut raises_engine = effect;
+    raises_engine.directive = Some(Directive::RaiseEngine { to: 1 });
+    for refused in [needs_handler, raises_engine] {
         let request = PeerRequest::decode(effect_request(refused, REMAINING), 100);
         assert!(matches!(request, Err(ReadRequestError::Malformed(_))), "{request:?}");
     }
@@ -183,23 +198,25 @@ fn malformed_and_oversized_requests_are_rejected() {
     let (_, bytes) = command();
     for len in 0..bytes.len() {
         let cut = bytes.slice(..len);
-        // A request that is cut between two fields may still be valid.
+        // Decoding must not panic. It need not fail: a request that is cut between two fields may still be valid.
         let _ = PeerRequest::decode(cut.clone(), 100);
         let _ = ForwardResponse::decode(cut);
     }
-    for place in 0..bytes.len() {
+    // Nor may any flipped bit cause a panic.
+    for index in 0..bytes.len() {
         for bit in 0..8 {
             let mut changed = bytes.to_vec();
-            changed[place] ^= 1 << bit;
+            changed[index] ^= 1 << bit;
             let _ = PeerRequest::decode(changed.clone().into(), 100);
             let _ = ForwardResponse::decode(changed.into());
         }
     }
+
     assert!(PeerRequest::decode(Bytes::new(), 100).is_err());
     assert!(ForwardResponse::decode(Bytes::new()).is_err());
     let large = PeerRequest::decode(vec![0; 300 << 10].into(), 100);
     assert_eq!(large, Err(ReadRequestError::TooLarge(300 << 10, (64 << 10) + 100)));
-    // Field 1 is the version.
+    // The byte 8 begins field 1, which is the version of the protocol.
     assert_eq!(PeerRequest::decode(vec![8, 9].into(), 100), Err(ReadRequestError::Newer(9)));
     assert!(ForwardResponse::decode(vec![8, 9].into()).is_err());
 }
@@ -208,15 +225,7 @@ fn malformed_and_oversized_requests_are_rejected() {
 fn a_single_request_cannot_use_the_limit_of_a_batch() {
     let payload = Bytes::from(vec![7; 70 << 10]);
     let context = Context::default();
-    let bytes = command_request(
-        ("n", SentVersion::default()),
-        &payload,
-        SentCall { id: ID, ..SentCall::default() },
-        SessionAcks::default(),
-        (&context, None),
-        (Placement::Leader, false),
-        REMAINING,
-    );
+    let bytes = minimal_command(&payload, &context).encode(REMAINING);
     let len = bytes.len();
     let limit = (64 << 10) + 100;
     assert_eq!(

@@ -1,3 +1,5 @@
+//! Asks a member for its wall clock, and the leader also for its journal time.
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,16 +10,20 @@ use super::wire::{Body, WallClock, encode};
 use super::{ForwardResponse, head_request};
 use crate::PeerCalls;
 
+/// How long each request waits for its response.
 const WAIT: Duration = Duration::from_secs(1);
 
-/// The wall clock of `member` in milliseconds; none if it does not answer.
+/// The wall clock of `member` in milliseconds; none if the member does not answer.
 pub(crate) async fn wall_clock_of(peers: &dyn PeerCalls, member: &NodeName) -> Option<u64> {
-    let response = peers.call(member, encode(Body::WallClock(()), WAIT), WAIT).await.ok()?;
+    let request = encode(Body::WallClock(()), WAIT);
+    let response = peers.call(member, request, WAIT).await.ok()?;
     WallClock::decode(response).ok()?.ms
 }
 
-/// The journal time and the wall clock of `leader` in milliseconds; none if it does not answer as the leader. A clock
-/// that its build does not report is zero.
+/// The journal time and the wall clock of `leader`, in this order and in milliseconds.
+///
+/// None if the node does not answer, or does not lead. A clock that the leader does not report, as an older build may
+/// not, is returned as zero.
 pub(crate) async fn clocks_of_leader(
     peers: &dyn PeerCalls,
     leader: &NodeName,
@@ -25,12 +31,15 @@ pub(crate) async fn clocks_of_leader(
     let response = peers.call(leader, head_request("", WAIT), WAIT).await.ok()?;
     let journal_ms = match ForwardResponse::decode(response).ok()? {
         ForwardResponse::Head(head) => head.time_ms,
+        // An older build does not know the request for the head.
         ForwardResponse::Failed { retry: false, .. } => 0,
         _ => return None,
     };
-    Some((journal_ms, wall_clock_of(peers, leader).await.unwrap_or(0)))
+    let wall_ms = wall_clock_of(peers, leader).await.unwrap_or(0);
+    Some((journal_ms, wall_ms))
 }
 
+/// Encodes the response that [`wall_clock_of`] reads. `ms` is this node's wall clock.
 pub(crate) fn wall_clock_response(ms: u64) -> Bytes {
     WallClock { ms: Some(ms) }.encode_to_vec().into()
 }

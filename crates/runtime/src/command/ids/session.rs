@@ -1,3 +1,16 @@
+//! Generates the message ids of a session, and tracks which of them may still be retried.
+//!
+//! The engine remembers each recorded id to recognize retries, and must be told when it may forget one. So effects
+//! carry the *low-water mark* of their session: the engine may forget all ids below the mark, except the *kept* ids
+//! that the effect lists. The mark stays [`RETRYABLE_IDS`] below the lowest id in flight.
+//!
+//! | state of an id | event | next state |
+//! |---|---|---|
+//! | in flight | the caller gets the outcome | done |
+//! | in flight | the command ends with an unknown outcome | kept |
+//! | kept | a day passes, or [`KEPT_MAX`] or [`HELD_BACK_MAX`] is exceeded | done |
+//! | done | the low-water mark has passed the id | forgotten: a retry gets `Expired` |
+
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -10,54 +23,59 @@ use tokio::sync::Notify;
 /// How long a command with an unknown outcome can be retried under its id.
 const UNKNOWN_KEPT_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The maximum number of ids with an unknown outcome. Beyond it the oldest is dropped, and its retry gets `Expired`.
+/// The maximum number of kept ids. Beyond this number the oldest id is dropped, and its retry gets `Expired`.
 pub(crate) const KEPT_MAX: usize = 1024;
 
 /// The number of recent ids that can be retried even after their answer, since an answer may get lost on its way to
 /// the caller.
 const RETRYABLE_IDS: u64 = 65_536;
 
-/// While ids are kept, only one effect in this many raises the low-water mark, since it must list all kept ids.
+/// While ids are kept, only one effect in this many raises the low-water mark. Such an effect must list the kept ids,
+/// which would make every effect large.
 const RAISE_INTERVAL: u64 = 1024;
 
-/// How far a kept id may hold the engine's mark back. The engine remembers all ids above its mark, in 24 bytes each.
+/// By how many ids the engine's low-water mark may lag behind the session's mark because of a kept id. The lag costs
+/// memory, since the engine remembers every id above its mark, in 24 bytes each.
 const HELD_BACK_MAX: u64 = 1 << 20;
 
-/// The session of this process in the journal. It generates message ids and knows which of them may
-/// still be retried.
+/// The session of this process in the journal. It generates message ids, and knows which of them may still be retried.
 #[derive(Debug)]
 pub(crate) struct Session {
-    /// Written while `ids` is locked, as the last field of a new session.
+    /// The [`SessionId`]. [`replace`](Self::replace) writes it last and while `ids` is locked, so a reader that sees
+    /// the new id also sees the other fields of the new session.
     id: AtomicU64,
     ids: Mutex<Ids>,
-    /// A copy of [`Ids::lowest`], read without the lock.
+    /// A copy of [`Ids::lowest`], which is read without the lock.
     lowest: AtomicU64,
-    /// The length of [`Ids::kept`]. Written before `lowest`: a reader that sees the low-water mark pass a
-    /// kept id also sees that ids are kept.
-    kept: AtomicUsize,
-    /// The sequence of the last effect that listed the kept ids.
+    /// The length of [`Ids::kept`], which is read without the lock. It is written before `lowest`, so a reader that
+    /// sees the low-water mark pass a kept id also sees that ids are kept.
+    kept_count: AtomicUsize,
+    /// The sequence of the last effect that raised the low-water mark while ids were kept.
     raised_by: AtomicU64,
     /// Notified when the journal has closed the session.
     closed: Notify,
 }
 
+/// The state of each id of a session. An id is represented by its sequence number.
 #[derive(Debug)]
 struct Ids {
-    /// The lowest sequence in flight; all below it are done or kept.
+    /// The lowest sequence in flight, or the next sequence if none is in flight. All lower ones are done or kept.
     lowest: u64,
-    /// Whether each sequence from `lowest` on is done.
+    /// For each generated sequence from `lowest` on, whether its command has ended.
     done: VecDeque<bool>,
-    /// The sequences with an unknown outcome, and until when they can be retried.
+    /// The sequences with an unknown outcome, each with the time until which it can be retried.
     kept: VecMap<u64, Duration>,
     /// True if the journal has closed the session, or has never opened it.
     closed: bool,
 }
 
-/// Tells the engine which ids of a session are never retried, so that it can forget them: all below
-/// `low_water` except `kept`.
+/// The acknowledgements that an effect carries for its session. They tell the engine which ids will never be retried,
+/// so that it can forget them. The default value acknowledges nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SessionAcks {
+    /// The engine may forget all sequences below this one, except `kept`.
     pub(crate) low_water: u64,
+    /// The sequences below `low_water` that may still be retried.
     pub(crate) kept: Vec<u64>,
 }
 
@@ -67,13 +85,13 @@ impl Session {
             id: AtomicU64::new(id.0),
             ids: Mutex::new(Ids::new()),
             lowest: AtomicU64::new(1),
-            kept: AtomicUsize::new(0),
+            kept_count: AtomicUsize::new(0),
             raised_by: AtomicU64::new(0),
             closed: Notify::new(),
         }
     }
 
-    /// A session that a full journal could not open. It generates no ids until it is
+    /// A placeholder for the session that a full journal could not open. It generates no usable ids until it is
     /// [replaced](Self::replace).
     pub(crate) fn unopened() -> Self {
         let session = Self::new(SessionId::default());
@@ -81,8 +99,8 @@ impl Session {
         session
     }
 
-    /// False until the journal has opened a session.
-    pub(crate) fn is_open(&self) -> bool {
+    /// True once the journal has opened a session for this process, even if it has closed that session since.
+    pub(crate) fn was_opened(&self) -> bool {
         self.id() != SessionId::default()
     }
 
@@ -94,14 +112,16 @@ impl Session {
     pub(crate) fn replace(&self, id: SessionId) {
         let mut ids = self.ids.lock();
         *ids = Ids::new();
-        self.kept.store(0, Ordering::Relaxed);
+        self.kept_count.store(0, Ordering::Relaxed);
         self.raised_by.store(0, Ordering::Relaxed);
         self.lowest.store(1, Ordering::Relaxed);
         self.id.store(id.0, Ordering::Release);
     }
 
-    /// Notes that the journal does not know `id`. If the id is not below the low-water mark, the journal
-    /// has closed the session.
+    /// Notes that the journal does not know `id`.
+    ///
+    /// The journal may forget an id below the low-water mark at any time. If it does not know a later id of this
+    /// session, it has closed the session.
     pub(crate) fn id_unknown(&self, id: MessageId) {
         let mut ids = self.ids.lock();
         if id.session == self.id() && id.sequence >= low_water(ids.lowest) {
@@ -110,14 +130,14 @@ impl Session {
         }
     }
 
-    /// Ready once the journal has closed the session, until it is replaced.
+    /// Waits until the journal has closed the session. From then on it returns at once, until the session is replaced.
     pub(crate) async fn closed(&self) {
         while !self.ids.lock().closed {
             self.closed.notified().await;
         }
     }
 
-    /// Generates an id, which is in flight until it is finished or kept.
+    /// Generates an id. The id is in flight until it is passed to [`finish`](Self::finish) or [`keep`](Self::keep).
     pub(crate) fn next_id(&self) -> MessageId {
         let mut ids = self.ids.lock();
         let sequence = ids.lowest + ids.done.len() as u64;
@@ -125,42 +145,50 @@ impl Session {
         MessageId::new(self.id(), sequence)
     }
 
-    /// The acknowledgements for the effect with `id`. `state` returns the time and the engine's low-water mark.
+    /// The acknowledgements for the effect with `id`.
+    ///
+    /// `now_and_engine_mark` returns the current time and the engine's low-water mark for this session. It is called
+    /// only in the rare case that the effect must list kept ids.
     pub(crate) fn acks(
         &self,
         id: MessageId,
-        state: impl FnOnce() -> (Duration, Option<u64>),
+        now_and_engine_mark: impl FnOnce() -> (Duration, Option<u64>),
     ) -> SessionAcks {
-        // A retry of another session's id.
+        // A caller may retry an id of another session, for which this session cannot acknowledge anything.
         if id.session != self.id() {
             return SessionAcks::default();
         }
+
+        // Usually no id is kept, and no lock is needed.
         let lowest = self.lowest.load(Ordering::Acquire);
-        if self.kept.load(Ordering::Relaxed) == 0 {
+        if self.kept_count.load(Ordering::Relaxed) == 0 {
             return SessionAcks { low_water: low_water(lowest), kept: Vec::new() };
         }
-        // A command that runs again after a conflict lists the kept ids again.
+
+        // Only one effect in each `RAISE_INTERVAL` raises the mark. If the command of that effect runs again after a
+        // conflict, it lists the kept ids again.
         let raised_by = self.raised_by.load(Ordering::Relaxed);
-        if id.sequence != raised_by && id.sequence < raised_by + RAISE_INTERVAL {
+        let raises_mark = id.sequence == raised_by || id.sequence >= raised_by + RAISE_INTERVAL;
+        if !raises_mark {
             return SessionAcks::default();
         }
-        let (now, engine_mark) = state();
+
+        let (now, engine_mark) = now_and_engine_mark();
         let mut ids = self.ids.lock();
+        // The session may have been replaced since the first check.
         if id.session != self.id() {
             return SessionAcks::default();
         }
         self.raised_by.store(id.sequence, Ordering::Relaxed);
         let low_water = low_water(ids.lowest);
-        // The engine's mark stops at a kept id for which it has no room.
-        let stopped_at = engine_mark.filter(|mark| ids.kept.contains_key(mark));
-        let given_up = stopped_at.unwrap_or(u64::MAX)..low_water.saturating_sub(HELD_BACK_MAX);
-        ids.kept.retain(|sequence, until| *until > now && !given_up.contains(sequence));
-        self.kept.store(ids.kept.len(), Ordering::Relaxed);
-        let kept = ids.kept.keys().copied().take_while(|it| *it < low_water).collect();
+        ids.prune_kept(now, low_water, engine_mark);
+        self.kept_count.store(ids.kept.len(), Ordering::Relaxed);
+
+        let kept = ids.kept.keys().copied().take_while(|sequence| *sequence < low_water).collect();
         SessionAcks { low_water, kept }
     }
 
-    /// Notes that the caller got the outcome of `id`.
+    /// Notes that the command with `id` has ended, and that its caller got the outcome.
     pub(crate) fn finish(&self, id: MessageId) {
         let mut ids = self.ids.lock();
         if id.session == self.id() {
@@ -168,26 +196,29 @@ impl Session {
         }
     }
 
-    /// Notes that the caller may retry `id`, since its outcome is unknown.
+    /// Notes that the command with `id` has ended with an unknown outcome, and keeps the id so that it can be retried.
     pub(crate) fn keep(&self, id: MessageId, now: Duration) {
         let mut ids = self.ids.lock();
         if id.session != self.id() {
             return;
         }
+
         ids.kept.insert(id.sequence, now + UNKNOWN_KEPT_FOR);
         if ids.kept.len() > KEPT_MAX {
             ids.kept.pop_first();
         }
-        self.kept.store(ids.kept.len(), Ordering::Relaxed);
+        self.kept_count.store(ids.kept.len(), Ordering::Relaxed);
         self.mark_done(&mut ids, id.sequence);
     }
 
+    /// Ends the flight of `sequence`, and updates the copy of [`Ids::lowest`].
     fn mark_done(&self, ids: &mut Ids, sequence: u64) {
         ids.mark_done(sequence);
         self.lowest.store(ids.lowest, Ordering::Release);
     }
 }
 
+/// The low-water mark of a session whose lowest sequence in flight is `lowest`. Sequences begin at 1.
 fn low_water(lowest: u64) -> u64 {
     lowest.saturating_sub(RETRYABLE_IDS).max(1)
 }
@@ -197,8 +228,20 @@ impl Ids {
         Self { lowest: 1, done: VecDeque::new(), kept: VecMap::new(), closed: false }
     }
 
+    /// Drops the kept ids whose time is over, and those that hold the engine's mark too far back.
+    fn prune_kept(&mut self, now: Duration, low_water: u64, engine_mark: Option<u64>) {
+        // The engine has room for a limited number of kept ids, and its mark stops at the first one that does not fit.
+        // From that id on, all kept ids that are more than `HELD_BACK_MAX` below `low_water` are given up. If the
+        // engine's mark has not stopped, the range is empty.
+        let stopped_at = engine_mark.filter(|mark| self.kept.contains_key(mark));
+        let given_up = stopped_at.unwrap_or(u64::MAX)..low_water.saturating_sub(HELD_BACK_MAX);
+        self.kept.retain(|sequence, until| *until > now && !given_up.contains(sequence));
+    }
+
+    /// Notes that the command with `sequence` has ended, and advances `lowest` to the first sequence still in flight.
     fn mark_done(&mut self, sequence: u64) {
         let Some(index) = sequence.checked_sub(self.lowest) else {
+            // This was a retry of an id that had already ended.
             return;
         };
         if let Some(done) = self.done.get_mut(index as usize) {
@@ -228,7 +271,8 @@ mod tests {
     #[test]
     fn the_low_water_mark_stops_below_an_id_in_flight() {
         let session = Session::new(SessionId(5));
-        let [first, second] = [session.next_id(), session.next_id()];
+        let first = session.next_id();
+        let second = session.next_id();
         assert_eq!(second, MessageId::new(SessionId(5), 2));
         session.finish(second);
         let later = finish_many(&session, RETRYABLE_IDS + 10);

@@ -1,51 +1,72 @@
+//! Lets the leader assign a contended stream to one balanced follower, at which all commands on the stream queue up.
+//!
+//! This matters only for commands whose handler the leader lacks; the others queue up at the leader. If two followers
+//! kept running commands on one stream, the follower with the lower latency to the leader would win every conflict. So
+//! the first follower that loses a conflict gets the stream, and the other followers send their commands there.
+
 use std::time::Duration;
 
 use catga_core::sorted::VecMap;
 use catga_core::{NodeName, StreamName};
 use parking_lot::Mutex;
 
-/// How long a reservation lasts after the last effect of its node on the stream.
+/// How long a reservation lasts after the reserving node's last effect on the stream.
 const LIFETIME: Duration = Duration::from_secs(1);
 
-/// The maximum number of reserved streams. Commands on other streams just conflict more often.
+/// The maximum number of reserved streams. Commands on further streams just conflict more often.
 const STREAMS_MAX: usize = 1024;
 
-/// Assigns a contended stream to one node, where its commands queue up if the leader lacks their handler. Otherwise
-/// the node with the lowest latency to the leader would win each conflict.
+/// The reserved streams. Expired reservations stay in the map until another stream is reserved.
 #[derive(Debug, Default)]
-pub(crate) struct Reservations(Mutex<VecMap<StreamName, (NodeName, Duration)>>);
+pub(crate) struct Reservations(Mutex<VecMap<StreamName, Reservation>>);
+
+#[derive(Debug)]
+struct Reservation {
+    /// The follower at which the commands on the stream queue up.
+    node: NodeName,
+    /// When the reservation expires, on the host's clock.
+    until: Duration,
+}
 
 impl Reservations {
-    /// Returns the node that has reserved `stream`, unless it is `from`. Renews a reservation of `from`.
+    /// Returns the node that has reserved `stream`, unless that node is `from`. A reservation of `from` is renewed.
     pub(crate) fn check(
         &self,
         stream: &StreamName,
         from: &NodeName,
         now: Duration,
     ) -> Option<NodeName> {
-        let mut reserved = self.0.lock();
-        let (node, until) = reserved.get_mut(stream).filter(|(_, until)| *until > now)?;
-        if node != from {
-            return Some(node.clone());
+        let mut by_stream = self.0.lock();
+        let reservation = by_stream.get_mut(stream)?;
+        if reservation.until <= now {
+            return None;
         }
-        *until = now + LIFETIME;
+        if reservation.node != *from {
+            return Some(reservation.node.clone());
+        }
+        reservation.until = now + LIFETIME;
         None
     }
 
-    /// Reserves `stream` for `from`, whose effect has conflicted on it, or returns the node that has reserved it.
+    /// Reserves `stream` for `from`, whose effect has just conflicted. If another node has already reserved the stream,
+    /// returns that node instead.
     pub(crate) fn reserve(
         &self,
         stream: &StreamName,
         from: &NodeName,
         now: Duration,
     ) -> Option<NodeName> {
-        let mut reserved = self.0.lock();
-        if let Some((node, _)) = reserved.get(stream).filter(|(_, until)| *until > now) {
+        let mut by_stream = self.0.lock();
+        if let Some(Reservation { node, until }) = by_stream.get(stream)
+            && *until > now
+        {
             return (node != from).then(|| node.clone());
         }
-        reserved.retain(|_, (_, until)| *until > now);
-        if reserved.len() < STREAMS_MAX {
-            reserved.insert(stream.clone(), (from.clone(), now + LIFETIME));
+
+        by_stream.retain(|_, reservation| reservation.until > now);
+        if by_stream.len() < STREAMS_MAX {
+            let reservation = Reservation { node: from.clone(), until: now + LIFETIME };
+            by_stream.insert(stream.clone(), reservation);
         }
         None
     }

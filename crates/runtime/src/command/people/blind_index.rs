@@ -1,4 +1,7 @@
-//! Keyed hashes, by which a program finds a value that it has encrypted.
+//! [`BlindIndex`]: keyed hashes by which a program finds a value that it has stored encrypted.
+//!
+//! For example, an event has a customer's email encrypted, and the hash of that email beside it. A view maps the hashes
+//! to customers. The key of an index is stored like the key of a person, under a reserved id.
 
 use std::sync::Arc;
 
@@ -7,13 +10,14 @@ use catga_core::{Fault, IndexName, Person, StreamKey, StreamName, Tx, blind_inde
 use super::People;
 use super::keys::RecordedPerson;
 
-/// A hash has 128 bits.
+/// The number of hexadecimal digits in a whole hash, which has 128 bits.
 const DIGITS_MAX: usize = 32;
 
 /// Hashes values with a secret key, so that a view can find a [`Personal`](catga_core::Personal) value by equality.
 ///
-/// Each index has a key of its own. It is created at its first use, stored in the journal under the root key, and
-/// included in backups and in `people rotate`. So all nodes get the same hashes, and no further secret is needed.
+/// Each index has a key of its own, which is created when the index is first used. The journal stores that key
+/// encrypted with the root key, and backups and `people rotate` include it. So all nodes compute the same hashes, and
+/// no further secret is needed.
 ///
 /// ```
 /// # use catga::prelude::*;
@@ -31,11 +35,12 @@ const DIGITS_MAX: usize = 32;
 /// }
 /// ```
 ///
-/// A hash outlasts the erasure of its person. Whoever has the root key and the journal can then confirm a guessed
-/// value, unless the hash is [short](Self::digits).
+/// Erasing a person does not remove the hashes of the person's values. Anyone who has the root key and the journal can
+/// then still confirm a guessed value, unless the hash is [short](Self::digits).
 #[derive(Clone, Copy, Debug)]
 pub struct BlindIndex {
     name: &'static str,
+    /// How many hexadecimal digits of each hash are kept.
     digits: usize,
 }
 
@@ -46,13 +51,14 @@ impl From<BlindIndex> for IndexName {
 }
 
 impl BlindIndex {
-    /// The index with this name. [Declare](crate::Builder::index) it, and keep the name: another one has another key.
+    /// The index with this name. [Declare](crate::Builder::index) the index on the builder, and never rename it: an
+    /// index with another name has another key.
     pub const fn new(name: &'static str) -> Self {
         Self { name, digits: DIGITS_MAX }
     }
 
     /// Keeps only the first `digits` of the 32 hexadecimal digits of each hash. Different values then share hashes,
-    /// so decrypt what you find and compare it. With another number it is a new index.
+    /// so decrypt what you find and compare it. Changing the number of digits makes a new index.
     ///
     /// # Panics
     /// Unless `digits` is between 1 and 32.
@@ -62,7 +68,8 @@ impl BlindIndex {
         Self { digits, ..self }
     }
 
-    /// The hash of `value`, for an event of `tx`. Values are compared exactly, so normalize them first.
+    /// Returns the hash of `value`, to be recorded in an event of `tx`. Values are compared exactly, so normalize them
+    /// first.
     ///
     /// # Errors
     /// When the node lacks the root key, or the index is [undeclared or renamed](crate::Builder::index).
@@ -75,10 +82,12 @@ impl BlindIndex {
         value: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<String, Fault> {
         tx.use_index(IndexName::from(self).for_value(value)).await?;
-        self.hash_with(&tx.blind_index_key(self.name).await?, value)
+        let key = tx.blind_index_key(self.name).await?;
+        self.hash_with(&key, value)
     }
 
-    /// The hash under which `value` would be recorded, for a lookup. None if the index has no hash yet.
+    /// Returns the hash under which `value` would be recorded, for a lookup. Returns `None` if no value has been
+    /// recorded with this index yet.
     ///
     /// # Errors
     /// As [`hash`](Self::hash).
@@ -93,6 +102,7 @@ impl BlindIndex {
         let running = people.0.get()?;
         let id = blind_index_id(self.name);
         running.commands().indexes.admit(IndexName::from(self).for_value(value)).await?;
+
         let keys = &running.commands().people;
         let cipher = Arc::clone(keys.person_cipher()?);
         let RecordedPerson::Known { key, .. } = keys.recorded_person(&id).await? else {
@@ -101,8 +111,11 @@ impl BlindIndex {
         self.hash_with(&Person::new(id, key, cipher), value).map(Some)
     }
 
+    /// Hashes `value` with the `key` of this index, and cuts the hash to its digits.
     fn hash_with(self, key: &Person, value: &(impl StreamKey + ?Sized)) -> Result<String, Fault> {
-        let hash = key.keyed_hash(StreamName::new("", value).as_str().as_bytes())?;
+        // The value is written like the key of a stream, which gives different values different texts.
+        let text = StreamName::new("", value);
+        let hash = key.keyed_hash(text.as_str().as_bytes())?;
         let mut hash = format!("{hash:032x}");
         hash.truncate(self.digits);
         Ok(hash)

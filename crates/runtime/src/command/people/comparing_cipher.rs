@@ -1,4 +1,7 @@
-//! Reports a field that may have been renamed within a `Personal`, which shows only once it is decrypted.
+//! Reports a field within a `Personal` value that a release may have renamed.
+//!
+//! The check of stored events sees only the ciphertext of such a value. So the program's cipher is wrapped, and the
+//! wrapper compares decrypted values with their types.
 
 use std::sync::{Arc, Weak};
 
@@ -12,16 +15,18 @@ use crate::base::context::NodeContext;
 use crate::command::releases::field_probe::{Reader, renamed_field};
 use crate::command::releases::renamed_fields::is_sampled;
 
-/// The cipher of the program, for one node.
+/// Wraps the program's cipher for one node. It passes all work on, and adds only the comparison of decrypted values.
 #[derive(Debug)]
 pub(crate) struct ComparingCipher {
     cipher: Arc<dyn PersonCipher>,
+    /// The node that gets the findings.
     node: Weak<NodeContext>,
-    /// How many values of each type were decrypted.
+    /// How many values of each type were decrypted. After the first ones, only a sample is compared.
     counts: Mutex<VecMap<&'static str, u64>>,
 }
 
 impl ComparingCipher {
+    /// Wraps `cipher`, so that it reports its findings to `node`.
     pub(crate) fn around(
         cipher: Arc<dyn PersonCipher>,
         node: &Arc<NodeContext>,
@@ -53,7 +58,7 @@ impl PersonCipher for ComparingCipher {
             && renamed_field(reader, text).is_some()
             && let Some(node) = self.node.upgrade()
         {
-            // The stored name may be personal itself, such as that of a variant.
+            // The message does not name the field or the variant, since that name may itself be personal data.
             let message = format!(
                 "a `Personal<{type_name}>` has a field or a variant that this release ignores; if it was renamed, add \
                  `#[serde(alias = …)]`; otherwise keep it in the type"

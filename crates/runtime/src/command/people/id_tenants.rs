@@ -1,6 +1,9 @@
-//! Reports an id that two tenants use: it is one person, so the erasure by either destroys the data of both.
+//! Reports a person's id that two tenants use.
 //!
-//! The event that has added a person names the first tenant, so the check holds across nodes and restarts.
+//! If the tenants `acme` and `globex` both call `tx.person("17")`, they get one person with one key. An erasure by
+//! either tenant then destroys the data of both.
+//!
+//! The event that has added a person names the first tenant, so the check works across nodes and restarts.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,32 +16,40 @@ use uuid::fmt::{Hyphenated, Simple};
 use crate::FindingCode;
 use crate::base::context::NodeContext;
 
-/// The most people whose tenant is cached.
+/// The most people whose tenant is cached. A full cache is emptied.
 const PEOPLE_MAX: usize = 4096;
 
-/// The first tenant of each person.
+/// A cache that maps a person's id to the first tenant that has used it.
 #[derive(Debug, Default)]
 pub(crate) struct IdTenants(Mutex<HashMap<Arc<str>, Arc<str>>>);
 
 impl IdTenants {
-    /// Notes that the current call uses the recorded person `id`.
+    /// Raises a finding if the current call uses the recorded person `id`, and another tenant has used that id first.
     pub(super) async fn note(&self, node: &NodeContext, id: &Arc<str>) {
-        let Some(tenant) = Context::current().tenant.filter(|_| !has_uuid(id)) else { return };
-        let Some(first) = self.first(node, id, &tenant).await else { return };
-        if first != tenant && !names(id, &first) && !names(id, &tenant) {
+        let Some(tenant) = Context::current().tenant else { return };
+        // Two tenants do not arrive at the same UUID by accident, so they mean the same person.
+        if has_uuid(id) {
+            return;
+        }
+        let Some(first) = self.first_tenant(node, id, &tenant).await else { return };
+
+        // An id that names its tenant, such as `acme/17`, cannot be shared by accident either.
+        if first != tenant && !names_tenant(id, &first) && !names_tenant(id, &tenant) {
             let message = format!(
                 "the tenants `{first}` and `{tenant}` use one person id, so an erasure destroys the data of both; add \
                  the tenant, as in `tx.person(&(tenant, id))`, or if it is one person, call \
                  `.person_ids_are_global()` on the builder"
             );
-            node.findings
-                .warn(FindingCode::PersonIdShared.finding(message).with("between", "tenants"));
+            let finding = FindingCode::PersonIdShared.finding(message);
+            node.findings.warn(finding.with("between", "tenants"));
         }
     }
 
-    /// The tenant that has added the person, or else the first one that was `current`. None if the history cannot be
-    /// read, which must not fail the call.
-    async fn first(
+    /// The tenant that has added the person `id`. If no tenant is recorded, the first `current` tenant that this node
+    /// sees for the person counts as the first.
+    ///
+    /// None if the history cannot be read. This check must not fail the call.
+    async fn first_tenant(
         &self,
         node: &NodeContext,
         id: &Arc<str>,
@@ -47,24 +58,28 @@ impl IdTenants {
         if let Some(first) = self.0.lock().get(id) {
             return Some(first.clone());
         }
+
         let events = node.journal.stream(&person_record(id)).await.ok()?.events;
-        let first = events.first().and_then(|it| it.meta.tenant.as_ref()).unwrap_or(current);
+        let added_by = events.first().and_then(|added| added.meta.tenant.as_ref());
+        let first = added_by.unwrap_or(current);
+
         let mut cached = self.0.lock();
         if cached.len() == PEOPLE_MAX {
             cached.clear();
         }
+        // Another call may have cached a tenant during the read above. That entry stays.
         Some(cached.entry(id.clone()).or_insert_with(|| first.clone()).clone())
     }
 }
 
-/// Equal UUIDs are no coincidence.
+/// True if `id` contains a UUID, with or without hyphens.
 fn has_uuid(id: &str) -> bool {
-    let mut parts =
-        [Hyphenated::LENGTH, Simple::LENGTH].into_iter().flat_map(|len| id.as_bytes().windows(len));
-    parts.any(|part| Uuid::try_parse_ascii(part).is_ok())
+    let lengths = [Hyphenated::LENGTH, Simple::LENGTH];
+    let mut windows = lengths.into_iter().flat_map(|length| id.as_bytes().windows(length));
+    windows.any(|window| Uuid::try_parse_ascii(window).is_ok())
 }
 
-/// True if `tenant` is one of several parts of `id`.
-fn names(id: &str, tenant: &str) -> bool {
+/// True if `id` has several parts, and `tenant` is one of them.
+fn names_tenant(id: &str, tenant: &str) -> bool {
     id != tenant && id.split('/').any(|part| part == tenant)
 }

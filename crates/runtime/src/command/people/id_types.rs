@@ -1,6 +1,10 @@
-//! Reports ids of two types with one number: they are one person, so the erasure of either destroys the data of both.
+//! Reports two types of ids that name a person with the same number.
 //!
-//! Equal UUIDs or texts are no coincidence, and a plain number may be an id of any type.
+//! `CustomerId(17)` and `EmployeeId(17)` both become the id `17`, so they are one person with one key. Erasing either
+//! then destroys the data of both.
+//!
+//! Only numbers in the program's own id types are compared. UUIDs or texts are not equal by accident, and a plain
+//! number such as a `u64` may stand for an id of any type.
 
 use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
@@ -9,25 +13,33 @@ use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::message_type::without_path;
 
-/// The lowest numbers are kept, since two sequences overlap there.
+/// The most numbers that are remembered. The lowest are kept, since that is where two sequences of ids overlap.
 const NUMBERS_MAX: usize = 4096;
 
-/// The type in which this process has first seen each number.
+/// For each number, the name of the Rust type in which this process has first seen it.
 #[derive(Debug, Default)]
 pub(crate) struct IdTypes(Mutex<VecMap<u64, &'static str>>);
 
 impl IdTypes {
+    /// Notes that the Rust type `rust_name` was used for the person `id`. Raises a finding if another type has had the
+    /// same number.
     pub(crate) fn note(&self, node: &NodeContext, id: &str, rust_name: &'static str) {
+        // The name of a primitive type has no path.
         let is_own_type = rust_name.contains("::") && !rust_name.ends_with("::String");
-        // `017` and `+17` are other people than `17`.
-        let is_compared = is_own_type && !id.starts_with(['0', '+']);
-        let (true, Ok(number)) = (is_compared, id.parse()) else { return };
+        // `017` and `+17` parse as 17, but they are other people than `17`.
+        if !is_own_type || id.starts_with(['0', '+']) {
+            return;
+        }
+        let Ok(number) = id.parse() else { return };
+
         let mut types = self.0.lock();
         let first = *types.entry(number).or_insert(rust_name);
         if types.len() > NUMBERS_MAX {
             types.pop_last();
         }
         drop(types);
+
+        // Types with the same name in different modules count as one type.
         if without_path(first) != without_path(rust_name) {
             let message = format!(
                 "a `{first}` and a `{rust_name}` with the same number are one person, so erasing either erases both; \

@@ -1,4 +1,13 @@
-//! The records with the keys of people, and the events about them.
+//! Reads the records that hold the keys of people, and builds the events and records that add or erase a person.
+//!
+//! The person `17` has the record `catga.person/17`, and a stream of the same name. The record has three states:
+//!
+//! | state | record | transition | next state |
+//! |---|---|---|---|
+//! | unknown | none | a transaction that has asked for the person commits | known |
+//! | known | the key, encrypted with a root key | the root key is rotated | known |
+//! | unknown, known | | the person is erased | erased |
+//! | erased | an empty key | none: the person never gets another key | |
 
 use std::sync::{Arc, OnceLock};
 
@@ -18,10 +27,15 @@ use crate::base::error_texts::ANY_PERSON;
 
 /// The event that records the creation of a person's key. Scanning for it lists all people.
 pub(crate) const ADDED: &str = "catga.person.added";
+
+/// The event that records the erasure of a person.
 const ERASED: &str = catga_journal::ErasedPeople::EVENT;
+
+/// The event that records the erasure of the key of a failed message.
 const MESSAGE_ERASED: &str = catga_journal::ErasedPeople::MESSAGE_EVENT;
 
-/// Begins the id under which an inbox keeps the key of a failed message.
+/// An inbox encrypts each failed message with its own key, which is stored like the key of a person. The id of such a
+/// key has this prefix.
 pub(crate) const OF_FAILED_MESSAGE: &str = "catga.inbox.";
 
 /// The value of the record of a person.
@@ -35,9 +49,15 @@ struct KeyRecord {
 /// The recorded state of a person.
 #[derive(Clone, Debug)]
 pub(crate) enum RecordedPerson {
+    /// There is no record of the person.
     Unknown,
     Erased,
-    Known { key: Bytes, recorded: Offset },
+    Known {
+        /// The key of the person, encrypted with a root key.
+        key: Bytes,
+        /// The offset of the effect that has last written the record.
+        recorded: Offset,
+    },
 }
 
 /// Reads and creates the keys of people.
@@ -46,10 +66,11 @@ pub(crate) struct PersonKeys {
     pub(crate) node: Arc<NodeContext>,
     /// None if the program has no root keys.
     pub(crate) cipher: Option<Arc<dyn PersonCipher>>,
-    /// Set on a shard, before any handler runs.
+    /// The way to the people of the other shards. It is set only on a shard, before any handler runs.
     pub(crate) shards: OnceLock<Box<dyn AllShards>>,
+    /// Reports two types of ids that have the same number.
     pub(crate) id_types: IdTypes,
-    /// None if the program declares that an id is one person in all tenants.
+    /// Reports an id that two tenants use. None if the program declares that an id is one person in all tenants.
     pub(crate) id_tenants: Option<IdTenants>,
 }
 
@@ -63,25 +84,31 @@ impl PersonKeys {
             let message = format!("cannot decode the record of person `{id}`: {error}");
             Fault::new(FaultCode::Unreadable, message)
         })?;
-        Ok(match record.key.is_empty() {
-            true => RecordedPerson::Erased,
-            false => RecordedPerson::Known { key: record.key, recorded: head.offset },
-        })
+        if record.key.is_empty() {
+            return Ok(RecordedPerson::Erased);
+        }
+        Ok(RecordedPerson::Known { key: record.key, recorded: head.offset })
     }
 
-    /// The person `id` for a transaction. A new person gets a key.
+    /// Returns the person `id` for a transaction that encrypts data. A new person gets a key, which is recorded with
+    /// the effect of the transaction.
+    ///
+    /// # Errors
+    /// `PersonErased` if the person was erased. Other faults if the key cannot be read or created.
     pub(crate) async fn person_to_encrypt(&self, id: &Arc<str>) -> Result<StagedPerson, Fault> {
         let cipher = self.person_cipher()?;
         let (key, recorded) = match self.recorded_person(id).await? {
             RecordedPerson::Known { key, recorded } => {
-                if let Some(tenants) = self.id_tenants.as_ref().filter(|_| !is_of_blind_index(id)) {
+                // All tenants share the key of a blind index, so that is not reported.
+                if let Some(tenants) = &self.id_tenants
+                    && !is_of_blind_index(id)
+                {
                     tenants.note(&self.node, id).await;
                 }
                 (key, Some(recorded))
             }
             RecordedPerson::Unknown => {
-                let key = cipher.create_key(id);
-                let key = key.map_err(|error| {
+                let key = cipher.create_key(id).map_err(|error| {
                     Fault::internal(format!("cannot create a key for person `{id}`: {error}"))
                 })?;
                 (key, None)
@@ -94,11 +121,14 @@ impl PersonKeys {
                 return Err(Fault::new(FaultCode::PersonErased, message));
             }
         };
-        let shard = self.shards.get().map_or(0, |it| it.own());
+
+        let shard = self.shards.get().map_or(0, |shards| shards.own());
         let person = Person::new(id.clone(), key, cipher.clone()).on_shard(shard);
         Ok(StagedPerson { person, recorded })
     }
 
+    /// The cipher for personal data.
+    ///
     /// # Errors
     /// When the program has no root keys.
     pub(crate) fn person_cipher(&self) -> Result<&Arc<dyn PersonCipher>, Fault> {
@@ -110,47 +140,51 @@ impl PersonKeys {
     }
 }
 
-/// The events and key records for the new people among `people`.
+/// The events and the key records that add those of `people` who have no record yet.
 pub(crate) fn people_added(people: &[StagedPerson]) -> (Vec<NewEvent>, Vec<RecordWrite>) {
-    let new = people.iter().filter(|staged| staged.recorded.is_none());
-    let recorded = new.map(|StagedPerson { person, .. }| {
-        let event = event(person.stored_id(), ADDED, Bytes::from_static(b"{}"));
-        (event, key_record(person.stored_id(), person.key().clone()))
+    let new_people = people.iter().filter(|staged| staged.recorded.is_none());
+    let additions = new_people.map(|StagedPerson { person, .. }| {
+        let event = person_event(person.stored_id(), ADDED, Bytes::from_static(b"{}"));
+        let record = key_record(person.stored_id(), person.key().clone());
+        (event, record)
     });
-    recorded.unzip()
+    additions.unzip()
 }
 
-/// The event and the records that erase the person `id`, and all error texts so far. The record of the person stays,
-/// so that the person gets no new key.
+/// The event and the records that erase the person `id`.
+///
+/// The record of the person is emptied and not deleted, so that the person gets no new key. The record of
+/// [`ANY_PERSON`] is written too. That erases all error texts stored so far, since any of them may quote the person.
 pub(crate) fn person_erased(id: &str, reason: &str) -> (NewEvent, Vec<RecordWrite>) {
     let payload =
         serde_json::json!({ "person": person_record(id).key(), "reason": reason }).to_string();
     let name = if id.starts_with(OF_FAILED_MESSAGE) { MESSAGE_ERASED } else { ERASED };
-    (
-        event(id, name, payload.into()),
-        [id, ANY_PERSON].map(|id| key_record(id, Bytes::new())).into(),
-    )
+    let event = person_event(id, name, payload.into());
+    let records = vec![key_record(id, Bytes::new()), key_record(ANY_PERSON, Bytes::new())];
+    (event, records)
 }
 
-/// Writes the encrypted `key` of the person `id`.
+/// The write that stores the encrypted `key` of the person `id`. An empty key erases the person.
 pub(crate) fn key_record(id: &str, key: Bytes) -> RecordWrite {
     let value = KeyRecord { key }.encode_to_vec();
     RecordWrite { key: person_record(id), value: Some(value.into()) }
 }
 
-fn event(id: &str, name: &'static str, payload: Bytes) -> NewEvent {
+/// An event in the stream of the person `id`.
+fn person_event(id: &str, name: &'static str, payload: Bytes) -> NewEvent {
     NewEvent { stream: person_record(id), name: name.into(), schema: 1, tags: Vec::new(), payload }
 }
 
-/// True if `record` stores the key of a person. Any node may write these, to erase people.
+/// True if `record` stores the key of a person. The leader accepts such a write from any node, so that each node can
+/// erase people.
 pub(crate) fn is_of_person(record: &RecordWrite) -> bool {
     record.key.category() == person_record("").category()
 }
 
-/// The id of the person whom `event` is about.
+/// The id of the person in whose stream `event` is; none if it is in another kind of stream.
 pub(crate) fn person_of(event: &catga_core::RecordedEvent) -> Option<&str> {
-    let category = person_record("");
-    event.meta.stream.as_str().strip_prefix(category.as_str())
+    let prefix = person_record("");
+    event.meta.stream.as_str().strip_prefix(prefix.as_str())
 }
 
 #[cfg(test)]

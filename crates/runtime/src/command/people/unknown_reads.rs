@@ -1,7 +1,9 @@
-//! Counts the `Personal` values that the program deserializes outside of any call.
+//! Counts the `Personal` values that the program deserializes itself, outside of any call, such as from a WebSocket.
+//! A caller could send the encrypted data of any person that way, so the HTTP server raises a finding when the
+//! count grows.
 //!
-//! Such code belongs to no node, so a read counts for the nodes of its tokio runtime. That keeps parallel tests apart.
-//! A read on any other thread counts for all nodes.
+//! The code that deserializes such a value belongs to no node. So a read counts for all nodes in the tokio runtime on
+//! which it happens, which keeps parallel tests apart. A read on any other thread counts for all nodes of the process.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -10,29 +12,31 @@ use catga_core::Decryption;
 use parking_lot::Mutex;
 use tokio::runtime::{Handle, Id};
 
-/// By each runtime that has had a node; none stands for all other threads.
+/// The number of reads in each tokio runtime in which a node has started. The key `None` stands for all other threads.
 static READS: LazyLock<Mutex<HashMap<Option<Id>, u64>>> = LazyLock::new(Mutex::default);
 
-/// Notes that a node starts in the current runtime.
+/// Gives the current runtime a count of its own, and installs the counter. Each node calls this when it starts.
 pub(crate) fn count_here() {
-    READS.lock().entry(runtime()).or_default();
-    Decryption::count_unknown_reads(add, get);
+    READS.lock().entry(current_runtime()).or_default();
+    Decryption::count_unknown_reads(count_read, reads_so_far);
 }
 
-fn runtime() -> Option<Id> {
-    Handle::try_current().ok().map(|it| it.id())
+fn current_runtime() -> Option<Id> {
+    Handle::try_current().ok().map(|handle| handle.id())
 }
 
-fn add() {
+/// Counts one read for the current runtime if a node has started in it, or else for "all other threads".
+fn count_read() {
     let mut reads = READS.lock();
-    let own = runtime().filter(|it| reads.contains_key(&Some(*it)));
-    *reads.entry(own).or_default() += 1;
+    let runtime = current_runtime().filter(|id| reads.contains_key(&Some(*id)));
+    *reads.entry(runtime).or_default() += 1;
 }
 
-fn get() -> u64 {
+/// The reads that count for the nodes of the current runtime. Outside of a runtime with a node, all reads count.
+fn reads_so_far() -> u64 {
     let reads = READS.lock();
-    match runtime().and_then(|it| reads.get(&Some(it))) {
-        Some(own) => own + reads.get(&None).unwrap_or(&0),
+    match current_runtime().and_then(|id| reads.get(&Some(id))) {
+        Some(in_runtime) => in_runtime + reads.get(&None).unwrap_or(&0),
         None => reads.values().sum(),
     }
 }

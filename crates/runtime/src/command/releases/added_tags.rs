@@ -1,22 +1,25 @@
-//! Finds the events that a running older release records without a tag of this one, so that a guard would miss them.
+//! Handles a tag that this release has added to an event, while an older release still records the event without it.
 //!
-//! A leader adds the tags. A follower can only report them.
+//! Suppose that this release tags `seat.booked` with its `show`, and a handler guards that tag with `tx.require`. The
+//! guard would miss a booking from an older node. If this node leads, it adds the tag before it proposes the event. If
+//! it is a follower, it can only report the event.
 
 use catga_core::{EventMeta, EventShape, NewEvent, Offset, RecordedEvent, Tag, Timestamp};
 
 use super::NameCollisions;
-use super::event_sample::place_of;
-use super::moved_events::name_of;
+use super::event_sample::placement_of;
+use super::moved_events::tag_name;
 use crate::base::context::NodeContext;
 use crate::base::guarded_tags;
 
-/// Completes the tags of `events` before they are proposed.
+/// Adds to each of `events` the tags that this release would have given it. Call it before they are proposed.
 pub(super) fn add_missing(node: &NodeContext, types: &NameCollisions, events: &mut [NewEvent]) {
     for event in events {
         for shape in types.tagged.get(&*event.name).into_iter().flatten() {
-            if has_all(shape, &event.tags) {
+            if has_all_tags(shape, &event.tags) {
                 continue;
             }
+            // A shape computes the tags only of a recorded event, so this one gets a made-up position and time.
             let position = node.position(Offset::ZERO);
             let recorded = RecordedEvent {
                 name: (*event.name).into(),
@@ -25,37 +28,42 @@ pub(super) fn add_missing(node: &NodeContext, types: &NameCollisions, events: &m
                 tags: event.tags.as_slice().into(),
                 meta: EventMeta::new(position, event.stream.clone(), 0, Timestamp::default()),
             };
-            event.tags.extend(missing(shape, &recorded));
+            event.tags.extend(missing_tags(shape, &recorded));
         }
     }
 }
 
-/// Notes the `events` that were recorded without a tag since the node started.
+/// Tells [`guarded_tags`] about each of `events` that lacks a tag, and was recorded since this node started. That
+/// module raises a finding if a handler has guarded the tag.
 pub(super) fn note_missing(node: &NodeContext, types: &NameCollisions, events: &[RecordedEvent]) {
-    for event in events.iter().filter(|it| it.meta.position.offset > types.renamed_fields.started) {
+    for event in events {
+        let offset = event.meta.position.offset;
+        if offset <= types.started {
+            continue;
+        }
         let shapes = types.tagged.get(&*event.name).into_iter().flatten();
-        for shape in shapes.filter(|it| !has_all(it, &event.tags)) {
-            for tag in missing(shape, event) {
-                guarded_tags::note_untagged(
-                    node,
-                    name_of(&tag),
-                    (event.meta.position.offset, shape.name),
-                );
+        for shape in shapes.filter(|shape| !has_all_tags(shape, &event.tags)) {
+            for tag in missing_tags(shape, event) {
+                guarded_tags::note_untagged(node, tag_name(&tag), (offset, shape.name));
             }
         }
     }
 }
 
-fn has_all(shape: &EventShape, tags: &[Tag]) -> bool {
-    shape.tags.iter().all(|name| has(tags, name))
+/// True if `tags` has a tag of each name that `shape` declares. This check decodes no payload, so it comes first.
+fn has_all_tags(shape: &EventShape, tags: &[Tag]) -> bool {
+    shape.tags.iter().all(|name| has_tag_named(tags, name))
 }
 
-fn has(tags: &[Tag], name: &str) -> bool {
-    tags.iter().any(|tag| name_of(tag) == name)
+fn has_tag_named(tags: &[Tag], name: &str) -> bool {
+    tags.iter().any(|tag| tag_name(tag) == name)
 }
 
-fn missing(shape: &EventShape, event: &RecordedEvent) -> Vec<Tag> {
-    let place = event.is_in(shape.categories).then(|| place_of(shape, event)).flatten();
-    let tags = place.into_iter().flat_map(|(_, tags)| tags);
-    tags.filter(|tag| !has(&event.tags, name_of(tag))).collect()
+/// The tags that `shape` would give `event`, without those of a name that the event already has.
+fn missing_tags(shape: &EventShape, event: &RecordedEvent) -> Vec<Tag> {
+    if !event.is_in(shape.categories) {
+        return Vec::new();
+    }
+    let Some((_, tags)) = placement_of(shape, event) else { return Vec::new() };
+    tags.into_iter().filter(|tag| !has_tag_named(&event.tags, tag_name(tag))).collect()
 }

@@ -1,5 +1,7 @@
-//! Reports the recorded types of a node that would be read back as another variant of an `untagged` enum. It is no
-//! error, since such values may be in the journal already.
+//! Reports a recorded type with an `untagged` enum that would read one of its variants back as another.
+//!
+//! For example, if `Paid { amount }` and `Refunded { amount }` have no tag, every refund is read back as a payment.
+//! This is a finding and not an error, since such values may already be in the journal.
 
 use catga_core::sorted::VecMap;
 use catga_core::{AlikeVariants, Request};
@@ -7,17 +9,28 @@ use parking_lot::Mutex;
 
 use crate::{Finding, FindingCode};
 
-/// The findings, by the name of a message and its part.
+/// The findings about the commands and events of a node that contain such an enum.
 #[derive(Debug, Default)]
-pub(crate) struct AmbiguousTypes(Mutex<VecMap<(&'static str, &'static str), Finding>>);
+pub(crate) struct AmbiguousTypes(Mutex<VecMap<MessagePart, Finding>>);
+
+/// Identifies the type that a finding is about.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct MessagePart {
+    /// The name of the command or the event.
+    name: &'static str,
+    /// "command", "reply", "rejection" or "event".
+    part: &'static str,
+}
 
 impl AmbiguousTypes {
+    /// Checks the command `M`, its reply and its rejection.
     pub(crate) fn add_command<M: Request>(&self) {
         self.add(M::NAME, "command", AlikeVariants::of::<M>());
         self.add(M::NAME, "reply", AlikeVariants::of::<M::Reply>());
         self.add(M::NAME, "rejection", AlikeVariants::of::<M::Error>());
     }
 
+    /// Stores a finding about a `part` of the message `name`, if an ambiguous enum was `found` in that part.
     pub(super) fn add(&self, name: &'static str, part: &'static str, found: Option<AlikeVariants>) {
         let Some(AlikeVariants { path, within }) = found else { return };
         let place = if path.is_empty() { String::new() } else { format!(" at `{path}`") };
@@ -26,7 +39,7 @@ impl AmbiguousTypes {
              as an earlier one; give the enum a tag, and declare the stored schema as a past version"
         );
         let finding = FindingCode::VariantsAlike.finding(message).with("message", name);
-        self.0.lock().insert((name, part), finding.with("part", part));
+        self.0.lock().insert(MessagePart { name, part }, finding.with("part", part));
     }
 
     pub(crate) fn findings(&self) -> Vec<Finding> {

@@ -1,4 +1,8 @@
-//! Decides from the members' answers which schemas a node holds back, and which nodes may lead in its place.
+//! Decides from the members' releases which schemas a node holds back, and which members may lead in its place.
+//!
+//! Suppose that this node writes `order.placed` version 3, and the voter `b` reads only version 2. If `b` handles a
+//! command of this node, `b` is a *stand-in*, and this node holds version 3 back. Without a stand-in nothing is held
+//! back, since no node could do the work in place of this one.
 
 use std::time::Duration;
 
@@ -6,70 +10,97 @@ use catga_core::NodeName;
 
 use super::schema::{Release, Schema};
 
-/// A member that has answered.
+/// A member that has answered the survey.
 #[derive(Debug)]
 pub(super) struct SurveyedPeer {
     pub(super) name: NodeName,
-    /// True for a voter, unless it stands down because of a table.
+    /// True for a voter, unless it is out of service because it cannot write a table.
     pub(super) can_lead: bool,
     pub(super) release: Release,
 }
 
+/// What a node must do about the releases of the other members.
 #[derive(Debug, Default)]
 pub(super) struct Assessment {
     /// The schemas that this node must not write.
     pub(super) held: Vec<HeldSchema>,
-    /// The nodes that may lead and run commands in place of this node; empty if it can keep the leadership.
+    /// The members that may lead and run commands in place of this node. If there is none, this node can go on leading.
     pub(super) stand_ins: Vec<SurveyedPeer>,
-    /// Why the leadership transfer failed, once it has timed out for every stand-in.
+    /// Why the leadership could not be transferred. Set once the transfer has timed out for every stand-in.
     pub(super) failed_transfer: Option<String>,
     /// When the members were asked.
     pub(super) asked_at: Duration,
 }
 
+/// A schema that is held back, and the member that is the reason.
 #[derive(Debug)]
 pub(super) struct HeldSchema {
     pub(super) schema: Schema,
-    /// A member that cannot read it.
-    pub(super) by: NodeName,
+    /// One of the members that cannot read the schema.
+    pub(super) unreadable_by: NodeName,
 }
 
 impl Assessment {
-    /// The assessment for the node with the release `own`.
+    /// Assesses `peers` for the node that runs the release `own`. `registered` has the schemas with a registration.
+    ///
+    /// The caller fills in `failed_transfer` and `asked_at`.
     pub(super) fn of(own: &Release, registered: &[Schema], mut peers: Vec<SurveyedPeer>) -> Self {
-        let is_outdated =
-            |release: &Release| registered.iter().any(|it| release.misses(it).is_some());
-        peers.retain(|peer| !is_outdated(&peer.release));
-        let held_of = |release: &Release| -> Vec<HeldSchema> {
-            let unregistered =
-                release.schemas.iter().filter(|it| it.is_changed() && !it.is_among(registered));
-            unregistered.filter_map(|schema| HeldSchema::of(schema, &peers)).collect()
-        };
+        // An outdated peer already cannot read the journal, so holding events back would not help it.
+        peers.retain(|peer| !is_outdated(&peer.release, registered));
+        let mut held = unreadable_schemas(own, registered, &peers);
+
+        // A release is ahead if it has an unregistered schema that a peer or this node cannot read. A node with such a
+        // release is no stand-in, or two nodes could pass the leadership back and forth.
         let is_ahead = |release: &Release| {
-            let is_missed_here = |it: &Schema| !it.is_among(registered) && own.misses(it).is_some();
-            !held_of(release).is_empty() || release.schemas.iter().any(is_missed_here)
+            let is_unreadable_here =
+                |schema: &Schema| !schema.is_among(registered) && own.misses(schema).is_some();
+            !unreadable_schemas(release, registered, &peers).is_empty()
+                || release.schemas.iter().any(is_unreadable_here)
         };
-        let mut held = held_of(own);
-        let stands_in = |SurveyedPeer { release, .. }: &SurveyedPeer| {
-            is_outdated(own) || !held.is_empty() && release.stands_in_for(own) && !is_ahead(release)
+        let can_stand_in = |release: &Release| {
+            // If this node is outdated, any peer that is not outdated is a better leader.
+            is_outdated(own, registered)
+                || (!held.is_empty() && release.stands_in_for(own) && !is_ahead(release))
         };
-        let chosen: Vec<_> = peers.iter().map(|peer| peer.can_lead && stands_in(peer)).collect();
+        // `can_stand_in` borrows `peers`, so all are judged before any is moved.
+        let is_stand_in: Vec<bool> =
+            peers.iter().map(|peer| peer.can_lead && can_stand_in(&peer.release)).collect();
+        let judged = peers.into_iter().zip(is_stand_in);
         let stand_ins: Vec<_> =
-            peers.into_iter().zip(chosen).filter_map(|(peer, is)| is.then_some(peer)).collect();
+            judged.filter_map(|(peer, is_stand_in)| is_stand_in.then_some(peer)).collect();
+
         if stand_ins.is_empty() {
             held.clear();
         }
         Self { held, stand_ins, failed_transfer: None, asked_at: Duration::ZERO }
     }
 
+    /// Says why `schema` is held back; none if this node may write it.
     pub(super) fn held(&self, schema: &Schema) -> Option<&HeldSchema> {
         self.held.iter().find(|held| held.schema == *schema)
     }
 }
 
 impl HeldSchema {
+    /// Names the first of `peers` that cannot read `schema`; none if there is no such peer.
     fn of(schema: &Schema, peers: &[SurveyedPeer]) -> Option<Self> {
-        let by = peers.iter().find(|peer| peer.release.misses(schema).is_some())?;
-        Some(Self { schema: schema.clone(), by: by.name.clone() })
+        let peer = peers.iter().find(|peer| peer.release.misses(schema).is_some())?;
+        Some(Self { schema: schema.clone(), unreadable_by: peer.name.clone() })
     }
+}
+
+/// True if `release` cannot read one of the `registered` schemas.
+fn is_outdated(release: &Release, registered: &[Schema]) -> bool {
+    registered.iter().any(|schema| release.misses(schema).is_some())
+}
+
+/// The changed schemas of `release` that have no registration, and that one of `peers` cannot read.
+fn unreadable_schemas(
+    release: &Release,
+    registered: &[Schema],
+    peers: &[SurveyedPeer],
+) -> Vec<HeldSchema> {
+    let unregistered =
+        release.schemas.iter().filter(|schema| schema.is_changed() && !schema.is_among(registered));
+    unregistered.filter_map(|schema| HeldSchema::of(schema, peers)).collect()
 }

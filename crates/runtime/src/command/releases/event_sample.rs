@@ -1,9 +1,11 @@
-//! Samples the recorded events of some types, and compares them with the streams and tags that this build would give them.
+//! Samples the recorded events of some types, and compares their streams and tags with those that this build would
+//! give them. [`moved_events`](super::moved_events) turns the differences into findings.
 //!
-//! The sample has the oldest events, and the newest ones of each stretch of the later history.
+//! The sample has the oldest events of these types. The later history is divided into *stretches*, and the sample also
+//! has the newest events of each stretch.
 //!
-//! It is a sample because the readers that would miss an event take it, so the first loads of an aggregate raise the
-//! finding. A pass over a long history would report the same change much later.
+//! The readers that could miss an event take the sample themselves, so already the first loads of an aggregate raise
+//! the finding. A complete pass over a long history would report the same change much later.
 
 use std::collections::{BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -22,168 +24,221 @@ use crate::command::streams::boundaries::ended_key;
 /// The number of events in one read, and in the sample of one stretch.
 pub(super) const PAGE: usize = 256;
 
-/// The most stretches after the oldest events.
+/// The most stretches into which the history after the oldest events is divided.
 const STRETCHES_MAX: u64 = 16;
 
-/// The most reads in each of them.
+/// The most reads in each of those stretches.
 const READS_MAX: usize = 32;
 
-/// How long one reader searches. The next one continues.
+/// How long one reader works on the sample. The next reader continues where this one has stopped.
 const SEARCH_MAX: Duration = Duration::from_millis(50);
 
-/// The sample of one type, or of the types of one aggregate.
+/// The sample of one event type, or of the event types of one aggregate.
 #[derive(Debug)]
 pub(super) struct EventSample {
     pub(super) shapes: Vec<EventShape>,
-    /// What is left to read, the next one last.
+    /// The stretches that are left to read, as a stack. The reader that works on the sample holds this lock.
     stretches: tokio::sync::Mutex<Vec<Stretch>>,
-    changes: Mutex<Arc<Changes>>,
+    /// What has been found so far. Readers take a clone of the `Arc`, so that they hold no lock across an await.
+    differences: Mutex<Arc<Differences>>,
+    /// True once the sample is complete, and has shown no other category or key.
     is_in_place: AtomicBool,
 }
 
-/// What this build would record otherwise.
+/// How the sampled events differ from what this build would record.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Changes {
-    /// The other categories that have such events or are declared as past ones, escaped.
+pub(super) struct Differences {
+    /// The other categories in which such events were found, or which the types declare as past ones. They are escaped
+    /// as in the name of a stream.
     pub(super) categories: BTreeSet<String>,
-    /// The newest event that would get another key, without its payload, by the stream that it would get.
+    /// The events that this build would record under another key. Each stream that this build would choose is mapped
+    /// to the newest such event, without its payload.
     pub(super) rekeyed: HashMap<StreamName, RecordedEvent>,
-    /// An event under a former key that loads miss. Its stream had not ended.
+    /// One event that loads miss because it is under a former key. Its stream had not ended when the event was found.
     pub(super) stranded: Option<RecordedEvent>,
-    /// Each missing tag, and its event without the payload.
-    pub(super) untagged: Vec<(Tag, RecordedEvent)>,
+    pub(super) missing_tags: Vec<MissingTag>,
 }
 
-/// A part of the history. The first is read forwards up to the oldest events, the others backwards.
+/// A tag that this build would give an event, and that the recorded event lacks.
+#[derive(Clone, Debug)]
+pub(super) struct MissingTag {
+    pub(super) tag: Tag,
+    /// The event, without its payload.
+    pub(super) event: RecordedEvent,
+}
+
+/// A part of the history, and how far it has been read.
+///
+/// The first stretch is read forwards from the beginning of the history, until it has found the oldest events of the
+/// sampled types. Each later stretch is read backwards from its end.
 #[derive(Debug, Default)]
 struct Stretch {
     scan: EventScan,
-    /// The offset before the stretch.
+    /// The offset just before the stretch.
     after: Offset,
+    /// The number of pages that have been read.
     reads: usize,
-    events: usize,
+    /// The number of events of the sampled types that have been found.
+    events_found: usize,
 }
 
 impl Stretch {
+    /// True if nothing more may be read from this stretch. `end` is the last offset that the sample covers.
     fn is_exhausted(&self, end: Offset) -> bool {
-        match self.scan.is_back {
-            true => self.scan.at <= self.after.next() || self.reads >= READS_MAX,
-            false => self.scan.at >= end || self.events > 0,
+        if self.scan.is_back {
+            self.scan.at <= self.after.next() || self.reads >= READS_MAX
+        } else {
+            self.scan.at >= end || self.events_found > 0
         }
     }
 
+    /// Advances by one step. It skips offsets that are known to have no match for `search`, or else reads one page and
+    /// returns the matching events.
     async fn read(
         &mut self,
         node: &NodeContext,
         search: &Search,
     ) -> Result<Vec<RecordedEvent>, Fault> {
-        let skipped = match self.scan.is_back {
-            true => node.journal.skip_before(self.scan.at, search),
-            false => node.journal.skip_after(self.scan.at, search),
+        let skipped_to = if self.scan.is_back {
+            node.journal.skip_before(self.scan.at, search)
+        } else {
+            node.journal.skip_after(self.scan.at, search)
         };
-        if skipped != self.scan.at {
-            (self.scan.at, self.scan.index) = (skipped, None);
+        // One call skips only a bounded distance, so the next step tries to skip again before it reads.
+        if skipped_to != self.scan.at {
+            self.scan.at = skipped_to;
+            self.scan.index = None;
             return Ok(Vec::new());
         }
+
         self.reads += 1;
         let mut events = node.journal.scan(&mut self.scan, PAGE).await?;
-        events.retain(|it| it.meta.position.offset > self.after && search.names.contains(&it.name));
-        self.events += events.len();
+        // A page may reach beyond the stretch, and may have events of other types.
+        events.retain(|event| {
+            event.meta.position.offset > self.after && search.names.contains(&event.name)
+        });
+        self.events_found += events.len();
         Ok(events)
     }
 
-    /// Divides the history between the first stretch and `end`.
-    fn rest(&self, end: Offset) -> Vec<Self> {
-        let width = end.0.saturating_sub(self.scan.at.0).div_ceil(STRETCHES_MAX).max(PAGE as u64);
-        let bounds = (0..STRETCHES_MAX).map(|it| self.scan.at.0 + it * width);
-        let stretch = |after: u64| {
+    /// Divides the history between this first stretch and `end` into stretches of equal width, oldest first.
+    fn later_stretches(&self, end: Offset) -> Vec<Self> {
+        let start = self.scan.at.0;
+        let width = end.0.saturating_sub(start).div_ceil(STRETCHES_MAX).max(PAGE as u64);
+        let stretch_after = |after: u64| {
             let mut scan = self.scan.clone();
-            (scan.is_back, scan.at, scan.index) =
-                (true, end.min(Offset(after + width)).next(), None);
+            scan.is_back = true;
+            scan.at = end.min(Offset(after + width)).next();
+            scan.index = None;
             Self { scan, after: Offset(after), ..Self::default() }
         };
-        bounds.filter(|it| *it < end.0).map(stretch).collect()
+        let bounds = (0..STRETCHES_MAX).map(|number| start + number * width);
+        bounds.filter(|after| *after < end.0).map(stretch_after).collect()
     }
 }
 
 impl EventSample {
+    /// Creates the sample of the event types `shapes`. Nothing is read before the first [`search`](Self::search).
     pub(super) fn new(shapes: Vec<EventShape>) -> Self {
         let mut first = Stretch::default();
-        let mut changes = Changes::default();
+        // A filter takes one static list of names, which only a single type has.
         if let [shape] = &shapes[..] {
             first.scan.filter = Filter::Names(shape.names);
         }
+
+        let mut differences = Differences::default();
         for shape in &shapes {
-            let past = shape.categories.iter().filter(|it| Some(*it) != shape.categories.first());
-            changes.categories.extend(past.map(|it| StreamName::new(it, "").category().to_owned()));
+            let current = shape.categories.first();
+            let past = shape.categories.iter().filter(|category| Some(*category) != current);
+            let escaped = past.map(|category| StreamName::new(category, "").category().to_owned());
+            differences.categories.extend(escaped);
         }
+
         Self {
             is_in_place: AtomicBool::new(shapes.is_empty()),
             shapes,
-            stretches: vec![first].into(),
-            changes: Mutex::new(Arc::new(changes)),
+            stretches: tokio::sync::Mutex::new(vec![first]),
+            differences: Mutex::new(Arc::new(differences)),
         }
     }
 
-    /// True if the sample is complete, and all its events are in their streams.
+    /// True if the sample is complete, and each of its events is in the stream that this build would choose.
     pub(super) fn is_in_place(&self) -> bool {
         self.is_in_place.load(Ordering::Relaxed)
     }
 
-    /// Continues the search up to `end`, unless another reader does. Returns what has been found so far.
-    pub(super) async fn search(&self, node: &NodeContext, end: Offset) -> Arc<Changes> {
-        if let Some(mut stretches) = self.stretches.try_lock().ok().filter(|it| !it.is_empty()) {
-            // Damage must not hide what has been found. The next reader tries again.
-            _ = self.read(node, &mut stretches, end.min(node.journal.applied().get())).await;
+    /// Continues to sample the history up to `end`, and returns what has been found so far. If another reader is
+    /// working on the sample, this call does not wait for it.
+    pub(super) async fn search(&self, node: &NodeContext, end: Offset) -> Arc<Differences> {
+        if let Ok(mut stretches) = self.stretches.try_lock()
+            && !stretches.is_empty()
+        {
+            let end = end.min(node.journal.applied().get());
+            // A damaged part of the history must not hide what has been found. The next reader tries again.
+            _ = self.read_stretches(node, &mut stretches, end).await;
         }
-        Arc::clone(&self.changes.lock())
+        Arc::clone(&self.differences.lock())
     }
 
-    async fn read(
+    /// Reads `stretches` until none is left, or until [`SEARCH_MAX`] has passed.
+    async fn read_stretches(
         &self,
         node: &NodeContext,
         stretches: &mut Vec<Stretch>,
         end: Offset,
     ) -> Result<(), Fault> {
         let mut search = Search::default();
-        search.names.extend(self.shapes.iter().flat_map(|it| it.names).map(|it| Arc::from(*it)));
+        let names = self.shapes.iter().flat_map(|shape| shape.names);
+        search.names.extend(names.map(|name| Arc::from(*name)));
         let until = node.host.now() + SEARCH_MAX;
+
         while let Some(stretch) = stretches.last_mut() {
-            let is_sampled = stretch.events >= PAGE;
-            if stretch.is_exhausted(end) || (is_sampled && !self.seeks_open_stream()) {
-                match stretch.scan.is_back {
-                    true => _ = stretches.pop(),
-                    false => *stretches = stretch.rest(end),
+            // Once a stretch has given enough events, it is read further only to find a stranded event.
+            let has_enough = stretch.events_found >= PAGE;
+            if stretch.is_exhausted(end) || (has_enough && !self.seeks_stranded()) {
+                if stretch.scan.is_back {
+                    stretches.pop();
+                } else {
+                    *stretches = stretch.later_stretches(end);
                 }
                 continue;
-            } else if node.host.now() >= until {
+            }
+            // This reader has been delayed long enough. The sample stays incomplete, and the next reader continues.
+            if node.host.now() >= until {
                 return Ok(());
             }
+
             let events = stretch.read(node, &search).await?;
-            if !is_sampled {
+            if !has_enough {
                 self.compare(&events);
             }
-            if self.seeks_open_stream() {
+            if self.seeks_stranded() {
                 self.find_stranded(node, events).await?;
             }
+            // Let other tasks run between the reads. The read that ends the first stretch is the exception: in a short
+            // history, no other read follows it.
             if !stretch.is_exhausted(end) || stretch.scan.is_back {
                 yield_now().await;
             }
         }
-        let changes = self.changes.lock();
-        let is_in_place = changes.rekeyed.is_empty() && changes.categories.is_empty();
+
+        let differences = self.differences.lock();
+        let is_in_place = differences.rekeyed.is_empty() && differences.categories.is_empty();
         self.is_in_place.store(is_in_place, Ordering::Relaxed);
         Ok(())
     }
 
-    /// True if a key has changed, so far only in streams that have ended. No load misses those.
-    fn seeks_open_stream(&self) -> bool {
-        let changes = self.changes.lock();
-        !changes.rekeyed.is_empty()
-            && changes.stranded.is_none()
+    /// True if keys have changed, but no event has been found yet that loads miss because of that.
+    ///
+    /// Loads miss nothing in a stream that has ended, nor if the program also loads the former keys.
+    fn seeks_stranded(&self) -> bool {
+        let differences = self.differences.lock();
+        !differences.rekeyed.is_empty()
+            && differences.stranded.is_none()
             && !self.shapes.iter().all(loads_former_keys)
     }
 
+    /// Stores the first of `events` that is under a former key, in a stream that has not ended.
     async fn find_stranded(
         &self,
         node: &NodeContext,
@@ -194,54 +249,64 @@ impl EventSample {
             let is_missed = self.shapes.iter().any(|shape| {
                 !loads_former_keys(shape)
                     && event.is_in(shape.categories)
-                    && place_of(shape, &event).is_some_and(|(it, _)| it.key() != recorded.key())
+                    && placement_of(shape, &event)
+                        .is_some_and(|(expected, _)| expected.key() != recorded.key())
             });
             if is_missed && node.journal.record(&ended_key(recorded)).await?.is_none() {
-                Arc::make_mut(&mut self.changes.lock()).stranded = Some(event);
+                Arc::make_mut(&mut self.differences.lock()).stranded = Some(event);
                 break;
             }
         }
         Ok(())
     }
 
+    /// Notes each category, key and tag in which `events` differ from what this build would record.
     fn compare(&self, events: &[RecordedEvent]) {
         for shape in &self.shapes {
             for event in events {
-                let Some((stream, tags)) = place_of(shape, event) else { continue };
-                let mut changes = self.changes.lock();
-                let changes = Arc::make_mut(&mut changes);
+                let Some((expected, tags)) = placement_of(shape, event) else { continue };
+                let mut differences = self.differences.lock();
+                let differences = Arc::make_mut(&mut differences);
+
                 let recorded = &event.meta.stream;
-                if recorded.category() != stream.category() {
-                    changes.categories.insert(recorded.category().to_owned());
+                if recorded.category() != expected.category() {
+                    differences.categories.insert(recorded.category().to_owned());
                 }
+                // In an undeclared category this may be another event with the same name, so its key and its tags
+                // prove nothing.
                 if !event.is_in(shape.categories) {
                     continue;
                 }
-                let bare = || RecordedEvent { payload: Default::default(), ..event.clone() };
+
+                let without_payload =
+                    || RecordedEvent { payload: Default::default(), ..event.clone() };
                 let is_older =
-                    |it: &RecordedEvent| it.meta.position.offset < event.meta.position.offset;
-                if recorded.key() != stream.key()
-                    && changes.rekeyed.get(&stream).is_none_or(is_older)
+                    |known: &RecordedEvent| known.meta.position.offset < event.meta.position.offset;
+                if recorded.key() != expected.key()
+                    && differences.rekeyed.get(&expected).is_none_or(is_older)
                 {
-                    changes.rekeyed.insert(stream, bare());
+                    differences.rekeyed.insert(expected, without_payload());
                 }
+
                 let missing = tags.into_iter().filter(|tag| !event.tags.contains(tag));
-                changes.untagged.extend(missing.map(|tag| (tag, bare())));
+                let missing = missing.map(|tag| MissingTag { tag, event: without_payload() });
+                differences.missing_tags.extend(missing);
             }
         }
     }
 }
 
-/// With its own category as a past one, an aggregate also loads the streams of the former keys.
+/// True if the event type lists its current category as a past one too. That is how a program declares that its
+/// handlers also load the streams of the former keys.
 fn loads_former_keys(shape: &EventShape) -> bool {
-    shape.categories.split_first().is_some_and(|(own, past)| past.contains(own))
+    shape.categories.split_first().is_some_and(|(current, past)| past.contains(current))
 }
 
-/// The stream and the tags that `shape` would give `event`; none if it does not decode it.
-pub(super) fn place_of(
+/// The stream and the tags that the type `shape` would give `event`; none if the type cannot decode the event.
+pub(super) fn placement_of(
     shape: &EventShape,
     event: &RecordedEvent,
 ) -> Option<(StreamName, Vec<Tag>)> {
-    // The reader of the event reports a panic.
+    // A panic is ignored here, since the view or handler that reads the event reports it.
     catch_unwind(AssertUnwindSafe(|| (shape.place_of)(event))).ok()?
 }

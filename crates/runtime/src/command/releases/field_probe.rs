@@ -1,219 +1,297 @@
-//! Finds a stored struct that has a value which its type ignores, and lacks a field which its type has.
+//! Finds a field that was probably renamed: a stored struct has a value that its type ignores, and also lacks a field
+//! that its type has. For example, the payload has `note`, and the type has only an optional `comment`.
 //!
-//! Serde refuses a field of a struct that occurs twice, and skips an unknown one. So a copy of the payload with one
-//! more entry shows whether the type has read a field, also under an alias, or within `flatten` and `tag`.
+//! The payload is first *reread*: decoded as its type, and encoded again. A field that disappears on the way is a
+//! suspect, but the type may have read it under an alias. A *probe* settles that: it decodes a copy of the payload in
+//! which the field occurs twice. Serde refuses a known field that occurs twice, and skips an unknown one. This also
+//! holds within `flatten` and `tag`.
 
+use std::ops::Range;
 use std::panic::catch_unwind;
 
 use catga_core::Reread;
 use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use rmpv::Value;
 
+use super::payload_tree::{Location, Path, PayloadTree};
 use super::variant_probe::lost_variant;
 
-/// The most copies of one payload that are decoded.
+/// The most edited copies of one payload that a search decodes.
 pub(super) const PROBES_MAX: usize = 256;
 
-/// The most structs in which one name is probed, so that the values of a large map leave probes for other structs.
-pub(super) const PLACES_MAX: usize = 8;
+/// The most locations at which one suspect is probed. Without this limit, the values of a large map could use up all
+/// probes, and leave none for the other structs.
+pub(super) const LOCATIONS_MAX: usize = 8;
 
-/// [`Reread::of`] for one type.
+/// Decodes a payload as one type, and encodes the value again: [`Reread::of`] for that type.
 pub(crate) type Reader = fn(&[u8]) -> Result<Reread, String>;
 
-/// Describes such a struct in `payload`, or a [lost variant](super::variant_probe), as the end of a sentence. None for
-/// formats other than MessagePack and JSON.
+/// A field of a payload whose value the type ignores.
+pub(super) struct IgnoredField {
+    pub(super) name: String,
+    /// A field of the type that the same struct lacks. If there is one, the ignored field may have been renamed to it.
+    pub(super) missing: Option<String>,
+}
+
+/// Describes a renamed field or a [lost variant](super::variant_probe) in `payload`, and what to do about it. The text
+/// continues a sentence whose subject is the payload: "has the field …".
+///
+/// None if nothing was found, and for formats other than MessagePack and JSON.
 pub(crate) fn renamed_field(reader: Reader, payload: &[u8]) -> Option<String> {
-    // Whoever uses the payload reports an error or a panic.
-    let (problem, name) = catch_unwind(|| problem_of(reader, payload)).ok()??;
+    // An error or a panic of the decoder is ignored here, since the code that uses the payload reports it.
+    let Loss { problem, stored_name: name } =
+        catch_unwind(|| find_loss(reader, payload)).ok()??;
     Some(format!(
         "{problem}; if it was renamed, add `#[serde(alias = \"{name}\")]`; otherwise declare the stored schema as \
          a past version"
     ))
 }
 
-/// A field of `payload` whose value `reader` ignores, and a field that its struct lacks, if there is one.
-pub(super) fn ignored_and_missing(
+/// Finds a field of `payload` that `reader` ignores. A field that may have been renamed is preferred. Otherwise the
+/// result is the first ignored field that is not [blank](Content::Blank).
+pub(super) fn ignored_field(
     reader: Reader,
     digest: fn(&[u8]) -> u64,
     payload: &[u8],
-) -> Option<(String, Option<String>)> {
-    // Whoever uses the payload reports an error or a panic.
+) -> Option<IgnoredField> {
     let found = catch_unwind(|| {
-        // The digest ignores the order of maps and sets.
-        let differs = |it: &Reread| it.bytes != payload && digest(&it.bytes) != digest(payload);
-        let Reread { bytes, omitted } = reader(payload).ok().filter(differs)?;
-        let (stored, is_json) = parse(payload)?;
-        let (read, _) = parse(&bytes)?;
-        let mut first_ignored = None;
-        match search(reader, (&stored, is_json), &read, &omitted, &mut first_ignored) {
-            Some((ignored, missing)) => Some((ignored, Some(missing))),
-            None => Some((first_ignored?, None)),
+        let Reread { bytes, omitted } = reader(payload).ok()?;
+        // The bytes may differ only in the order of a map or a set, which the digest ignores.
+        if bytes == payload || digest(&bytes) == digest(payload) {
+            return None;
+        }
+        let stored = PayloadTree::parse(payload)?;
+        let reread = PayloadTree::parse(&bytes)?;
+
+        let mut search = FieldSearch::new(reader, &stored);
+        match search.find_renamed(&reread, &omitted) {
+            Ok(Some(Renamed { ignored, missing })) => {
+                Some(IgnoredField { name: ignored, missing: Some(missing) })
+            }
+            Ok(None) | Err(GaveUp) => {
+                Some(IgnoredField { name: search.first_ignored?, missing: None })
+            }
         }
     });
+    // An error or a panic of the decoder is ignored here, since the code that uses the payload reports it.
     found.ok()?
 }
 
-/// Also returns the stored name.
-fn problem_of(reader: Reader, payload: &[u8]) -> Option<(String, String)> {
-    let Reread { bytes, omitted } = reader(payload).ok().filter(|it| it.bytes != payload)?;
-    let (stored, is_json) = parse(payload)?;
-    let (read, _) = parse(&bytes)?;
-    if let Some((name, missing)) = search(reader, (&stored, is_json), &read, &omitted, &mut None) {
+/// A field or a variant that is lost when its payload is decoded.
+struct Loss {
+    /// The description for the finding.
+    problem: String,
+    /// The name of the field or the variant in the payload.
+    stored_name: String,
+}
+
+/// Searches `payload` for a renamed field, and then for a lost variant.
+fn find_loss(reader: Reader, payload: &[u8]) -> Option<Loss> {
+    let Reread { bytes, omitted } = reader(payload).ok()?;
+    if bytes == payload {
+        return None;
+    }
+    let stored = PayloadTree::parse(payload)?;
+    let reread = PayloadTree::parse(&bytes)?;
+
+    let renamed = FieldSearch::new(reader, &stored).find_renamed(&reread, &omitted);
+    if let Ok(Some(Renamed { ignored: name, missing })) = renamed {
         let problem =
             format!("has the field `{name}`, which this release ignores, and lacks `{missing}`");
-        return Some((problem, name));
+        return Some(Loss { problem, stored_name: name });
     }
-    let name = lost_variant(reader, (&stored, is_json), &read)?;
-    Some((format!("has `{name}`, which this release reads like any unknown variant"), name))
+
+    let name = lost_variant(reader, &stored, &reread)?;
+    let problem = format!("has `{name}`, which this release reads like any unknown variant");
+    Some(Loss { problem, stored_name: name })
 }
 
-/// Sets `first_ignored` even if no struct lacks a field, unless the value is blank.
-fn search(
+/// Two fields of one struct that may be the same field before and after a rename.
+struct Renamed {
+    /// The payload has this field, and the type ignores it.
+    ignored: String,
+    /// The type has this field, and the payload lacks it.
+    missing: String,
+}
+
+/// The search has used up its probes, or could not encode a copy of the payload.
+struct GaveUp;
+
+/// One search for a renamed field in a stored payload.
+struct FieldSearch<'a> {
     reader: Reader,
-    (stored, is_json): (&Value, bool),
-    read: &Value,
-    omitted: &VecSet<&'static str>,
-    first_ignored: &mut Option<String>,
-) -> Option<(String, String)> {
-    let read = structs(read);
-    let mut probes = 0..PROBES_MAX;
-    let mut places = VecMap::new();
-    // The outer none ends the search.
-    let mut error_with = |place: &[usize], added: &[&str]| {
-        probes.next()?;
-        Some(reader(&extended(stored, is_json, place, added)?).err())
-    };
-    for shapes in structs(stored).chunk_by(|one, other| one.0.0 == other.0.0) {
-        let path = &shapes[0].0.0;
-        let start = read.partition_point(|it| it.0.0 < *path);
-        let written = &read[start..read.partition_point(|it| it.0.0 <= *path)];
-        if written.is_empty() {
-            continue;
+    stored: &'a PayloadTree,
+    /// Each probe takes one number from this range.
+    probes_left: Range<usize>,
+    /// For each suspect, a range from which each probed location takes one number.
+    locations_left: VecMap<Field<'a>, Range<usize>>,
+    /// The first ignored field that is not blank. It is set even if its struct lacks no field.
+    first_ignored: Option<String>,
+}
+
+impl<'a> FieldSearch<'a> {
+    fn new(reader: Reader, stored: &'a PayloadTree) -> Self {
+        Self {
+            reader,
+            stored,
+            probes_left: 0..PROBES_MAX,
+            locations_left: VecMap::new(),
+            first_ignored: None,
         }
-        let written: VecSet<_> =
-            written.iter().flat_map(|it| &it.0.1).map(|(name, _)| *name).collect();
-        for ((_, fields), place) in shapes {
-            let mut unread: Vec<_> = fields
-                .iter()
-                .filter(|it| it.1 != Content::Null && !written.contains(it.0))
-                .collect();
-            // A blank field must not hide one that is set.
-            sort_by_key(&mut unread, |it| it.1 == Content::Blank);
-            for &(ignored, content) in unread {
-                let has_turn =
-                    places.entry((ignored, content)).or_insert(0..PLACES_MAX).next().is_some();
-                if !has_turn || error_with(place, &[ignored])?.is_some() {
-                    continue;
+    }
+
+    /// Finds the first stored struct that has an ignored field, and lacks another field.
+    ///
+    /// `reread` is the payload as the type has encoded it again. `omitted` has the fields that `skip_serializing_if`
+    /// has left out of `reread`.
+    fn find_renamed(
+        &mut self,
+        reread: &PayloadTree,
+        omitted: &VecSet<&'static str>,
+    ) -> Result<Option<Renamed>, GaveUp> {
+        let reread_structs = structs(reread);
+        let stored_structs = structs(self.stored);
+        for same_path in stored_structs.chunk_by(|one, other| one.path == other.path) {
+            // If the type writes no struct at this path, there is nothing to compare with.
+            let Some(written) = names_at(&reread_structs, &same_path[0].path) else { continue };
+
+            for stored in same_path {
+                let Some(ignored) = self.find_ignored(stored, &written)? else { continue };
+                if ignored.content == Content::Set {
+                    self.first_ignored.get_or_insert_with(|| ignored.name.to_owned());
                 }
-                if content == Content::Set {
-                    first_ignored.get_or_insert_with(|| ignored.to_owned());
+                if let Some(missing) = self.find_missing(stored, &written, omitted)? {
+                    let ignored = ignored.name.to_owned();
+                    return Ok(Some(Renamed { ignored, missing: missing.to_owned() }));
                 }
-                let names: VecSet<_> = fields.iter().map(|(name, _)| *name).collect();
-                for &name in written.iter().chain(omitted).filter(|it| !names.contains(*it)) {
-                    if error_with(place, &[name, name])?.is_some()
-                        && !error_with(place, &[name])?
-                            .is_some_and(|it| it.contains("duplicate field"))
-                    {
-                        return Some((ignored.to_owned(), name.to_owned()));
-                    }
-                }
-                break;
             }
         }
+        Ok(None)
     }
-    None
+
+    /// Finds a field of `stored` that is not null, and that the type ignores. `written` has the fields that the type
+    /// writes at the same path.
+    fn find_ignored(
+        &mut self,
+        stored: &Struct<'a>,
+        written: &VecSet<&str>,
+    ) -> Result<Option<Field<'a>>, GaveUp> {
+        let is_suspect =
+            |field: &&Field<'_>| field.content != Content::Null && !written.contains(field.name);
+        let mut suspects: Vec<_> = stored.fields.iter().filter(is_suspect).collect();
+        // Only one field is returned, so blank fields go last: they must not hide a field that is set.
+        sort_by_key(&mut suspects, |field| field.content == Content::Blank);
+
+        for &suspect in suspects {
+            let locations_left = self.locations_left.entry(suspect).or_insert(0..LOCATIONS_MAX);
+            if locations_left.next().is_none() {
+                continue;
+            }
+            // The copy has the field twice. If it still decodes, the type does not know the field.
+            if self.error_with(stored, &[suspect.name])?.is_none() {
+                return Ok(Some(suspect));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Finds a field that the type of `stored` has, and that `stored` lacks. The candidates are the `written` and the
+    /// `omitted` fields.
+    fn find_missing<'n>(
+        &mut self,
+        stored: &Struct<'a>,
+        written: &VecSet<&'n str>,
+        omitted: &VecSet<&'n str>,
+    ) -> Result<Option<&'n str>, GaveUp> {
+        let stored_names: VecSet<_> = stored.fields.iter().map(|field| field.name).collect();
+        for &name in written.iter().chain(omitted) {
+            if stored_names.contains(name) {
+                continue;
+            }
+            // The candidate may belong to another struct or variant. Then the type accepts it even twice.
+            if self.error_with(stored, &[name, name])?.is_none() {
+                continue;
+            }
+            // If adding it once already makes a duplicate, the payload has the field under an alias.
+            let error = self.error_with(stored, &[name])?;
+            if !error.is_some_and(|error| error.contains("duplicate field")) {
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Makes one probe: decodes a copy of the payload in which the struct `stored` also has the `added` fields.
+    /// Returns the error of the decoder; none if the copy decodes.
+    fn error_with(
+        &mut self,
+        stored: &Struct<'_>,
+        added: &[&str],
+    ) -> Result<Option<String>, GaveUp> {
+        self.probes_left.next().ok_or(GaveUp)?;
+        let copy = self.stored.with_fields(&stored.location, added).ok_or(GaveUp)?;
+        Ok((self.reader)(&copy).err())
+    }
 }
 
-/// Also returns true for JSON.
-pub(super) fn parse(mut payload: &[u8]) -> Option<(Value, bool)> {
-    let json = serde_json::from_slice(payload).ok().map(|it| (it, true));
-    json.or_else(|| Some((rmpv::decode::read_value(&mut payload).ok()?, false)))
+/// A struct in a payload. A map looks the same there, so it counts as a struct too.
+struct Struct<'a> {
+    path: Path<'a>,
+    fields: Vec<Field<'a>>,
+    location: Location,
 }
 
-/// What a field holds.
+/// A field of a struct in a payload.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Field<'a> {
+    name: &'a str,
+    content: Content,
+}
+
+/// Whether a field holds a value that would be missed if it were lost.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Content {
     Null,
-    /// False or empty: what an added field has while nobody sets it.
+    /// False or empty. A newly added field has such a value until the program sets it.
     Blank,
-    /// Also zero, since `Some(0)` is encoded like it, and a limit of zero is the opposite of no limit.
+    /// Any other value. Zero counts as set: `Some(0)` is encoded as zero, and a limit of zero is the opposite of no
+    /// limit.
     Set,
 }
 
 impl Content {
     fn of(value: &Value) -> Self {
+        if value.is_nil() {
+            return Self::Null;
+        }
         let is_blank = value.as_bool() == Some(false)
             || value.as_slice().is_some_and(<[u8]>::is_empty)
             || value.as_array().is_some_and(Vec::is_empty)
             || value.as_map().is_some_and(Vec::is_empty);
-        match (value.is_nil(), is_blank) {
-            (true, _) => Self::Null,
-            (_, true) => Self::Blank,
-            _ => Self::Set,
-        }
+        if is_blank { Self::Blank } else { Self::Set }
     }
 }
 
-/// The fields of a struct, by their names.
-type Fields<'a> = Vec<(&'a str, Content)>;
-
-/// The names that lead to a value. The items of a list are taken together, since a set is read in another order.
-pub(super) type Path<'a> = Vec<&'a str>;
-
-/// The indexes that lead to a value.
-pub(super) type Place = Vec<usize>;
-
-/// The different structs in `root`, sorted, each with the place of one of its kind.
-fn structs(root: &Value) -> Vec<((Path<'_>, Fields<'_>), Place)> {
-    let structs = parts(root, Value::is_map).into_iter().map(|(value, path, place)| {
-        let entries = value.as_map().into_iter().flatten();
-        let fields = entries.filter_map(|(name, it)| Some((name.as_str()?, Content::of(it))));
-        ((path, fields.collect()), place)
+/// The structs in `tree`, sorted by path and fields. Of the structs that are equal in both, only one is returned.
+fn structs(tree: &PayloadTree) -> Vec<Struct<'_>> {
+    let locations = tree.parts(Value::is_map).into_iter().map(|part| {
+        let entries = part.value.as_map().into_iter().flatten();
+        let fields = entries.filter_map(|(key, value)| {
+            Some(Field { name: key.as_str()?, content: Content::of(value) })
+        });
+        ((part.path, fields.collect::<Vec<_>>()), part.location)
     });
-    VecMap::from_iter(structs).into_iter().collect()
+    let distinct = VecMap::from_iter(locations).into_iter();
+    distinct.map(|((path, fields), location)| Struct { path, fields, location }).collect()
 }
 
-/// The values of one kind in `root`, from the last to the first.
-pub(super) fn parts(root: &Value, is_wanted: fn(&Value) -> bool) -> Vec<(&Value, Path<'_>, Place)> {
-    let mut found = Vec::new();
-    let mut open = vec![(root, vec![], vec![])];
-    while let Some((value, path, place)) = open.pop() {
-        let entries = value.as_map().into_iter().flatten().map(|(name, it)| (name.as_str(), it));
-        let items = value.as_array().into_iter().flatten().map(|it| (None, it));
-        for (index, (name, inner)) in entries.chain(items).enumerate() {
-            if inner.is_map() || inner.is_array() || is_wanted(inner) {
-                let path = [&path[..], name.as_slice()].concat();
-                open.push((inner, path, [&place[..], &[index]].concat()));
-            }
-        }
-        if is_wanted(value) {
-            found.push((value, path, place));
-        }
+/// The names of the fields of all structs at `path`; none if there is no struct. `structs` must be sorted by path.
+fn names_at<'a>(structs: &[Struct<'a>], path: &[&str]) -> Option<VecSet<&'a str>> {
+    let start = structs.partition_point(|other| other.path[..] < *path);
+    let end = structs.partition_point(|other| other.path[..] <= *path);
+    if start == end {
+        return None;
     }
-    found
-}
-
-/// Encodes `root` with the `added` fields, which are null, at the end of the struct at `place`.
-fn extended(root: &Value, is_json: bool, place: &[usize], added: &[&str]) -> Option<Vec<u8>> {
-    let mut root = root.clone();
-    let Value::Map(entries) = part_at(&mut root, place)? else { return None };
-    entries.extend(added.iter().map(|name| ((*name).into(), Value::Nil)));
-    encode(&root, is_json)
-}
-
-pub(super) fn part_at<'a>(root: &'a mut Value, place: &[usize]) -> Option<&'a mut Value> {
-    place.iter().try_fold(root, |value, index| {
-        if let Value::Map(entries) = value {
-            return entries.get_mut(*index).map(|it| &mut it.1);
-        }
-        if let Value::Array(items) = value { items.get_mut(*index) } else { None }
-    })
-}
-
-pub(super) fn encode(root: &Value, is_json: bool) -> Option<Vec<u8>> {
-    if is_json {
-        return serde_json::to_vec(root).ok();
-    }
-    let mut bytes = Vec::new();
-    rmpv::encode::write_value(&mut bytes, root).ok().map(|()| bytes)
+    let fields = structs[start..end].iter().flat_map(|at_path| &at_path.fields);
+    Some(fields.map(|field| field.name).collect())
 }

@@ -1,4 +1,11 @@
-//! Holds back the events of a changed schema while an older node cannot read them.
+//! Checks events before they are recorded, and holds back those of a changed schema that an older node cannot read.
+//!
+//! Suppose that a handler records `order.placed` version 3, which has no registration yet. The gate waits until the
+//! [survey](super::survey) has asked the members. If the schema is not held back, the gate writes the
+//! [registration](super::registrations) and lets the effect pass. Otherwise a job waits, and a command fails here so
+//! that an older node can run it.
+//!
+//! The gate also rejects events for streams that belong to another application or shard.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,11 +24,14 @@ use crate::command::balance::Balancer;
 use crate::command::commit::Committer;
 use crate::command::forward::{Orderer, Placement};
 
+/// The pause before a published event tries the gate again after a `NotLeader` fault.
+const PUBLISH_RETRY_WAIT: Duration = Duration::from_millis(10);
+
 /// A changed schema of this node that has no registration yet.
 #[derive(Debug)]
 pub(crate) struct Unregistered<'a>(&'a Schema);
 
-/// The source of the events. It decides what happens while their schema is held back.
+/// What records the events. While their schema is held back, a caller gets a fault and a job waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Writer {
     /// A command or a published event, whose caller is waiting.
@@ -31,29 +41,35 @@ enum Writer {
 }
 
 impl Releases {
+    /// The schema of `event`, if it must be registered before the event is recorded.
     pub(crate) fn unregistered(&self, event: &NewEvent) -> Option<Unregistered<'_>> {
-        let schema = self.own.schemas.iter().find(|it| it.is(&event.name, event.schema))?;
+        let schema = self.own.schemas.iter().find(|own| own.is(&event.name, event.schema))?;
         (schema.is_changed() && !self.is_registered(schema)).then_some(Unregistered(schema))
     }
 
-    /// The health warnings for the schemas that this node holds back.
+    /// The health warnings for the schemas that this node holds back in `term`.
     pub(crate) fn warnings(&self, term: u64) -> Vec<String> {
-        let assessment =
-            self.assessment(term).filter(|_| self.has_unregistered() && self.outdated().is_none());
-        let Some(assessment) = assessment else { return Vec::new() };
-        let held = assessment.held.iter().filter(|held| !self.is_registered(&held.schema));
-        held.map(|held| match &assessment.failed_transfer {
+        let Some(assessment) = self.assessment(term) else { return Vec::new() };
+        if !self.has_unregistered() || self.outdated().is_some() {
+            return Vec::new();
+        }
+
+        let warning = |held: &HeldSchema| match &assessment.failed_transfer {
             Some(failure) => format!(
                 "{held}, and {failure}: commands that record this event fail; let that node catch up, check its \
                  disk, or stop it to begin the new schema"
             ),
-            None => format!("{held}: this node records no such event until the upgrade is finished"),
-        })
-        .collect()
+            None => {
+                format!("{held}: this node records no such event until the upgrade is finished")
+            }
+        };
+        // Another node may have registered a schema since the assessment.
+        let still_held = assessment.held.iter().filter(|held| !self.is_registered(&held.schema));
+        still_held.map(warning).collect()
     }
 }
 
-/// Lets an effect pass once every member can apply and read it.
+/// Lets an effect pass once every member can apply it and read its events.
 #[derive(Debug)]
 pub(crate) struct ReleaseGate {
     pub(crate) node: Arc<NodeContext>,
@@ -64,11 +80,12 @@ pub(crate) struct ReleaseGate {
 }
 
 impl ReleaseGate {
-    /// Ready once the handler of `call` may record its transaction. A rejection records no events.
+    /// Waits until the handler of `call` may record its transaction. `is_reply` is false if the handler has returned a
+    /// rejection, which records no events.
     ///
     /// # Errors
-    /// `NotLeader` if the command runs again at the next leader, `UpgradePending` if it must run on an [older
-    /// node](Self::older_handler). In both cases the command is not executed.
+    /// `NotLeader` if the command should run again at the next leader, `UpgradePending` if it must run on an
+    /// [older node](Self::older_handler). In both cases the command is not executed.
     pub(crate) async fn admit_tx(
         &self,
         call: &AdmittedCommand<'_>,
@@ -76,10 +93,14 @@ impl ReleaseGate {
         is_reply: bool,
     ) -> Result<(), Fault> {
         if is_reply && self.node.copied.has_any() {
-            let copies =
+            let faults =
                 tx.filter_map_events(|event| self.node.copied.check_own(&event.stream).err());
-            copies.into_iter().next().map_or(Ok(()), Err)?;
+            if let Some(fault) = faults.into_iter().next() {
+                return Err(fault);
+            }
         }
+
+        // Sends and the boundaries of streams need features of the engine, which may be just about to be activated.
         if !self.node.has(Feature::Jobs) && tx.has_sends() {
             call.enter(Stage::Queue);
             Box::pin(self.node.wait_for(Feature::Jobs, call.until)).await;
@@ -88,60 +109,75 @@ impl ReleaseGate {
             call.enter(Stage::Queue);
             Box::pin(self.node.wait_for(Feature::Forgetting, call.until)).await;
         }
+
         if is_reply && self.releases.has_unregistered() {
             let schemas = tx.filter_map_events(|event| self.releases.unregistered(event));
             let writer = if call.joined.is_some() { Writer::Job } else { Writer::Caller };
             if !schemas.is_empty() {
-                Box::pin(self.pass(&schemas, writer, call.orderer.is_none(), call.until)).await?;
+                // Only a handler that runs on a balanced follower has an orderer.
+                let as_leader = call.orderer.is_none();
+                Box::pin(self.pass(&schemas, writer, as_leader, call.until)).await?;
             }
         }
-        // The handler may have loaded a stream without its renamed events.
+
+        // If this node has become outdated, the handler may have loaded a stream without the events that the newer
+        // release has renamed. Its decision must then not be recorded.
         if self.releases.may_be_outdated() {
             Box::pin(self.releases.confirm_release()).await?;
         }
         Ok(())
     }
 
-    /// Ready once a subscriber may record `events`.
+    /// Waits until a subscriber may record `events`.
     pub(crate) async fn admit_delivered(&self, events: &[NewEvent]) -> Result<(), Fault> {
         events.iter().try_for_each(|event| self.node.copied.check_own(&event.stream))?;
         self.admit_copied(events).await
     }
 
-    /// Ready once a job may record `events`, which may be those of another application.
+    /// Waits until a job may record `events`. They may be copies of the events of another application.
     pub(crate) async fn admit_copied(&self, events: &[NewEvent]) -> Result<(), Fault> {
         if !self.releases.has_unregistered() {
             return Ok(());
         }
         let schemas: Vec<_> =
-            events.iter().filter_map(|it| self.releases.unregistered(it)).collect();
+            events.iter().filter_map(|event| self.releases.unregistered(event)).collect();
         if schemas.is_empty() {
             return Ok(());
         }
+
         let until = self.node.host.now().saturating_add(self.node.limits.deadline);
-        Box::pin(self.pass(&schemas, Writer::Job, self.node.leads(), until)).await
+        let as_leader = self.node.leads();
+        Box::pin(self.pass(&schemas, Writer::Job, as_leader, until)).await
     }
 
-    /// Ready once `event` may be published.
+    /// Waits until `event` may be published.
     pub(crate) async fn admit_published(&self, event: &NewEvent) -> Result<(), Fault> {
         self.node.copied.check_own(&event.stream)?;
         if !self.releases.has_unregistered() {
             return Ok(());
         }
+
         let schemas = Vec::from_iter(self.releases.unregistered(event));
         let until = self.node.host.now().saturating_add(self.node.limits.deadline);
+        let as_leader = false;
         loop {
-            match Box::pin(self.pass(&schemas, Writer::Caller, false, until)).await {
+            match Box::pin(self.pass(&schemas, Writer::Caller, as_leader, until)).await {
+                // Any node may publish, so a change of the leader is only a reason to try again.
                 Err(fault)
                     if fault.code() == FaultCode::NotLeader && self.node.host.now() < until =>
                 {
-                    self.node.host.sleep(Duration::from_millis(10)).await;
+                    self.node.host.sleep(PUBLISH_RETRY_WAIT).await;
                 }
-                passed => return passed,
+                result => return result,
             }
         }
     }
 
+    /// Waits until none of `schemas` is held back, and registers them. `as_leader` is true for work that runs only
+    /// while this node leads.
+    ///
+    /// The loop waits for an assessment that was made during this call, and that holds none of the schemas back. It
+    /// gives up at the deadline `until`, and when the leadership changes.
     async fn pass(
         &self,
         schemas: &[Unregistered<'_>],
@@ -152,51 +188,65 @@ impl ReleaseGate {
         let releases = &self.releases;
         let leadership_changes = self.node.journal.leadership_changes();
         let term = self.node.journal.term();
-        let leadership = leadership_changes.get();
-        let since = self.node.host.now();
+        let seen_leadership = leadership_changes.get();
+        let began = self.node.host.now();
+
         loop {
-            let seen = releases.changes.get();
-            if schemas.iter().all(|it| releases.is_registered(it.0)) {
+            // The counter is read before the state, so that the wait below misses no change in between.
+            let seen_changes = releases.changes.get();
+            // Another task or node may have written the registrations meanwhile.
+            if schemas.iter().all(|Unregistered(schema)| releases.is_registered(schema)) {
                 return Ok(());
             }
+            // A single node has no member to ask.
             if self.node.peers.is_none() {
                 break;
             }
             if as_leader && !self.node.leads() {
                 return Err(not_leader("this node no longer leads"));
             }
+            // No registration could be written, so waiting would only delay the fault.
             if let Some(why) = self.node.journal.unavailable() {
                 return Err(Fault::new(FaultCode::LogUnavailable, why));
             }
+
             let assessment = releases.assessment(term);
             let held = assessment.as_ref().and_then(|assessment| {
-                let mut unregistered = schemas.iter().filter(|it| !releases.is_registered(it.0));
-                unregistered.find_map(|it| assessment.held(it.0))
+                let schemas = schemas.iter().map(|Unregistered(schema)| *schema);
+                let mut unregistered = schemas.filter(|schema| !releases.is_registered(schema));
+                unregistered.find_map(|schema| assessment.held(schema))
             });
             match (&assessment, held) {
+                // The survey has no result for this term yet.
                 (None, _) => {}
-                (Some(assessment), None) if assessment.asked_at >= since => break,
-                // An older node may have started since the assessment, and a registration is irreversible.
+                // The members were asked during this call, and nothing is held back: register the schemas.
+                (Some(assessment), None) if assessment.asked_at >= began => break,
+                // An older node may have started since the assessment. A registration is irreversible, so ask again.
                 (Some(_), None) => releases.wants_assessment.notify_one(),
-                // The leadership is being transferred.
+                // The survey is transferring the leadership. The work will run again at the next leader.
                 (Some(assessment), Some(_))
                     if as_leader && assessment.failed_transfer.is_none() => {}
-                // Only jobs wait. Waiting commands would use up `limits.in_flight`.
+                // Only jobs wait for the upgrade. Waiting commands would use up `limits.in_flight`.
                 (_, Some(_)) if writer == Writer::Job => {}
                 (_, Some(held)) => return Err(held_back(held)),
             }
-            let changed = releases.changes.reach(seen.next());
-            let changed = unless(leadership_changes.reach(leadership.next()), changed);
+
+            let changed = releases.changes.reach(seen_changes.next());
+            let changed = unless(leadership_changes.reach(seen_leadership.next()), changed);
             match (self.node.deadlines.by(until, changed).await, held) {
+                // There is a new assessment, or a new registration.
                 (Ok(Some(_)), _) => {}
                 (Ok(None), _) => return Err(not_leader("the leadership has changed")),
+                // The deadline has passed.
                 (Err(_), Some(held)) => return Err(held_back(held)),
                 (Err(_), None) => return Err(undecided()),
             }
         }
-        for schema in schemas {
-            // The events are not recorded, even if the outcome of the registration is unknown.
-            match self.node.deadlines.by(until, self.register(schema.0)).await {
+
+        for Unregistered(schema) in schemas {
+            // The events have not been proposed yet. So each fault says that the work was not executed, even if the
+            // outcome of the registration itself is unknown.
+            match self.node.deadlines.by(until, self.register(schema)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(fault)) if fault.code() == FaultCode::InDoubt => {
                     return Err(not_leader(fault.message()));
@@ -208,21 +258,26 @@ impl ReleaseGate {
         Ok(())
     }
 
-    /// The node that runs `command` while this balanced node holds its events back.
+    /// Chooses the older node that runs `command` while this balanced follower holds events back: the leader if it has
+    /// the handler, or else a stand-in that has it. None if nothing is held back, or if there is no such node.
     pub(crate) fn older_handler(
         &self,
         command: &str,
         orderer: &Orderer,
     ) -> Option<(NodeName, Placement)> {
-        let assessment =
-            self.releases.assessment(orderer.head.term).filter(|it| !it.held.is_empty())?;
+        let assessment = self.releases.assessment(orderer.head.term)?;
+        if assessment.held.is_empty() {
+            return None;
+        }
         if orderer.head.has_handler {
             return Some((orderer.leader.clone(), Placement::Leader));
         }
+
         let handlers = assessment
             .stand_ins
             .iter()
-            .filter(|peer| peer.release.commands.iter().any(|it| it == command));
+            .filter(|peer| peer.release.commands.iter().any(|handled| handled == command));
+        // Prefer a peer that has announced that it runs commands as a follower: `false` sorts first.
         let peer = handlers.min_by_key(|peer| !self.balancer.takes_commands(&peer.name))?;
         Some((peer.name.clone(), Placement::Any))
     }
@@ -230,7 +285,7 @@ impl ReleaseGate {
 
 impl fmt::Display for HeldSchema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} runs an older release, which cannot read {}", self.by, self.schema)
+        write!(f, "{} runs an older release, which cannot read {}", self.unreadable_by, self.schema)
     }
 }
 
@@ -238,11 +293,13 @@ fn not_leader(why: &str) -> Fault {
     Fault::new(FaultCode::NotLeader, why.to_owned())
 }
 
+/// The fault for an event whose schema a member cannot read.
 fn held_back(held: &HeldSchema) -> Fault {
     let message = format!("the event was not recorded: {held}; finish the upgrade of all nodes");
     Fault::new(FaultCode::UpgradePending, message)
 }
 
+/// The fault for a deadline that has passed before the members were asked, or before the schema was registered.
 fn undecided() -> Fault {
     let message = "the deadline passed before it was known that the members can read a changed event; try again";
     Fault::new(FaultCode::DeadlineBeforeStart, message)

@@ -1,5 +1,9 @@
-//! Reports a load, a wait or a read by tag that misses events, since an earlier release gave them another stream or
-//! other tags.
+//! Reports a load, a saga's wait or a read by tag that misses events, because an earlier release has recorded them in
+//! another stream or with other tags.
+//!
+//! Suppose that the aggregate `purchase` was renamed to `order`. A load of `order/17` then finds no events, although
+//! `purchase/17` has some. An [`EventSample`] of the history shows which categories, keys and tags have changed. The
+//! checks here use it to look for the events that a particular reader misses.
 
 use std::any::TypeId;
 use std::sync::Arc;
@@ -10,27 +14,39 @@ use catga_journal::Filter;
 use parking_lot::Mutex;
 
 use super::NameCollisions;
-use super::event_sample::{Changes, EventSample, PAGE, place_of};
+use super::event_sample::{Differences, EventSample, PAGE, placement_of};
 use crate::base::context::NodeContext;
 use crate::command::streams::boundaries::ended_key;
 use crate::{Finding, FindingCode};
 
+/// The samples that the node has taken, and the events that loads have missed.
 #[derive(Debug, Default)]
 pub(super) struct MovedEvents {
-    /// By the type of the aggregate or of the event.
+    /// One sample for each aggregate or event type that a reader has asked about.
     samples: Mutex<VecMap<TypeId, Arc<EventSample>>>,
-    /// An event that a load has missed, for each name and category.
-    missed: Mutex<VecMap<(Arc<str>, String), RecordedEvent>>,
+    /// For each name and category, one event that a load has missed.
+    missed: Mutex<VecMap<MissedKind, RecordedEvent>>,
 }
 
-/// The check of a reader of one stream.
+/// Identifies the missed events that share one finding.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct MissedKind {
+    name: Arc<str>,
+    /// The category in which the events were recorded.
+    category: String,
+}
+
+/// Checks whether a reader of one stream misses events that were recorded in other streams.
 pub(crate) struct MoveCheck<'a> {
     types: &'a NameCollisions,
+    /// The sample of the event types that the reader wants.
     sample: Arc<EventSample>,
 }
 
 impl NameCollisions {
-    /// None if the events of the aggregate or the event `id` are known to be in their streams.
+    /// Returns the check for a reader of the aggregate or event type `id`, whose event types are `shapes`.
+    ///
+    /// None once the sample has shown that no such event has moved.
     pub(crate) fn move_check(
         &self,
         id: TypeId,
@@ -40,48 +56,65 @@ impl NameCollisions {
         (!sample.is_in_place()).then_some(MoveCheck { types: self, sample })
     }
 
+    /// The sample of the aggregate or event type `id`. The first call creates it, without reading the journal.
     fn sample(&self, id: TypeId, shapes: impl FnOnce() -> Vec<EventShape>) -> Arc<EventSample> {
-        Arc::clone(self.moved.samples.lock().entry(id).or_insert_with(|| {
+        let mut samples = self.moved.samples.lock();
+        let sample = samples.entry(id).or_insert_with(|| {
             let shapes = shapes();
-            shapes.iter().for_each(|shape| self.add_shape(*shape, false));
+            for shape in &shapes {
+                self.add_shape(*shape);
+            }
             Arc::new(EventSample::new(shapes))
-        }))
+        });
+        Arc::clone(sample)
     }
 
-    /// True if the node knows a type that would record `event` where it is.
+    /// True if a type that the node knows would record `event` in the stream that the event is in.
     fn is_in_place(&self, event: &RecordedEvent) -> bool {
-        let named = self.renamed_fields.shapes(|it| it.names.contains(&&*event.name));
+        let named = self.renamed_fields.shapes(|shape| shape.names.contains(&&*event.name));
         named.iter().any(|shape| belongs_in(shape, event, &event.meta.stream))
     }
 
-    /// The findings about loads. A handler may load the former stream after the present one, which ends the finding.
+    /// The findings about events that loads have missed.
     pub(super) fn missed_by_loads(&self) -> Vec<Finding> {
         let mut missed = self.moved.missed.lock();
+        // A handler may load the former stream after the present one. The node then knows the former event type too,
+        // so the event is not missed after all.
         missed.retain(|_, event| !self.is_in_place(event));
         let advice =
             "restore the former name and key of the aggregate, or load the former streams too";
-        missed.values().map(|event| moved("a load", event, advice)).collect()
+        missed.values().map(|event| moved_finding("a load", event, advice)).collect()
     }
 
-    /// Reports old events that lack a tag of the name of `tag`, if the reader `wants` them otherwise. It checks the
-    /// types that the node knows, and those that the reader has `selected`.
+    /// Warns if a read by `tag` may miss events that an earlier release has recorded without a tag of that name.
+    ///
+    /// The check covers the event types that the node knows, and those that the reader has `selected`. `wants` says
+    /// whether the reader would take an event if the event had the tag.
     pub(crate) async fn check_tag(
         &self,
         node: &NodeContext,
         (tag, selected): (&Tag, Vec<EventShape>),
         wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
     ) {
-        let name = name_of(tag);
+        let name = tag_name(tag);
         let has_tag = |shape: &EventShape| shape.tags.contains(&name);
-        selected.into_iter().filter(has_tag).for_each(|shape| self.add_shape(shape, false));
+        for shape in selected.into_iter().filter(has_tag) {
+            self.add_shape(shape);
+        }
+
         for shape in self.renamed_fields.shapes(has_tag) {
             let sample = self.sample(shape.id, || vec![shape]);
-            let changes = sample.search(node, self.renamed_fields.started).await;
-            let mut lacking = changes.untagged.iter().filter(|(it, _)| name_of(it) == name);
-            // A field that is as new as its tag has one default in all old events.
-            let first = lacking.clone().next().map(|(it, _)| it);
-            let may_match = lacking.clone().any(|(it, _)| it == tag || Some(it) != first);
-            if may_match && lacking.any(|(_, it)| wants(it)) {
+            let differences = sample.search(node, self.started).await;
+            let mut lacking =
+                differences.missing_tags.iter().filter(|missing| tag_name(&missing.tag) == name);
+
+            // If the tagged field was added together with its tag, all old events have the same default in it. Then
+            // only a read by that default misses them. If the values vary, a read by any value may miss events.
+            let first_tag = lacking.clone().next().map(|missing| &missing.tag);
+            let may_match = lacking
+                .clone()
+                .any(|missing| missing.tag == *tag || Some(&missing.tag) != first_tag);
+            if may_match && lacking.any(|missing| wants(&missing.event)) {
                 let message = format!(
                     "a read by the tag `{name}` misses the events `{}` that an earlier release has recorded without \
                      it; read them by type or from a view, or read only `.after(…)` them",
@@ -96,63 +129,73 @@ impl NameCollisions {
 }
 
 impl MoveCheck<'_> {
-    /// Notes an event that the load of `stream` misses, unless its own stream has ended.
+    /// Remembers the events that a load of `stream` misses, for the node's health. An event does not count if the
+    /// stream in which it was recorded has ended.
     pub(crate) async fn load(self, node: &NodeContext, stream: &StreamName) -> Result<(), Fault> {
         let Self { types, sample } = &self;
-        let changes = sample.search(node, types.renamed_fields.started).await;
-        let mut missed = self.under_same_key(node, &changes, stream, Offset::ZERO).await?;
-        missed.extend(changes.stranded.clone());
+        let differences = sample.search(node, types.started).await;
+        let mut missed = self.in_other_categories(node, &differences, stream, Offset::ZERO).await?;
+        missed.extend(differences.stranded.clone());
+
         for event in missed {
-            if node.journal.record(&ended_key(&event.meta.stream)).await?.is_none() {
-                let key = (Arc::clone(&event.name), event.meta.stream.category().to_owned());
-                types.moved.missed.lock().insert(key, event);
+            let has_ended = node.journal.record(&ended_key(&event.meta.stream)).await?.is_some();
+            if !has_ended {
+                let name = Arc::clone(&event.name);
+                let category = event.meta.stream.category().to_owned();
+                types.moved.missed.lock().insert(MissedKind { name, category }, event);
             }
         }
         Ok(())
     }
 
-    /// Reports an event after `after` that a saga's wait on `stream` misses.
+    /// Reports the events that a saga misses while it waits on `stream` for an event after the offset `after`.
     pub(crate) async fn wait(
         self,
         node: &NodeContext,
         stream: &StreamName,
         after: Offset,
     ) -> Result<(), Fault> {
-        let started = self.types.renamed_fields.started;
-        let changes = self.sample.search(node, started).await;
-        let mut missed = self.under_same_key(node, &changes, stream, after).await?;
-        if let Some(event) =
-            changes.rekeyed.get(stream).filter(|it| it.meta.position.offset > after)
+        let started = self.types.started;
+        let differences = self.sample.search(node, started).await;
+        let mut missed = self.in_other_categories(node, &differences, stream, after).await?;
+
+        if let Some(event) = differences.rekeyed.get(stream)
+            && event.meta.position.offset > after
         {
             missed.push(event.clone());
         } else if let [shape] = &self.sample.shapes[..]
-            && !changes.rekeyed.is_empty()
+            && !differences.rekeyed.is_empty()
             && after < started
         {
+            // Keys have changed, and the wait began before this node started. The sample may lack the event for this
+            // stream, so look at the first events of its type since the wait began.
             let page = node.journal.page(after, &Filter::Names(shape.names), PAGE).await?;
             missed.extend(self.first_missed(page.events, stream));
         }
+
         for event in missed {
-            let is_own = self.sample.shapes.iter().any(|it| event.is_in(it.categories));
-            if is_own || !self.types.is_in_place(&event) {
+            // An event in an undeclared category is not reported if another known type records it there.
+            let is_declared = self.sample.shapes.iter().any(|shape| event.is_in(shape.categories));
+            if is_declared || !self.types.is_in_place(&event) {
                 let advice = "let the open sagas wait for its former type, or publish it again";
-                node.findings.warn(moved("a saga", &event, advice));
+                node.findings.warn(moved_finding("a saga", &event, advice));
             }
         }
         Ok(())
     }
 
-    /// The first event after `after` that belongs in `stream`, for each other category.
-    async fn under_same_key(
+    /// Reads the streams that have the key of `stream` in the other categories of the sample. From each, returns the
+    /// first event after the offset `after` that this release would record in `stream`.
+    async fn in_other_categories(
         &self,
         node: &NodeContext,
-        changes: &Changes,
+        differences: &Differences,
         stream: &StreamName,
         after: Offset,
     ) -> Result<Vec<RecordedEvent>, Fault> {
-        let key = stream.as_str().split_once('/').unwrap_or_default().1;
+        let (_, key) = stream.as_str().split_once('/').unwrap_or_default();
         let mut missed = Vec::new();
-        for category in &changes.categories {
+        for category in &differences.categories {
             let former = StreamName::from_stored(format!("{category}/{key}"));
             let page = node.journal.stream_page(&former, after, PAGE).await?;
             missed.extend(self.first_missed(page.events, stream));
@@ -160,25 +203,30 @@ impl MoveCheck<'_> {
         Ok(missed)
     }
 
+    /// The first of `events` that is not in `stream`, although this release would record it there.
     fn first_missed(
         &self,
         events: Vec<RecordedEvent>,
         stream: &StreamName,
     ) -> Option<RecordedEvent> {
-        let mut others = events.into_iter().filter(|event| event.meta.stream != *stream);
-        others.find(|event| self.sample.shapes.iter().any(|it| belongs_in(it, event, stream)))
+        let shapes = &self.sample.shapes;
+        let mut elsewhere = events.into_iter().filter(|event| event.meta.stream != *stream);
+        elsewhere.find(|event| shapes.iter().any(|shape| belongs_in(shape, event, stream)))
     }
 }
 
+/// True if the type `shape` would record `event` in `stream`.
 fn belongs_in(shape: &EventShape, event: &RecordedEvent, stream: &StreamName) -> bool {
-    place_of(shape, event).is_some_and(|(own, _)| own == *stream)
+    placement_of(shape, event).is_some_and(|(expected, _)| expected == *stream)
 }
 
-pub(super) fn name_of(tag: &Tag) -> &str {
+/// The name of a tag without its value, such as `customer` for `customer/17`.
+pub(super) fn tag_name(tag: &Tag) -> &str {
     tag.as_str().split('/').next().unwrap_or_default()
 }
 
-fn moved(reader: &str, event: &RecordedEvent, advice: &str) -> Finding {
+/// The finding that `reader`, such as "a load", misses `event`.
+fn moved_finding(reader: &str, event: &RecordedEvent, advice: &str) -> Finding {
     let name = &event.name;
     let category = event.meta.stream.category();
     let message = format!(

@@ -1,11 +1,17 @@
-//! Reports events and aggregates that share a name, if the node cannot prove whether they are the same.
+//! Lists the event types and aggregates of a node, and reports a name that may stand for two different things.
+//!
+//! Suppose that a view reads `created` in the streams `order`, and the journal also has `created` in the streams
+//! `invoice`. That may be the same event under a former aggregate, or another event. The node cannot tell, so it
+//! reports the event as *in doubt*. It also reports two aggregates that have the same name.
+//!
+//! The other checks of event types keep their state here too, and [`NameCollisions::findings`] collects their findings.
 
 use std::any::{TypeId, type_name};
 
 use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{
-    Aggregate, Event, EventShape, EventVisitor, RecordedEvent, Stream, StreamEvent, StreamName,
-    StreamPlace, payload_hash,
+    Aggregate, Event, EventShape, EventVisitor, Offset, RecordedEvent, Stream, StreamEvent,
+    StreamName, StreamPlace, payload_hash,
 };
 use parking_lot::Mutex;
 
@@ -17,61 +23,87 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::command::releases::namesakes";
 
-/// The most findings about events. Further ones show once these are corrected.
+/// The most findings about events in doubt. Further ones appear once the program has corrected these.
 const DOUBTS_MAX: usize = 16;
 
-/// `Stream::may_fold` of an aggregate.
+/// [`Stream::may_fold`] of an aggregate: false if the aggregate is known to fold no event with the given name.
 type MayFold = fn(&str) -> bool;
 
-/// The event types of a node, and their aggregates.
+/// The event types and aggregates of a node, and the state of the checks on them.
 #[derive(Debug, Default)]
 pub(crate) struct NameCollisions {
-    /// By each current and former name.
+    /// The offset that the node had applied when it started. Events up to it may be from another release.
+    pub(super) started: Offset,
+    /// The declared event types, under each of their current and former names.
     events: VecMap<&'static str, Vec<EventType>>,
-    /// Those of them that declare tags.
+    /// The declared event types that have tags, under the same names.
     pub(super) tagged: VecMap<&'static str, Vec<EventShape>>,
+    /// Behind a lock, since a handler may load an undeclared aggregate while the node runs.
     aggregates: Mutex<Aggregates>,
     pub(super) renamed_fields: RenamedFields,
     pub(super) moved: MovedEvents,
-    /// The aggregates of the declared events, by their escaped category.
+    /// The aggregates that the declared events name, by their category as it is escaped in the name of a stream.
     folds: VecMap<String, Vec<MayFold>>,
     pub(crate) ambiguous: AmbiguousTypes,
     pub(crate) twins: TwinEvents,
-    /// By the name, the version and the category of the event.
-    doubts: Mutex<VecMap<(&'static str, u32, String), Finding>>,
+    /// The findings about recorded events that are in doubt.
+    doubts: Mutex<VecMap<DoubtedEvents, Finding>>,
 }
 
+/// What the node needs to notice two aggregates with one category.
 #[derive(Debug, Default)]
 struct Aggregates {
-    /// By category, the Rust types that events name as their stream.
-    streams: VecMap<&'static str, VecSet<&'static str>>,
-    /// For each aggregate, those types of its own events. They are views of one stream.
-    views: VecMap<TypeId, Vec<&'static str>>,
+    /// For each category, the names of the Rust types that events declare as their `stream`.
+    stream_types: VecMap<&'static str, VecSet<&'static str>>,
+    /// For each aggregate, the `stream` types of the events that it folds. If one aggregate folds the events of
+    /// several such types, these types are views of one stream, and may share their category.
+    folded_stream_types: VecMap<TypeId, Vec<&'static str>>,
 }
 
+/// A declared event type, without its type parameter.
 #[derive(Clone, Copy, Debug)]
 struct EventType {
     id: TypeId,
     rust_name: &'static str,
+    /// The categories of the streams that have such events: the current one, and then past ones.
     categories: &'static [&'static str],
+    /// True if an event has the name of this type or of one of its past schemas, in whatever stream.
     has_name: fn(&RecordedEvent) -> bool,
-    is: fn(&RecordedEvent) -> bool,
+    /// True if the readers of this type get an event.
+    reads: fn(&RecordedEvent) -> bool,
+}
+
+/// Identifies the recorded events that share one finding.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct DoubtedEvents {
+    name: &'static str,
+    version: u32,
+    category: String,
 }
 
 impl NameCollisions {
+    /// Declares the event type `E`.
     pub(crate) fn add<E: Event>(&mut self) {
-        let id = TypeId::of::<E>();
-        let rust_name = type_name::<E>();
-        let categories = E::CATEGORIES;
-        let has_name = RecordedEvent::has_name_of::<E>;
-        let is = RecordedEvent::is::<E>;
-        let event = EventType { id, rust_name, categories, has_name, is };
+        let event = EventType {
+            id: TypeId::of::<E>(),
+            rust_name: type_name::<E>(),
+            categories: E::CATEGORIES,
+            has_name: RecordedEvent::has_name_of::<E>,
+            reads: RecordedEvent::is::<E>,
+        };
         self.add_type(event, EventShape::of::<E>(), E::EPHEMERAL);
     }
 
+    /// The part of [`add`](Self::add) that is not generic.
     fn add_type(&mut self, event: EventType, shape: EventShape, is_ephemeral: bool) {
-        self.add_shape(shape, is_ephemeral);
-        for name in shape.names.iter().filter(|_| !is_ephemeral) {
+        if is_ephemeral {
+            // An ephemeral event is never recorded, so it collides with nothing. It is only listed as a known type.
+            self.renamed_fields.add(shape);
+            return;
+        }
+
+        self.add_shape(shape);
+        for name in shape.names {
             let types = self.events.entry(name).or_default();
             if types.iter().all(|known| known.id != event.id) {
                 types.push(event);
@@ -82,135 +114,138 @@ impl NameCollisions {
         }
     }
 
-    pub(super) fn add_shape(&self, shape: EventShape, is_ephemeral: bool) {
-        if self.renamed_fields.add(shape) && !is_ephemeral {
+    /// Adds a type of recorded events to the checks for renamed fields, twins and ambiguous enums, if the type is new.
+    pub(super) fn add_shape(&self, shape: EventShape) {
+        let is_new = self.renamed_fields.add(shape);
+        if is_new {
             self.twins.add(shape.identity);
             self.ambiguous.add(shape.name, "event", (shape.alike_variants)());
         }
     }
 
+    /// Declares the event type `E`, and the type of its stream.
     pub(crate) fn add_with_stream<E: StreamEvent>(&mut self) {
         self.add::<E>();
         if E::CATEGORIES.is_empty() {
-            // An `Event` that is implemented by hand gets the events of its name in all streams.
+            // An `Event` that is implemented by hand may list no categories. Its readers then get the events of its
+            // name from all streams. With the category set, those from other streams are reported.
             self.set_categories(TypeId::of::<E>(), const { &[E::Stream::CATEGORY] });
         }
         self.add_stream(E::Stream::CATEGORY, type_name::<E::Stream>(), E::Stream::may_fold);
     }
 
     fn set_categories(&mut self, event: TypeId, categories: &'static [&'static str]) {
-        for it in self.events.values_mut().flatten().filter(|it| it.id == event) {
-            it.categories = categories;
+        for known in self.events.values_mut().flatten().filter(|known| known.id == event) {
+            known.categories = categories;
         }
     }
 
     fn add_stream(&mut self, category: &'static str, rust_name: &'static str, may_fold: MayFold) {
         let escaped = StreamName::new(category, "").category().to_owned();
         self.folds.entry(escaped).or_default().push(may_fold);
-        self.aggregates.get_mut().streams.entry(category).or_default().insert(rust_name);
+        self.aggregates.get_mut().stream_types.entry(category).or_default().insert(rust_name);
     }
 
+    /// Declares the aggregate `A`, and the events that it folds.
     pub(crate) fn add_aggregate<A: Aggregate>(&mut self) {
         A::visit_events(self);
         self.add_folded(TypeId::of::<A>(), EventShape::folded_by::<A>);
     }
 
-    /// Adds the `events` of an aggregate, unless it is known.
+    /// Adds the event types that `aggregate` folds. `events` is called only if the aggregate is new.
     pub(crate) fn add_folded(&self, aggregate: TypeId, events: fn() -> Vec<EventShape>) {
-        let Aggregates { streams, views } = &mut *self.aggregates.lock();
-        views.entry(aggregate).or_insert_with(|| {
-            let add = |shape: EventShape| {
-                self.add_shape(shape, false);
-                let (category, stream) = shape.stream?;
-                streams.entry(category).or_default().insert(stream);
-                Some(stream)
+        let Aggregates { stream_types, folded_stream_types } = &mut *self.aggregates.lock();
+        folded_stream_types.entry(aggregate).or_insert_with(|| {
+            let add_event = |shape: EventShape| {
+                self.add_shape(shape);
+                let (category, stream_type) = shape.stream?;
+                stream_types.entry(category).or_default().insert(stream_type);
+                Some(stream_type)
             };
-            events().into_iter().filter_map(add).collect()
+            events().into_iter().filter_map(add_event).collect()
         });
     }
 
     /// The names of the event types that are declared, or that a loaded aggregate folds.
     pub(crate) fn names(&self) -> Vec<&'static str> {
-        self.renamed_fields.shapes(|_| true).iter().map(|shape| shape.name).collect()
+        let all = self.renamed_fields.shapes(|_| true);
+        all.iter().map(|shape| shape.name).collect()
     }
 
-    /// True if a declared event names its aggregate.
+    /// True if at least one declared event names its aggregate.
     pub(crate) fn has_aggregates(&self) -> bool {
         !self.folds.is_empty()
     }
 
-    /// True if `event` is in a stream of such an aggregate, and neither that nor a reader knows its name.
+    /// True if `event` is in the stream of an aggregate that a declared event names, but neither that aggregate nor a
+    /// reader knows the name of `event`.
     pub(crate) fn is_unknown(&self, event: &RecordedEvent) -> bool {
-        let aggregates = self.folds.get(event.meta.stream.category());
-        aggregates.is_some_and(|all| !all.iter().any(|may_fold| may_fold(&event.name)))
-            && !self.events.contains_key(&*event.name)
+        let Some(aggregates) = self.folds.get(event.meta.stream.category()) else { return false };
+        let is_folded = aggregates.iter().any(|may_fold| may_fold(&event.name));
+        !is_folded && !self.events.contains_key(&*event.name)
     }
 
     /// A hash of the declared event types and categories.
     pub(crate) fn declared_hash(&self) -> u64 {
-        let mut names: Vec<&str> = self.events.values().flatten().map(|it| it.rust_name).collect();
+        let types = self.events.values().flatten();
+        let mut names: Vec<&str> = types.map(|event| event.rust_name).collect();
         names.extend(self.folds.keys().map(String::as_str));
         payload_hash(names.join(" ").as_bytes())
     }
 
-    /// Notes each event with a field that may have been renamed.
+    /// Reports each of `events` that has a field which may have been renamed.
     pub(crate) fn check_fields(&self, events: &[RecordedEvent]) {
-        self.renamed_fields.check(events, |event, name, reason| self.doubt(name, event, || reason));
+        self.renamed_fields.check(events, self.started, |event, name, reason| {
+            self.report_doubt(name, event, || reason);
+        });
     }
 
-    /// Notes each event with a known name that no type reads, or that one reads in an undeclared stream.
+    /// Checks the fields of `events`, and reports each event that matches a declared type only partly: no type reads
+    /// it although its name is known, or a type reads it in a stream that the type does not declare.
     pub(crate) fn check(&self, events: &[RecordedEvent]) {
         self.check_fields(events);
         for event in events {
             let Some((name, types)) = self.events.get_key_value(&*event.name) else { continue };
-            let mut readers = types.iter().filter(|it| (it.is)(event)).peekable();
-            let in_doubt = match readers.peek() {
-                Some(_) => readers.find(|it| !event.is_in(it.categories)),
-                None => types.iter().find(|it| event.is_in(it.categories)).or(types.first()),
-            };
-            if let Some(reader) = in_doubt {
-                self.doubt(name, event, || reader.doubt(event));
+            if let Some(partial_match) = partial_match(types, event) {
+                self.report_doubt(name, event, || partial_match.describe_doubt(event));
             }
         }
     }
 
-    /// True if one of `events`, which were checked, is in doubt.
+    /// True if one of `events` is in doubt. The caller must have passed them to [`check`](Self::check).
     pub(crate) fn doubts_any(&self, events: &[RecordedEvent]) -> bool {
-        self.doubts.lock().keys().any(|(name, version, category)| {
-            let mut named = events.iter().filter(|it| *it.name == **name && it.schema == *version);
-            named.any(|it| it.meta.stream.category() == category)
-        })
+        let doubts = self.doubts.lock();
+        doubts.keys().any(|doubted| events.iter().any(|event| doubted.contains(event)))
     }
 
+    /// Logs and stores a finding about `event`, once for each name, version and category.
     #[cold]
-    fn doubt(&self, name: &'static str, event: &RecordedEvent, reason: impl FnOnce() -> String) {
+    fn report_doubt(
+        &self,
+        name: &'static str,
+        event: &RecordedEvent,
+        reason: impl FnOnce() -> String,
+    ) {
         let version = event.schema;
         let category = event.meta.stream.category();
-        let (key, mut doubts) = ((name, version, category.to_owned()), self.doubts.lock());
+        let key = DoubtedEvents { name, version, category: category.to_owned() };
+        let mut doubts = self.doubts.lock();
         if doubts.len() == DOUBTS_MAX || doubts.contains_key(&key) {
             return;
         }
+
         let message = reason();
         tracing::warn!(target: LOG_TARGET, "{message}");
         let finding = FindingCode::EventInDoubt.finding(message).with("event", name);
         doubts.insert(key, finding.with("version", version).with("category", category));
     }
 
+    /// The findings of all checks that keep their state here.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let missed = self.missed_by_loads();
-        let Aggregates { streams, views } = &*self.aggregates.lock();
-        let shared = streams.iter().filter_map(|(category, types)| {
-            let folds_all = |view: &Vec<_>| types.iter().all(|it| view.contains(it));
-            (types.len() > 1 && !views.values().any(folds_all)).then(|| {
-                let message = format!(
-                    "the aggregates `{}` are called `{category}`, so equal keys share a stream; give each its own \
-                     name, or if they are views of one stream, give their events the same `stream`",
-                    Vec::from_iter(types.iter().copied()).join("` and `")
-                );
-                FindingCode::AggregateNameShared.finding(message).with("category", category)
-            })
-        });
-        shared
+        let aggregates = self.aggregates.lock();
+        aggregates
+            .findings()
             .chain(self.doubts.lock().values().cloned())
             .chain(missed)
             .chain(self.twins.findings())
@@ -219,18 +254,55 @@ impl NameCollisions {
     }
 }
 
+impl EventVisitor for NameCollisions {
+    fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
+        self.add_with_stream::<E>();
+    }
+}
+
+impl Aggregates {
+    /// A finding for each category that several types use, unless one aggregate folds the events of all these types.
+    fn findings(&self) -> impl Iterator<Item = Finding> {
+        self.stream_types.iter().filter_map(|(category, types)| {
+            let folds_all = |folded: &Vec<_>| types.iter().all(|name| folded.contains(name));
+            if types.len() <= 1 || self.folded_stream_types.values().any(folds_all) {
+                return None;
+            }
+            let message = format!(
+                "the aggregates `{}` are called `{category}`, so equal keys share a stream; give each its own \
+                 name, or if they are views of one stream, give their events the same `stream`",
+                Vec::from_iter(types.iter().copied()).join("` and `")
+            );
+            Some(FindingCode::AggregateNameShared.finding(message).with("category", category))
+        })
+    }
+}
+
+impl DoubtedEvents {
+    fn contains(&self, event: &RecordedEvent) -> bool {
+        *event.name == *self.name
+            && event.schema == self.version
+            && event.meta.stream.category() == self.category
+    }
+}
+
 impl EventType {
-    fn doubt(&self, event: &RecordedEvent) -> String {
+    /// Says what the readers of this type do with `event`, which the type matches only partly, and how to resolve that.
+    fn describe_doubt(&self, event: &RecordedEvent) -> String {
         let name = &event.name;
         let version = event.schema;
         let category = event.meta.stream.category();
-        let if_same = match (self.has_name)(event) {
-            true => format!("`past_stream = \"{category}\"`"),
-            false => "a past schema of this version".to_owned(),
+        let if_same = if (self.has_name)(event) {
+            format!("`past_stream = \"{category}\"`")
+        } else {
+            "a past schema of this version".to_owned()
         };
-        let (verb, if_other) = match (self.is)(event) {
-            true => ("get", "name its own category in `past_stream`"),
-            false => ("skip", "declare the aggregate of these events with `.aggregate::<A>()`"),
+        let is_read = (self.reads)(event);
+        let verb = if is_read { "get" } else { "skip" };
+        let if_other = if is_read {
+            "name its own category in `past_stream`"
+        } else {
+            "declare the aggregate of these events with `.aggregate::<A>()`"
         };
         format!(
             "the readers of `{}` {verb} `{name}` version {version} in the streams `{category}`, which may be this \
@@ -240,8 +312,14 @@ impl EventType {
     }
 }
 
-impl EventVisitor for NameCollisions {
-    fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-        self.add_with_stream::<E>();
+/// Finds the type that matches `event` only partly, among the `types` that know the name of `event`.
+fn partial_match<'a>(types: &'a [EventType], event: &RecordedEvent) -> Option<&'a EventType> {
+    let mut readers = types.iter().filter(|known| (known.reads)(event)).peekable();
+    if readers.peek().is_some() {
+        // The event is read. It is in doubt only if a reader does not declare the event's category.
+        readers.find(|reader| !event.is_in(reader.categories))
+    } else {
+        // All types skip the event. The finding names a type of the event's category, if there is one.
+        types.iter().find(|known| event.is_in(known.categories)).or(types.first())
     }
 }

@@ -1,61 +1,68 @@
-//! Registrations: records that say which changed schemas may be in the journal. Each precedes the first event of
-//! its schema.
+//! Reads and writes *registrations*: the records that say which changed schemas may be in the journal.
+//!
+//! The record `catga.schema/order.placed/3` is written before the first `order.placed` of version 3. A node that reads
+//! only version 2 finds the record, and marks itself as outdated instead of skipping or misreading the event.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use catga_core::{Fault, FaultCode, NO_CONTEXT, Position, StreamName};
 use catga_journal::{Journal, RecordWatch};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use prost::Message;
 
-use super::Releases;
 use super::schema::Schema;
+use super::{ReleaseGate, Releases};
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::Writes;
-use crate::command::releases::ReleaseGate;
 
 const LOG_TARGET: &str = "catga_runtime::command::releases::registrations";
 
+/// The key of a registration is this prefix, followed by `NAME/VERSION`.
 const PREFIX: &str = "catga.schema/";
 
+/// The most registrations in one read.
 const PAGE: usize = 256;
 
+/// True if `key` is the key of a registration.
 pub(crate) fn is_registration(key: &StreamName) -> bool {
     key.as_str().starts_with(PREFIX)
 }
 
+/// Tracks whether a registration has been written since this node last read them all.
 #[derive(Debug)]
 pub(super) struct Registrations {
+    /// The journal notifies this watch of each registration that it applies.
     pub(super) watch: Arc<RecordWatch>,
-    changes: Mutex<Changes>,
-    /// Lets one task read the registrations for all waiting tasks.
+    notifications: Mutex<Notifications>,
+    /// Held during a read of the registrations, so that one task reads them for all tasks that wait.
     reading: tokio::sync::Mutex<()>,
 }
 
-/// Counts the notifications of the watch.
+/// Counts the notifications of the watch. The watch hands out each notification only once, but every task must see
+/// it until a read has succeeded.
 #[derive(Debug)]
-struct Changes {
-    notified: u64,
-    /// The value of `notified` when the last complete read began.
-    read: u64,
+struct Notifications {
+    received: u64,
+    /// The value of `received` when the last complete read began.
+    handled: u64,
 }
 
 impl Registrations {
     pub(super) fn new(journal: &dyn Journal) -> Self {
-        let changes = Mutex::new(Changes { notified: 1, read: 0 });
-        Self { watch: journal.watch_records(PREFIX), changes, reading: ().into() }
+        // One notification is pending from the start, so that the existing registrations are read.
+        let notifications = Mutex::new(Notifications { received: 1, handled: 0 });
+        let watch = journal.watch_records(PREFIX);
+        Self { watch, notifications, reading: tokio::sync::Mutex::new(()) }
     }
 
-    /// The number of notifications, if the registrations must be read.
+    /// The number of notifications so far, if the registrations must be read again; none if the last read is current.
     pub(super) fn unread(&self) -> Option<u64> {
-        let mut changes = self.changes();
-        changes.notified += u64::from(self.watch.take_lowest().is_some());
-        (changes.notified > changes.read).then_some(changes.notified)
-    }
-
-    fn changes(&self) -> MutexGuard<'_, Changes> {
-        self.changes.lock()
+        let mut notifications = self.notifications.lock();
+        if self.watch.take_lowest().is_some() {
+            notifications.received += 1;
+        }
+        (notifications.received > notifications.handled).then_some(notifications.received)
     }
 }
 
@@ -66,14 +73,17 @@ impl Releases {
         if registrations.unread().is_none() {
             return Ok(());
         }
+
         let _reading = registrations.reading.lock().await;
-        if let Some(notified) = registrations.unread() {
+        // Another task may have read them while this one waited for the lock.
+        if let Some(received) = registrations.unread() {
             Box::pin(self.read_all_registrations(journal)).await?;
-            registrations.changes().read = notified;
+            registrations.notifications.lock().handled = received;
         }
         Ok(())
     }
 
+    /// Reads all registrations, and marks this node as outdated if it cannot read one of their schemas.
     pub(super) async fn read_all_registrations(&self, journal: &dyn Journal) -> Result<(), Fault> {
         let mut registered = Vec::new();
         let mut next = Some(PREFIX.to_owned());
@@ -83,29 +93,34 @@ impl Releases {
                 let schema = Schema::decode(record.value).map_err(|error| {
                     Fault::internal(format!("cannot decode the record {key}: {error}"))
                 })?;
-                if let Some(own) = self.own.misses(&schema).filter(|_| self.outdated().is_none()) {
+                if let Some(own) = self.own.misses(&schema)
+                    && self.outdated().is_none()
+                {
                     let incarnation = journal.incarnation();
-                    let offset = record.offset;
-                    let at = Position { incarnation, partition: 0, offset };
-                    let _ = self.outdated.set(outdated(own, &schema, at));
+                    let position = Position { incarnation, partition: 0, offset: record.offset };
+                    let _ = self.outdated.set(report_outdated(own, &schema, position));
                 }
                 registered.push(schema);
             }
             next = page.next;
         }
+
         let has_unregistered =
-            self.own.schemas.iter().any(|it| it.is_changed() && !it.is_among(&registered));
-        self.change(|state| state.registered = registered);
+            self.own.schemas.iter().any(|own| own.is_changed() && !own.is_among(&registered));
+        self.change_state(|state| state.registered = registered);
         self.has_unregistered.store(has_unregistered, Ordering::Release);
         Ok(())
     }
 
+    /// True if `schema` had a registration when this node last read them.
     pub(super) fn is_registered(&self, schema: &Schema) -> bool {
         schema.is_among(&self.state.lock().registered)
     }
 }
 
-fn outdated(own: &Schema, newer: &Schema, at: Position) -> Fault {
+/// Logs that this node is outdated, and returns the same message as a fault. This release reads only up to the schema
+/// `own`. The schema `newer` was registered at the position `at`.
+fn report_outdated(own: &Schema, newer: &Schema, at: Position) -> Fault {
     let message = format!(
         "the journal has {newer} from position {at} on, and this release reads only up to {own}: start the newer \
          release"
@@ -116,27 +131,33 @@ fn outdated(own: &Schema, newer: &Schema, at: Position) -> Fault {
 
 impl ReleaseGate {
     /// Records the registration of `schema`, unless it exists.
+    ///
+    /// The registration is committed before the first event, in an effect of its own. A watch is notified only after
+    /// an effect is readable, so with a single effect a reader could pass the event before it learns of the schema.
     pub(super) async fn register(&self, schema: &Schema) -> Result<(), Fault> {
         let releases = &self.releases;
-        let _turn = releases.registering.lock().await;
+        let _registering = releases.registering.lock().await;
         releases.read_registrations(&*self.node.journal).await?;
         if releases.is_registered(schema) {
             return Ok(());
         }
+
         let mut writes = Writes::default();
         let key = format!("{PREFIX}{}/{}", schema.name, schema.version);
         writes.put(StreamName::from_stored(key), schema.encode_to_vec().into());
         if self.node.runs_here() || self.balancer.balance.is_some() {
             self.committer.commit_writes(writes, &NO_CONTEXT).await?;
         } else {
+            // A follower that is not balanced has the leader append the record.
             let mut call = self
                 .admission
                 .admit("a registration", &[], PayloadHashes::default(), &NO_CONTEXT)
                 .await?;
             self.committer.append_writes(&mut call, writes, &NO_CONTEXT).await?;
         }
+
         match &releases.registrations {
-            // The watch may be notified after the verdict.
+            // The journal may notify the watch only after the verdict. The next check must already see the record.
             Some(registrations) => registrations.watch.written(PREFIX),
             None => releases.read_all_registrations(&*self.node.journal).await?,
         }

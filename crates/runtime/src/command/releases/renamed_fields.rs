@@ -1,8 +1,11 @@
-//! Reports a field that a release may have renamed without a past schema. It is no error, since a removed field and an
-//! added one look the same. What was recorded in the current version since the node started is not compared.
+//! Reports a field of stored data that a release may have renamed without declaring a past schema.
 //!
-//! The values are compared where they are read anyway. A pass over the history would not see stored commands, answers
-//! and results, nor the fields within personal data.
+//! Suppose that a recorded event has the field `note`, and its type has an optional `comment` in its place. The event
+//! still decodes, but the note is lost. This is a finding and not an error, since removing one field and adding another
+//! looks the same. Events of the current version that were recorded since the node started are not compared.
+//!
+//! Values are compared where the node reads them anyway. A separate pass over the history would not see stored
+//! commands, answers and results, nor the fields within personal data.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,72 +21,90 @@ use crate::base::context::NodeContext;
 use crate::command::schemas::reply_since;
 use crate::{Finding, FindingCode};
 
-/// After this many events of a type, only one in [`SAMPLED`] is compared, so that a rebuild stays fast.
+/// Up to this count, every value of a type is compared. Later values are sampled, so that a rebuild stays fast.
 const COMPARED_MAX: u64 = 1000;
-const SAMPLED: u64 = 64;
 
-/// Counts a value of a type. True if it is to be compared.
+/// After [`COMPARED_MAX`] values of a type, one in this many is compared.
+const SAMPLE_EVERY: u64 = 64;
+
+/// Adds one to the `count` of the values of a type, and returns true if this value should be compared.
 pub(crate) fn is_sampled(count: &mut u64) -> bool {
     *count += 1;
-    *count <= COMPARED_MAX || count.is_multiple_of(SAMPLED)
+    *count <= COMPARED_MAX || count.is_multiple_of(SAMPLE_EVERY)
 }
 
 /// Compares recorded events with their types.
 #[derive(Debug, Default)]
 pub(super) struct RenamedFields {
-    /// The offset that the node had applied when it started.
-    pub(super) started: Offset,
-    /// True if a type has earlier versions.
+    /// True if a type has a version above 1. While it is false, a check of new events needs no lock.
     has_versions: AtomicBool,
-    /// The event types, each with the number of its earlier events that the node has read. Those with earlier
-    /// versions come first.
-    shapes: Mutex<Vec<(EventShape, u64)>>,
+    /// All event types that the node knows. The types with a version above 1 come first.
+    types: Mutex<Vec<ComparedType>>,
+}
+
+/// An event type, and the counter for sampling its events.
+#[derive(Debug)]
+struct ComparedType {
+    shape: EventShape,
+    /// How many events of this type the node has read that another release may have recorded.
+    read_count: u64,
 }
 
 impl RenamedFields {
-    /// Returns true if the type is new.
+    /// Adds an event type, and returns true if it is new.
     pub(super) fn add(&self, shape: EventShape) -> bool {
-        let mut shapes = self.shapes.lock();
-        let is_new = shapes.iter().all(|(known, _)| known.id != shape.id);
+        let mut types = self.types.lock();
+        let is_new = types.iter().all(|known| known.shape.id != shape.id);
         if is_new {
-            shapes.push((shape, 0));
-            sort_by_key(&mut shapes, |(it, _)| it.version <= 1);
+            types.push(ComparedType { shape, read_count: 0 });
+            sort_by_key(&mut types, |known| known.shape.version <= 1);
             self.has_versions.fetch_or(shape.version > 1, Ordering::Relaxed);
         }
         is_new
     }
 
-    /// The event types that `wants` accepts.
+    /// The known event types that `wants` accepts.
     pub(super) fn shapes(&self, wants: impl Fn(&EventShape) -> bool) -> Vec<EventShape> {
-        self.shapes.lock().iter().map(|(shape, _)| *shape).filter(wants).collect()
+        self.types.lock().iter().map(|known| known.shape).filter(wants).collect()
     }
 
-    /// Calls `report` with each event in doubt, its name, and the reason. The `events` are in the journal's order.
+    /// Compares a sample of `events`, which must be in the journal's order. `started` is the offset at which the node
+    /// started.
+    ///
+    /// For each event with a field that may have been renamed, calls `report` with the event, its name and a message.
     pub(super) fn check(
         &self,
         events: &[RecordedEvent],
+        started: Offset,
         report: impl Fn(&RecordedEvent, &'static str, String),
     ) {
-        let is_old = |event: &RecordedEvent| event.meta.position.offset <= self.started;
+        let is_old = |event: &RecordedEvent| event.meta.position.offset <= started;
         let has_old = events.first().is_some_and(is_old);
         if !has_old && !self.has_versions.load(Ordering::Relaxed) {
             return;
         }
-        let mut compared = Vec::new();
-        for (shape, count) in
-            self.shapes.lock().iter_mut().take_while(|(it, _)| has_old || it.version > 1)
-        {
-            let earlier = events.iter().filter(|it| {
-                it.schema < shape.version || (it.schema == shape.version && is_old(it))
+
+        // The sample is chosen under the lock, and decoded after the lock is released.
+        let mut sample = Vec::new();
+        for ComparedType { shape, read_count } in self.types.lock().iter_mut() {
+            // Of the events since the start, only those with a lower version than their type are compared. This type
+            // and all after it have no lower version.
+            if !has_old && shape.version <= 1 {
+                break;
+            }
+            let of_other_release = events.iter().filter(|event| {
+                event.schema < shape.version || (event.schema == shape.version && is_old(event))
             });
-            for event in earlier.filter(|it| *it.name == *shape.name) {
-                if is_sampled(count) {
-                    compared.push((*shape, event));
+            for event in of_other_release.filter(|event| *event.name == *shape.name) {
+                if is_sampled(read_count) {
+                    sample.push((*shape, event));
                 }
             }
         }
-        for (EventShape { name, reads_directly, reread, .. }, event) in compared {
-            // The reader of the event reports a panic.
+
+        for (EventShape { name, reads_directly, reread, .. }, event) in sample {
+            // An event that a past schema decodes is not compared. A panic while decoding is ignored here, since the
+            // view or handler that reads the event reports it.
             if catch_unwind(AssertUnwindSafe(|| reads_directly(event))).unwrap_or(false)
                 && let Some(why) = renamed_field(reread, &event.payload)
             {
@@ -93,7 +114,8 @@ impl RenamedFields {
     }
 }
 
-/// The finding about a stored `part` of `command`, such as its reply, if a field of it may have been renamed.
+/// Returns a finding if a field of `payload` may have been renamed. `payload` is a stored `part` of `command`, such as
+/// its reply.
 pub(crate) fn field_in_doubt(
     command: &str,
     part: &str,
@@ -104,14 +126,20 @@ pub(crate) fn field_in_doubt(
     Some(FindingCode::FieldInDoubt.finding(message).with("command", command).with("part", part))
 }
 
-/// Compares the recorded answer that a retry gets, unless a past schema reads it.
+/// Reports a renamed field in the recorded answer that a retry of `M` gets. An answer that a past schema decodes is not
+/// compared.
 #[cold]
 pub(crate) fn check_answer<M: Request>(node: &NodeContext, outcome: &RecordedOutcome) {
-    let (part, reader, since): (_, Reader, _) = match outcome.refused {
-        true => ("rejection", Reread::of::<M::Format, M::Error>, M::VERSION),
-        false => ("reply", Reread::of::<M::Format, M::Reply>, reply_since::<M>()),
+    let part = if outcome.refused { "rejection" } else { "reply" };
+    let reader: Reader = if outcome.refused {
+        Reread::of::<M::Format, M::Error>
+    } else {
+        Reread::of::<M::Format, M::Reply>
     };
-    if (since..=M::VERSION).contains(&outcome.version.map_or(1, |it| it.handler))
+    let current_since = if outcome.refused { M::VERSION } else { reply_since::<M>() };
+    let handler_version = outcome.version.map_or(1, |version| version.handler);
+
+    if (current_since..=M::VERSION).contains(&handler_version)
         && let Some(finding) = field_in_doubt(M::NAME, part, reader, &outcome.payload)
     {
         node.findings.warn(finding);

@@ -1,4 +1,7 @@
-//! Reports event types that the history cannot tell apart, as after a declaration was copied with its `name`.
+//! Reports *twins*: two event types that are recorded with the same name, version and category.
+//!
+//! That happens when a declaration is copied together with its `name`. If `OrderPaid` and `OrderRefunded` are both
+//! recorded as `order.paid`, the history cannot tell them apart, and the readers of each type get both.
 
 use catga_core::EventIdentity;
 use catga_core::sorted::VecSet;
@@ -16,20 +19,28 @@ impl TwinEvents {
         self.0.lock().insert(event);
     }
 
-    /// Types with the same name in different modules count as copies of one event.
+    /// One finding for each group of twins.
     pub(super) fn findings(&self) -> Vec<Finding> {
+        // The set is sorted by the stored identity first, so twins are next to each other.
         let all = Vec::from_iter(self.0.lock().iter().copied());
-        let finding = |twins: &[EventIdentity]| {
-            let EventIdentity { stored: (name, version, category), rust_name: one } = twins[0];
-            let mut others = twins.iter().map(|it| it.rust_name);
-            let other = others.find(|it| without_path(it) != without_path(one))?;
-            let message = format!(
-                "the events `{one}` and `{other}` are both recorded as `{name}`, so the readers of each get both; \
-                 give each its own `name`, or if they are one event, give both types the same name"
-            );
-            let finding = FindingCode::EventNameShared.finding(message).with("event", name);
-            Some(finding.with("version", version).with("category", category?))
-        };
-        all.chunk_by(|one, next| one.stored == next.stored).filter_map(finding).collect()
+        all.chunk_by(|one, next| one.stored == next.stored).filter_map(finding_about).collect()
     }
+}
+
+/// The finding about `types` that have one stored identity.
+///
+/// None if they all have the same Rust name: such types in different modules count as copies of one event. Also none
+/// if they declare no category.
+fn finding_about(types: &[EventIdentity]) -> Option<Finding> {
+    let EventIdentity { stored: (name, version, category), rust_name: one } = types[0];
+    let category = category?;
+    let mut rust_names = types.iter().map(|identity| identity.rust_name);
+    let other = rust_names.find(|other| without_path(other) != without_path(one))?;
+
+    let message = format!(
+        "the events `{one}` and `{other}` are both recorded as `{name}`, so the readers of each get both; \
+         give each its own `name`, or if they are one event, give both types the same name"
+    );
+    let finding = FindingCode::EventNameShared.finding(message).with("event", name);
+    Some(finding.with("version", version).with("category", category))
 }

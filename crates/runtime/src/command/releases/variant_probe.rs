@@ -1,58 +1,79 @@
-//! Finds a stored name of a variant that its type reads as the catch-all of `#[serde(other)]`.
+//! Finds a stored variant of an enum that its type no longer knows, and reads as the catch-all of `#[serde(other)]`.
 //!
-//! The name is missing once the value is encoded again. If an invented name gives the same value, it is no alias. If
-//! the type refuses a list in its place, it is no ignored field.
+//! For example, a payload has `"Express"`, and the enum has only `Standard` and `Unknown`. The payload is *reread*:
+//! decoded as its type, and encoded again. A text that disappears on the way is a suspect. Two edited copies of the
+//! payload then rule out the other reasons why a text may disappear:
+//!
+//! 1. With an invented name in place of the text, the result is the same. So the text is no alias of a variant.
+//! 2. With a list in place of the text, decoding fails. So the text is not in a field that the type ignores.
 
 use catga_core::Reread;
 use catga_core::sorted::{VecMap, sort_by};
 use rmpv::Value;
 
-use super::field_probe::{
-    PLACES_MAX, PROBES_MAX, Path, Place, Reader, encode, parse, part_at, parts,
-};
+use super::field_probe::{LOCATIONS_MAX, PROBES_MAX, Reader};
+use super::payload_tree::{Location, Part, Path, PayloadTree};
 
+/// A name that no variant has.
 const INVENTED: &str = "\u{1}unknown";
 
-/// Returns such a name in `stored`, which `reader` has made `read`.
+/// A string value in a payload, which may be the name of a variant.
+struct Text<'a> {
+    path: Path<'a>,
+    text: &'a str,
+    location: Location,
+}
+
+impl<'a> Text<'a> {
+    /// What texts are sorted and compared by. The location is left out, since rereading may reorder a set.
+    fn key(&self) -> (&[&'a str], &'a str) {
+        (&self.path, self.text)
+    }
+}
+
+/// Returns the name of a variant in `stored` that the type of `reader` reads as its catch-all. `reread` is what
+/// `reader` has made of `stored`.
 pub(super) fn lost_variant(
     reader: Reader,
-    (stored, is_json): (&Value, bool),
-    read: &Value,
+    stored: &PayloadTree,
+    reread: &PayloadTree,
 ) -> Option<String> {
-    let read = texts(read);
-    let mut probes = VecMap::new();
-    let is_as_before = |changed: Option<Value>| {
-        let Reread { bytes, .. } = reader(&encode(&changed?, is_json)?).ok()?;
-        let (value, _) = parse(&bytes)?;
-        Some(texts(&value).iter().map(|it| &it.0).eq(read.iter().map(|it| &it.0)))
+    let reread_texts = texts(reread);
+    // Rereads a copy with another value at `location`, and compares the texts. None if the copy does not decode.
+    let reads_the_same = |location: &[usize], replacement: Value| {
+        let copy = stored.with_value(location, replacement)?;
+        let Reread { bytes, .. } = reader(&copy).ok()?;
+        let reread_copy = PayloadTree::parse(&bytes)?;
+        Some(texts(&reread_copy).iter().map(Text::key).eq(reread_texts.iter().map(Text::key)))
     };
-    let mut all = texts(stored);
-    all.dedup_by(|one, other| one.0 == other.0);
-    let lost = all.iter().filter(|(key, _)| read.binary_search_by(|it| it.0.cmp(key)).is_err());
-    let lost = lost.filter(|((path, _), _)| {
-        probes.entry(path.clone()).or_insert(0..PLACES_MAX).next().is_some()
+
+    let mut stored_texts = texts(stored);
+    stored_texts.dedup_by(|one, other| one.key() == other.key());
+    let disappeared = stored_texts.iter().filter(|stored| {
+        reread_texts.binary_search_by(|reread| reread.key().cmp(&stored.key())).is_err()
     });
-    for ((_, name), place) in lost.take(PROBES_MAX / 2) {
-        let with = |new: Value| is_as_before(replaced(stored, place, new));
-        if with(INVENTED.into()) == Some(true) && with(Value::Array(Vec::new())).is_none() {
-            return Some((*name).to_owned());
+    // Only a few texts of each path are probed, so that a long list leaves probes for the other paths.
+    let mut locations_left = VecMap::new();
+    let suspects = disappeared.filter(|suspect| {
+        locations_left.entry(suspect.path.clone()).or_insert(0..LOCATIONS_MAX).next().is_some()
+    });
+
+    // Each suspect takes up to two probes.
+    for Text { text, location, .. } in suspects.take(PROBES_MAX / 2) {
+        let is_like_any_name = reads_the_same(location, INVENTED.into()) == Some(true);
+        if is_like_any_name && reads_the_same(location, Value::Array(Vec::new())).is_none() {
+            return Some((*text).to_owned());
         }
     }
     None
 }
 
-/// The texts that are values in `root`, sorted, with their places.
-fn texts(root: &Value) -> Vec<((Path<'_>, &str), Place)> {
+/// The string values in `tree`, sorted by [`Text::key`]. The names of fields are not among them.
+fn texts(tree: &PayloadTree) -> Vec<Text<'_>> {
     let mut found = Vec::new();
-    for (value, path, place) in parts(root, Value::is_str) {
-        found.push(((path, value.as_str().unwrap_or_default()), place));
+    for Part { value, path, location } in tree.parts(Value::is_str) {
+        found.push(Text { path, text: value.as_str().unwrap_or_default(), location });
     }
-    sort_by(&mut found, |one, other| one.0.cmp(&other.0));
+    sort_by(&mut found, |one, other| one.key().cmp(&other.key()));
     found
-}
-
-fn replaced(root: &Value, place: &[usize], new: Value) -> Option<Value> {
-    let mut root = root.clone();
-    *part_at(&mut root, place)? = new;
-    Some(root)
 }

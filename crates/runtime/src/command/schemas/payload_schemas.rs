@@ -1,4 +1,8 @@
-//! Upcasts one kind of payload, without knowing its type.
+//! Upcasts the payloads of one command, or of its reply: decodes them with a past schema, and encodes the value again
+//! in the current schema.
+//!
+//! The Rust type of the payload is hidden behind function pointers, so that code which knows a command only by its
+//! name can upcast it.
 
 use std::panic::catch_unwind;
 
@@ -11,18 +15,24 @@ use catga_core::{
 
 use crate::command::payload_order::PayloadOrder;
 
-/// The current and the past schemas of a command, or of its reply. A `schema` is a past version, or none for the
-/// current one.
+/// The current and the past schemas of a command, or of its reply.
+///
+/// A parameter named `schema` is the version of a past schema, or none for the current schema.
 pub(crate) struct PayloadSchemas {
+    /// The version of the command in this build.
     version: u32,
-    /// True if a version has a past schema.
+    /// True if the program declares a past schema for a version.
     pub(crate) has_past: fn(u32) -> bool,
+    /// Decodes a payload with a schema, and encodes the value in the current schema.
     recode: fn(Option<u32>, &[u8]) -> Recoded,
+    /// Hashes an encoded payload, ignoring the order of its elements.
     digest: fn(&[u8]) -> u64,
+    /// Hashes the order of the elements in a payload of the current schema; none if the payload does not decode.
     pub(super) order: fn(&[u8]) -> Option<PayloadOrder>,
 }
 
-/// The result of decoding a payload, and within it that of encoding the value in the current schema.
+/// The outer error means that the payload does not decode. The inner error means that the decoded value cannot be
+/// encoded in the current schema and read back.
 type Recoded = Result<Result<Bytes, ReadBackError>, DecodeError>;
 
 impl PayloadSchemas {
@@ -42,26 +52,32 @@ impl PayloadSchemas {
             has_past: |version| M::past_reply(version).is_some(),
             recode: |schema, payload| recode::<M::Format, M::Reply>(M::past_reply, schema, payload),
             digest: M::Format::digest,
-            // Only the readings of several schemas are compared, so most replies need no such code.
+            // The order of a reply is needed only to compare the results of several schemas. Most commands have only
+            // version 1, so this saves their code for it.
             order: if M::VERSION > 1 { order::<M::Format, M::Reply> } else { |_| None },
         }
     }
 
-    /// The versions that have a past schema, ascending. Finding them takes long if a version is a date.
+    /// The versions that have a past schema, in ascending order. This tries every lower version, so it is slow if the
+    /// current version is a date.
     pub(crate) fn past_versions(&self) -> Vec<u32> {
-        (1..self.version).filter(|it| (self.has_past)(*it)).collect()
+        (1..self.version).filter(|version| (self.has_past)(*version)).collect()
     }
 
+    /// True if the past schema of `version` decodes `payload`. That version must have a past schema.
     pub(crate) fn decodes(&self, version: u32, payload: &[u8]) -> bool {
         self.read(Some(version), payload).is_ok()
     }
 
-    /// Encodes a payload of `schema` in the current one, with the defaults of missing fields.
+    /// Decodes `payload` with `schema`, and encodes it in the current schema. Missing fields get their defaults.
     pub(crate) fn upcast(&self, schema: Option<u32>, payload: &[u8]) -> Result<Bytes, String> {
         self.read(schema, payload).map_err(|error| error.to_string())?
     }
 
-    /// Upcasts by the past schema of `version`, or else by the next one, if that decodes the payload.
+    /// Upcasts a payload that was stored under `version`; none if no past schema applies.
+    ///
+    /// If `version` has no past schema of its own, the next higher past schema is used, provided that it decodes the
+    /// payload. While that schema was the current one, it has read such payloads too.
     pub(super) fn upcast_stored(
         &self,
         version: u32,
@@ -74,22 +90,31 @@ impl PayloadSchemas {
         if version == 0 {
             return None;
         }
-        let next = next_past(version, self.version, |it| (self.has_past)(it).then_some(it))?;
+        let if_past = |later: u32| (self.has_past)(later).then_some(later);
+        let next = next_past(version, self.version, if_past)?;
         self.read(Some(next), payload).ok()
     }
 
-    /// Upcasts a payload without a version, if the current schema and the `past` ones that decode it agree.
+    /// Upcasts a payload whose version is unknown, by trying the `past` schemas and the current one.
+    ///
+    /// # Errors
+    /// Unless at least one schema decodes the payload, and all that do arrive at the same value.
     pub(crate) fn unversioned(&self, past: &[u32], payload: &Bytes) -> Result<Bytes, String> {
         if past.is_empty() {
             return Ok(payload.clone());
         }
+
         let schemas = past.iter().copied().map(Some).chain([None]);
         let readings: Result<Vec<_>, _> =
-            schemas.filter_map(|it| self.read(it, payload).ok()).collect();
+            schemas.filter_map(|schema| self.read(schema, payload).ok()).collect();
         let mut readings = readings.map_err(|why| format!("cannot be upcast: {why}"))?;
-        readings.dedup_by_key(|it| {
-            ((self.digest)(it), (self.order)(it).map_or(0, |order| order.tuples))
+        // Two readings count as the same value if they have the same digest and the same order within tuples.
+        readings.dedup_by_key(|reading| {
+            let digest = (self.digest)(reading);
+            let tuple_order = (self.order)(reading).map_or(0, |order| order.tuples);
+            (digest, tuple_order)
         });
+
         match &readings[..] {
             [reading] => Ok(reading.clone()),
             [] => Err("has no version, and no schema decodes it".to_owned()),
@@ -99,20 +124,26 @@ impl PayloadSchemas {
         }
     }
 
-    /// The result of the upcast, if `schema` decodes the payload. It does if it panics, since only a conversion can.
+    /// Upcasts `payload` from `schema`. The outer error means that `schema` does not decode the payload, and the inner
+    /// error that the upcast has failed afterwards.
+    ///
+    /// A panic is an inner error: only the program's conversion can panic, and that runs after the decoding.
     fn read(
         &self,
         schema: Option<u32>,
         payload: &[u8],
     ) -> Result<Result<Bytes, String>, DecodeError> {
-        // The command of an older peer keeps its password.
-        Ok(match with_passwords(|| catch_unwind(|| (self.recode)(schema, payload))) {
+        // A `Password` is normally not serialized. Here it must be, so that the command of an older peer keeps it.
+        let caught = with_passwords(|| catch_unwind(|| (self.recode)(schema, payload)));
+        let upcast = match caught {
             Ok(recoded) => recoded?.map_err(|error| format!("the result {error}")),
             Err(panic) => Err(format!("its conversion panicked: {}", panic_message(&*panic))),
-        })
+        };
+        Ok(upcast)
     }
 }
 
+/// Decodes `payload` with `schema`, and encodes the value as a `T`. `past` returns the decoder of a past version.
 fn recode<F: Format, T: Wire>(
     past: fn(u32) -> Option<ReadPast<T>>,
     schema: Option<u32>,
@@ -125,7 +156,11 @@ fn recode<F: Format, T: Wire>(
     Ok(read_back::<F, T>(&value?).map(|read| read.bytes))
 }
 
-/// None if the payload does not decode.
+/// Hashes the order of the elements in `payload`; none if it does not decode as a `T`.
 fn order<F: Format, T: Wire>(payload: &[u8]) -> Option<PayloadOrder> {
-    catch_unwind(|| Some(PayloadOrder::of(&F::decode_stored::<T>(payload).ok()?))).unwrap_or(None)
+    let order = catch_unwind(|| {
+        let value = F::decode_stored::<T>(payload).ok()?;
+        Some(PayloadOrder::of(&value))
+    });
+    order.unwrap_or(None)
 }

@@ -1,3 +1,17 @@
+//! The cause of a send or a saga: the event or command that has led to it. The cause decides which events a saga gets.
+//!
+//! Suppose a subscriber of `Placed` sends a command that begins a saga, and the customer pays before the saga runs. The
+//! saga must still get `Paid`. So it gets the events since its cause, `Placed`, and not only those since its own start.
+//!
+//! - A **chain** is a sequence of subscribers, sends, calls and sagas, each of which leads to the next. All of them
+//!   pass on the first cause.
+//! - A **link** names events that the later sagas of a chain skip. Either these events have passed the chain on to a
+//!   subscriber, or an earlier saga has received them.
+//! - A **round** begins when a chain repeats itself, as with a command that sends itself each month. A saga gets an
+//!   event from before its round only if no other saga of the chain has received that event.
+//!
+//! `docs/reference/saga-rules.md` has the rules as a program sees them.
+
 use std::collections::BTreeMap;
 use std::mem::{replace, take};
 use std::sync::Arc;
@@ -6,37 +20,48 @@ use catga_core::{Fault, Offset, RecordedEvent, StreamName, payload_hash};
 use catga_journal::Journal;
 use prost::Message;
 
-use super::{GotEvents, PassedCause, RemoteCause};
+use super::chain::Chain;
+use super::got_events::GotEvents;
+use super::passed_cause::PassedCause;
+use super::remote_cause::RemoteCause;
 
-/// The most links that a job passes from the sagas that it has called to the next one, which records them, and
-/// that a subscriber passes to its next round.
+/// The most links that a cause carries forward, since each saga records the links of its cause.
+///
+/// The limit applies when a job passes links from the sagas that it has called to the next saga, and when a subscriber
+/// passes links to its next round.
 const LINKS_MAX: usize = 64;
 
-/// Where a chain of subscribers, sends and sagas began. Its sagas get the events from there on, however late they begin.
+/// Where a chain, or its current round, began. The sagas of the chain get the events from there on, however late they
+/// begin.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Cause {
-    /// The offset from which events count; none until the first job of the chain knows its own.
+    /// The offset from which events count. If it is none, the next job of the chain sets it to the job's own offset.
     #[prost(uint64, optional, tag = "1")]
     pub(crate) offset: Option<u64>,
-    /// The stream of the event that began the chain, if one did.
+    /// The stream of the event that began the chain or the round; empty if no event did.
     #[prost(string, tag = "2")]
     stream: String,
+    /// The events of `stream` up to this version do not count.
     #[prost(uint64, tag = "3")]
     version: u64,
-    /// The hashes of the names of the commands and subscribers in the chain.
+    /// The hashes of the names of the commands and subscribers in the chain. A name that recurs begins a round.
     #[prost(fixed32, repeated, tag = "4")]
     commands: Vec<u32>,
-    /// The versions of the later events that have passed the chain on, by `EVENT STREAM`.
+    /// The links. A key is `EVENT STREAM`: the name of an event, a blank, and the name of a stream. Such events do not
+    /// count up to the version in the value.
     #[prost(btree_map = "string, uint64", tag = "5")]
     links: BTreeMap<String, u64>,
-    /// The offset, stream and version at which the chain began, if it has [begun again](Self::begin_again).
+    /// The original `offset` of the chain. Set once a later [round](Self::begin_again) has begun.
     #[prost(uint64, optional, tag = "6")]
     first_offset: Option<u64>,
+    /// The original `stream`, if `first_offset` is set.
     #[prost(string, tag = "7")]
     first_stream: String,
+    /// The original `version`, if `first_offset` is set.
     #[prost(uint64, tag = "8")]
     first_version: u64,
-    /// The cause of the first send that a named send of this round has replaced. Its events are only reported.
+    /// Set if a named send of this round has replaced waiting sends: the cause of the first of those. A saga does not
+    /// get the events since that older cause. It only reports that it has missed them.
     #[prost(message, optional, boxed, tag = "9")]
     pub(crate) replaced: Option<Box<Cause>>,
     /// Set if the chain has begun in another application or has passed through one, and no round has begun since.
@@ -44,13 +69,14 @@ pub(crate) struct Cause {
     pub(crate) remote: Option<Box<RemoteCause>>,
 }
 
-/// What the cause of a delivery takes from its event.
+/// The facts about a delivered event from which the cause of the delivery is computed.
 #[derive(Clone)]
 pub(crate) struct DeliveredEvent {
     name: Arc<str>,
     stream: StreamName,
     version: u64,
     offset: Offset,
+    /// The wall time of the event.
     at_ms: u64,
 }
 
@@ -66,35 +92,11 @@ impl From<&RecordedEvent> for DeliveredEvent {
     }
 }
 
-/// The first cause of a chain, which all its rounds have in common.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Chain {
-    pub(crate) offset: u64,
-    /// The hash of the stream, and the version.
-    event: (u64, u64),
-    command: u32,
-}
-
-impl Chain {
-    /// Stands for the sagas of a series in claims and receipts.
-    pub(crate) const fn of_series(series: u64) -> Self {
-        Self { offset: 0, event: (0, series), command: 0 }
-    }
-
-    /// Its name in the keys of records.
-    pub(crate) fn key(self) -> String {
-        format!("{:x}.{:x}.{:x}.{:x}", self.offset, self.event.0, self.event.1, self.command)
-    }
-
-    /// The version of the event that began the chain, if that is in `stream`.
-    pub(crate) fn version_in(self, stream: &str) -> u64 {
-        if self.event.0 == payload_hash(stream.as_bytes()) { self.event.1 } else { 0 }
-    }
-}
-
 impl Cause {
-    /// The cause of what `subscriber` records for `event`. That is the event, unless it belongs to a chain. If that
-    /// has come to this subscriber before, a round begins at the event.
+    /// Finds the cause of the events and sends that `subscriber` records when it handles `event`.
+    ///
+    /// If the event belongs to a chain, the subscriber continues that chain. If the chain has reached this subscriber
+    /// before, a round begins at the event. Any other event begins a new chain.
     pub(crate) async fn of_delivery(
         journal: &dyn Journal,
         subscriber: &str,
@@ -102,20 +104,27 @@ impl Cause {
     ) -> Result<Self, Fault> {
         let mut passed = PassedCause::read(journal, event.offset).await?;
         if let PassedCause::Chain(cause) = &mut passed {
-            cause.remote.iter_mut().for_each(|it| it.enter(event.at_ms));
-            let is_new = cause.add(&format!("subscriber {subscriber}"));
-            if is_new || cause.links.len() < LINKS_MAX {
-                if !is_new {
+            if let Some(remote) = &mut cause.remote {
+                remote.enter(event.at_ms);
+            }
+            let is_repeated = !cause.add(&format!("subscriber {subscriber}"));
+            // A subscriber that triggers itself could add links without end. At the limit it begins a new chain below.
+            if !is_repeated || cause.links.len() < LINKS_MAX {
+                if is_repeated {
                     cause.begin_again(Some(event.offset.0));
                 }
-                if !is_new || cause.offset.is_none() {
-                    // Without its version: earlier events of other types in this stream count.
-                    (cause.offset, cause.stream) = (Some(event.offset.0), event.stream.to_string());
+                if is_repeated || cause.offset.is_none() {
+                    // The version is not set, so that earlier events of other types in this stream still count. The
+                    // link below leaves out only the events of the delivered type.
+                    cause.offset = Some(event.offset.0);
+                    cause.stream = event.stream.to_string();
                 }
                 cause.links.insert(format!("{} {}", event.name, event.stream), event.version);
                 return Ok(take(cause));
             }
         }
+
+        // The event begins a new chain.
         let offset = Some(event.offset.0);
         let stream = event.stream.to_string();
         let mut cause = Self { offset, stream, version: event.version, ..Self::default() };
@@ -127,7 +136,46 @@ impl Cause {
         Ok(cause)
     }
 
-    /// Leaves out the events that a saga has got: for each `EVENT STREAM`, those up to a version.
+    /// The cause of work that a job of another application has led to.
+    pub(crate) fn of_remote_job(remote: RemoteCause) -> Self {
+        Self { remote: Some(Box::new(remote)), ..Self::default() }
+    }
+
+    /// Adds a command or a subscriber to the chain. Returns false if the chain has had that name before.
+    pub(crate) fn add(&mut self, command: &str) -> bool {
+        let hash = payload_hash(command.as_bytes()) as u32;
+        let is_new = !self.commands.contains(&hash);
+        if is_new {
+            self.commands.push(hash);
+        }
+        if let Some(remote) = &mut self.remote {
+            remote.note_name(hash);
+        }
+        is_new
+    }
+
+    /// Begins a round at `offset`. Without an offset, the round begins at the next job of the chain.
+    ///
+    /// The sagas of the round get an earlier event only if no other saga of the chain has received that event.
+    pub(crate) fn begin_again(&mut self, offset: Option<u64>) {
+        self.replaced = None;
+        self.remote = None;
+        let former_offset = replace(&mut self.offset, offset);
+        let former_stream = take(&mut self.stream);
+        let former_version = take(&mut self.version);
+
+        // The start of the first round is kept, since it identifies the chain.
+        if self.first_offset.is_none() {
+            self.first_offset = former_offset;
+            self.first_stream = former_stream;
+            self.first_version = former_version;
+        }
+    }
+
+    /// Makes the later sagas of the chain skip the events that one saga has received.
+    ///
+    /// `got` has the version of the last received event for each `EVENT STREAM`. If that makes too many links, they are
+    /// dropped and a round begins instead.
     pub(crate) fn skip(&mut self, got: impl Iterator<Item = (String, u64)>) {
         for (name, version) in got {
             let known = self.links.entry(name).or_default();
@@ -139,46 +187,10 @@ impl Cause {
         }
     }
 
-    /// The chain of a saga of `command` that has this cause, and counts events from `offset`.
-    pub(crate) fn chain(&self, command: &str, offset: u64) -> Chain {
-        let (offset, stream, version) = match self.first_offset {
-            Some(first) => (first, &self.first_stream, self.first_version),
-            None => (offset, &self.stream, self.version),
-        };
-        let command =
-            self.commands.first().copied().unwrap_or(payload_hash(command.as_bytes()) as u32);
-        Chain { offset, event: (payload_hash(stream.as_bytes()), version), command }
-    }
-
-    pub(crate) fn of_remote_job(remote: RemoteCause) -> Self {
-        Self { remote: Some(Box::new(remote)), ..Self::default() }
-    }
-
-    /// The offset at which the chain began, or the send that this one has replaced.
-    pub(super) fn earliest(&self) -> Option<u64> {
-        let replaced = self.replaced.as_ref().and_then(|it| it.offset);
-        self.first_offset.or(replaced).or(self.offset)
-    }
-
-    /// True if its sagas do not simply get the events since its [`earliest`](Self::earliest) offset.
-    pub(super) fn is_round(&self) -> bool {
-        self.first_offset.is_some() || self.replaced.is_some()
-    }
-
-    /// The version up to which it leaves events out, for each `EVENT STREAM`.
-    pub(super) fn linked(&self) -> Vec<(String, u64)> {
-        self.links.clone().into_iter().collect()
-    }
-
-    /// The events that it leaves out because sagas have got them.
-    pub(crate) async fn got(&self, journal: &dyn Journal) -> Result<GotEvents, Fault> {
-        let mut got = GotEvents::of(journal, self.linked()).await?;
-        self.remote.iter().for_each(|it| got.add(&it.got));
-        Ok(got)
-    }
-
-    /// Leaves out the events that sagas of other applications have `got`. If those are unknown, the events between the
-    /// two wall times are in doubt.
+    /// Makes the later sagas of the chain skip the events that the sagas of other applications have `got`.
+    ///
+    /// If it is unknown which events those are, every event between the wall times `since_ms` and `now_ms` is in doubt.
+    /// Only the events after `now_ms` then count.
     pub(crate) fn skip_remote(&mut self, got: &GotEvents, (since_ms, now_ms): (u64, u64)) {
         if got.is_empty() {
             return;
@@ -187,56 +199,90 @@ impl Cause {
         remote.got.add(got);
         if take(&mut remote.got.is_unknown) {
             remote.begin_round(since_ms, now_ms + 1);
-            (self.offset, self.first_offset, self.replaced) = (None, None, None);
+            // An offset in this journal would let the events in doubt count after all.
+            self.offset = None;
+            self.first_offset = None;
+            self.replaced = None;
         }
     }
 
+    /// Identifies the chain of a saga that has this cause. The saga runs `command`, and counts events from `offset`.
+    pub(crate) fn chain(&self, command: &str, offset: u64) -> Chain {
+        let own_name = payload_hash(command.as_bytes()) as u32;
+        let first_name = self.commands.first().copied().unwrap_or(own_name);
+        let chain_from = |offset, stream: &str, version| Chain {
+            offset,
+            stream_hash: payload_hash(stream.as_bytes()),
+            version,
+            first_name,
+        };
+        match self.first_offset {
+            Some(first_offset) => chain_from(first_offset, &self.first_stream, self.first_version),
+            None => chain_from(offset, &self.stream, self.version),
+        }
+    }
+
+    /// The earliest offset from which events may matter: the start of the first round if a later round has begun, or
+    /// else the cause of a replaced send, or else the start of the chain.
+    pub(super) fn earliest(&self) -> Option<u64> {
+        let of_replaced = self.replaced.as_ref().and_then(|replaced| replaced.offset);
+        self.first_offset.or(of_replaced).or(self.offset)
+    }
+
+    /// True after a new round or a replaced send. A saga then does not simply get all events since the
+    /// [`earliest`](Self::earliest) offset.
+    pub(super) fn is_round(&self) -> bool {
+        self.first_offset.is_some() || self.replaced.is_some()
+    }
+
+    /// A copy of the links: for each `EVENT STREAM`, the version up to which such events do not count.
+    pub(super) fn linked(&self) -> Vec<(String, u64)> {
+        self.links.clone().into_iter().collect()
+    }
+
+    /// The events that this cause skips because sagas have received them, in a form that another application can use.
+    pub(crate) async fn got(&self, journal: &dyn Journal) -> Result<GotEvents, Fault> {
+        let mut got = GotEvents::of(journal, self.linked()).await?;
+        if let Some(remote) = &self.remote {
+            got.add(&remote.got);
+        }
+        Ok(got)
+    }
+
+    /// True if `event` is the event that began the chain, or precedes that event in the same stream.
     pub(super) fn is_begun_by(&self, event: &RecordedEvent) -> bool {
         event.meta.stream.as_str() == self.stream && event.meta.version <= self.version
     }
 
-    /// True if an event has begun the chain.
+    /// True if an event has begun the chain, in this application or in another one.
     pub(crate) fn is_event(&self) -> bool {
-        !self.stream.is_empty() || self.remote.as_ref().is_some_and(|it| it.is_passed_on())
+        !self.stream.is_empty() || self.remote.as_ref().is_some_and(|remote| remote.is_passed_on())
     }
 
-    /// The hashes of the names in the chain, if an event has begun it.
+    /// The hashes of the names in the chain, to be passed to another application. Empty unless an event has begun the
+    /// chain.
     pub(super) fn passed_names(&self) -> &[u32] {
         if self.is_event() { &self.commands } else { &[] }
     }
 
-    /// The version of `stream` after which events count. `names` has their `EVENT STREAM`. The events that began the
-    /// chain or passed it on do not count.
+    /// The version of `stream` after which the awaited events count. `names` has an `EVENT STREAM` for each awaited
+    /// type.
+    ///
+    /// The event that began the chain does not count, and neither do the linked events.
     pub(crate) fn version_in(&self, stream: &str, names: &[String]) -> u64 {
-        let links = names.iter().filter_map(|name| self.links.get(name).copied());
-        links.chain((self.stream == stream).then_some(self.version)).max().unwrap_or_default()
+        let linked = names.iter().filter_map(|name| self.links.get(name).copied());
+        let of_first_event = if self.stream == stream { self.version } else { 0 };
+        linked.fold(of_first_event, u64::max)
     }
 
-    /// The offset and the version from which the replaced send would have counted events, as in
-    /// [`version_in`](Self::version_in).
+    /// The offset, and the version of `stream`, from which the saga of the replaced send would have counted events.
+    ///
+    /// The parameters are those of [`version_in`](Self::version_in). Returns none if no send was replaced.
     pub(crate) fn start_of_replaced(&self, stream: &str, names: &[String]) -> Option<(u64, u64)> {
         let replaced = self.replaced.as_ref()?;
-        let links = names.iter().filter_map(|name| self.links.get(name).copied());
-        Some((replaced.offset?, links.fold(replaced.version_in(stream, names), u64::max)))
-    }
-
-    /// Adds a command to the chain. Returns false if the chain has had it before.
-    pub(crate) fn add(&mut self, command: &str) -> bool {
-        let hash = payload_hash(command.as_bytes()) as u32;
-        let is_new = !self.commands.contains(&hash);
-        self.commands.extend(is_new.then_some(hash));
-        self.remote.iter_mut().for_each(|it| it.note_name(hash));
-        is_new
-    }
-
-    /// Begins a round at `offset`, or at the next job. Its sagas get an earlier event only if no other saga of the
-    /// chain has got it.
-    pub(crate) fn begin_again(&mut self, offset: Option<u64>) {
-        (self.replaced, self.remote) = (None, None);
-        let former =
-            (replace(&mut self.offset, offset), take(&mut self.stream), take(&mut self.version));
-        if self.first_offset.is_none() {
-            (self.first_offset, self.first_stream, self.first_version) = former;
-        }
+        let offset = replaced.offset?;
+        let linked = names.iter().filter_map(|name| self.links.get(name).copied());
+        let version = linked.fold(replaced.version_in(stream, names), u64::max);
+        Some((offset, version))
     }
 }

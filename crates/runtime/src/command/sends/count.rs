@@ -1,12 +1,20 @@
+//! Estimates the number of recorded sends, so that the leader can enforce `limits.sends` without reading the journal.
+//!
+//! The scheduler counts the sends exactly from time to time, as part of its job counts. In between, the leader adjusts
+//! the estimate for each send that is added or ended.
+
 use std::sync::atomic::{AtomicIsize, Ordering};
 
 use tokio::sync::Notify;
 
-/// The leader's estimate of the number of sends between two censuses. It overcounts sends that were replaced, removed
-/// or not committed, and misses sends that were in flight during the last census.
+/// The leader's estimate of the number of sends.
+///
+/// Until the next exact count, the estimate still includes the sends that were replaced, removed or never committed. It
+/// misses the sends that were in flight during the last exact count.
 #[derive(Debug, Default)]
 pub(crate) struct SendCount {
     count: AtomicIsize,
+    /// Asks the scheduler for an exact count.
     limit_reached: Notify,
 }
 
@@ -15,7 +23,8 @@ impl SendCount {
         usize::try_from(self.count.load(Ordering::Relaxed)).unwrap_or_default()
     }
 
-    /// True if `new` sends stay within `limit`. Asks for a census otherwise.
+    /// True if `new` more sends stay within `limit`. Otherwise it asks for an exact count, since the estimate may be
+    /// too high.
     pub(crate) fn has_room(&self, new: usize, limit: usize) -> bool {
         let has_room = new == 0 || self.get() + new <= limit;
         if !has_room {
@@ -24,16 +33,20 @@ impl SendCount {
         has_room
     }
 
+    /// Changes the estimate, which never falls below zero.
     pub(crate) fn add(&self, change: isize) {
         let add = |count: isize| Some((count + change).max(0));
         let _ = self.count.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 
-    /// Adopts the result of a census that began at `estimate`, and keeps the changes since then.
+    /// Adopts the result of an exact count, and keeps the changes that were made while the count ran.
+    ///
+    /// `estimate` is the value from when the count began.
     pub(crate) fn correct(&self, estimate: usize, counted: usize) {
         self.add(counted.cast_signed() - estimate.cast_signed());
     }
 
+    /// Waits until [`has_room`](Self::has_room) has refused a send.
     pub(crate) async fn limit_reached(&self) {
         self.limit_reached.notified().await;
     }

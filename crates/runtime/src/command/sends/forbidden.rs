@@ -1,9 +1,12 @@
-//! Reports a `Forbidden` rejection that no caller gets.
+//! Reports a send or an inbox message that was rejected as `Forbidden`, since no caller would see that rejection.
 
 use crate::FindingCode;
 use crate::base::context::NodeContext;
 
-/// Reports that a send or a broker message of `command` is dropped. Its sender may have had the grant.
+/// Reports that a send or an inbox message of `command` is dropped.
+///
+/// This is probably a mistake in the program. The code that sent the command may have had the required grant, but
+/// neither a send nor a message carries grants.
 pub(crate) fn report_forbidden(node: &NodeContext, command: &str) {
     let message = format!(
         "a send or an inbox message of `{command}` was rejected as `Forbidden`, and is dropped. Neither has grants: \

@@ -1,28 +1,35 @@
-//! The ids of sends, which are also the keys of their sagas.
+//! Derives the ids of sends, and the names of the streams of sagas. The id of a send is also the default key of the
+//! saga that the send begins.
 //!
-//! They derive from the origin of their transaction, so that work which is repeated after a restore has the same ids.
-//! Only the origin of a broker message can recur within one journal: an inbox remembers ids for a limited time.
+//! An id is not random. It derives from the origin of the transaction, a text that names the command, the delivery or
+//! the job that makes the send. So work that is repeated after a restore makes sends with the same ids.
+//!
+//! Within one journal, only the origin of a broker message can recur, since an inbox remembers the ids of messages only
+//! for a limited time. [`check_unused`] detects that case.
 
 use catga_core::saga::CATEGORY;
 use catga_core::{Context, EncodedCommand, Fault, FaultCode, StagedSend, StreamName, payload_hash};
 use catga_journal::Journal;
 
-use super::names::{Waiting, key};
+use super::names::{WaitingSend, key};
 use crate::base::context::last_event;
 use crate::command::stored::{derived_key, read};
 
-/// Begins the origin of a broker message.
+/// The prefix of the origin of a broker message.
 pub(crate) const OF_MESSAGE: &str = "inbox/";
 
 /// The code with which [`check_unused`] fails.
 pub(crate) const IN_USE: FaultCode = FaultCode::PayloadMismatch;
 
-/// The origin of a transaction's send. It has the payload's hash: after a restore, a handler may send another command.
+/// The origin of the send at `index` in a transaction whose own origin is `transaction`.
+///
+/// It includes the hash of the payload. After a restore, a handler may send a different command at the same index, and
+/// that command must get a different id.
 pub(crate) fn origin_of_send(transaction: &str, index: usize, command: &EncodedCommand) -> String {
     format!("{transaction}/{index}/{:x}", payload_hash(&command.payload))
 }
 
-/// The stream of the saga with this key.
+/// The stream of the saga of `command` that has `key`. Each `principal` has keys of its own.
 pub(crate) fn saga_stream(command: &str, key: &str, principal: Option<&str>) -> StreamName {
     match principal.filter(|principal| !principal.is_empty()) {
         Some(principal) => StreamName::new(CATEGORY, &(command, key, principal)),
@@ -30,13 +37,17 @@ pub(crate) fn saga_stream(command: &str, key: &str, principal: Option<&str>) -> 
     }
 }
 
-/// The command, the key and the principal in the name of such a stream, after its category.
+/// Reverses [`saga_stream`]: returns the command, the key and the principal. `job` is the name of the stream without
+/// its category.
 pub(crate) fn saga_parts(job: &str) -> (String, String, Option<String>) {
     let mut parts = job.split('/').map(|part| part.replace("%2F", "/").replace("%25", "%"));
-    (parts.next().unwrap_or_default(), parts.next().unwrap_or_default(), parts.next())
+    let command = parts.next().unwrap_or_default();
+    let key = parts.next().unwrap_or_default();
+    let principal = parts.next();
+    (command, key, principal)
 }
 
-/// Fails if one of the `sends` of a broker message has the id of a waiting send or of a saga.
+/// Fails if one of the `sends` of a broker message would get an id that a waiting send or a saga already has.
 pub(crate) async fn check_unused(
     journal: &dyn Journal,
     context: &Context,
@@ -47,10 +58,12 @@ pub(crate) async fn check_unused(
         let StagedSend::Send { command, name, .. } = send else { continue };
         let id = derived_key(&origin_of_send(origin, index, command));
         let saga = saga_stream(&command.name, &id, context.principal.as_deref());
-        // In this order, since one effect removes the send and begins its saga.
-        let waiting = read::<Waiting>(journal, &key(name.as_deref().unwrap_or(&id))).await?;
-        if waiting.is_some_and(|(_, it)| it.id == id) || last_event(journal, &saga).await?.is_some()
-        {
+
+        // One effect removes a send and begins its saga. So the send is read first: in the other order, that effect
+        // could come between the two reads, and both would find nothing.
+        let waiting = read::<WaitingSend>(journal, &key(name.as_deref().unwrap_or(&id))).await?;
+        let is_waiting = waiting.is_some_and(|(_, record)| record.id == id);
+        if is_waiting || last_event(journal, &saga).await?.is_some() {
             let message = format!(
                 "a message with the same id or offset has already sent `{}` as {id}; discard this one if it is a \
                  duplicate, or retry it if it is new",

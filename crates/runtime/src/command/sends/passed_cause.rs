@@ -1,6 +1,13 @@
-//! The cause that an effect passes on to the subscribers of its events, also to those of other applications.
+//! Records a [cause](super::cause) in an effect, so that the subscribers of the effect's events continue its chain.
 //!
-//! An effect without a caller has it as its answer. That of another application's job has it as an annotation.
+//! Suppose a subscriber of `Placed` records `Reserved`, and a subscriber of `Reserved` begins a saga. The saga must get
+//! the events since `Placed`. So the effect with `Reserved` carries `Placed` as its cause. A copy of the event takes
+//! that cause along to the subscribers of other applications.
+//!
+//! An effect has one of two places for its cause:
+//!
+//! - An effect without a caller, such as that of a subscriber or a send, has the cause in place of an answer.
+//! - An effect that answers a job of another application needs its answer, and has the cause in an annotation.
 
 use base64::prelude::{BASE64_STANDARD_NO_PAD as BASE64, Engine};
 use catga_core::{EventMeta, Fault, FaultCode, Offset};
@@ -8,30 +15,34 @@ use catga_engine::{Effect, RecordWrite, RecordedAnswer};
 use catga_journal::{Annotation, Journal};
 use prost::Message;
 
-use super::{Cause, CauseOfJob, RemoteCause};
+use super::cause::Cause;
+use super::remote_cause::{CauseOfJob, RemoteCause};
 
-/// Begins a cause that is recorded as an answer. No JSON or MessagePack has its first byte.
+/// The prefix of a cause that is recorded as an answer. No real answer can be mistaken for it, since neither JSON nor
+/// MessagePack begins with the byte `0xc1`.
 const MARK: &[u8] = b"\xc1catga.cause";
 
-/// What an effect passes on.
+/// What a recorded effect says about the cause of its events.
 pub(crate) enum PassedCause {
-    /// Its events belong to this chain.
+    /// The events belong to the chain of this cause.
     Chain(Cause),
-    /// It has the answer of a command, so its events begin a chain.
+    /// The effect has the answer of a command, so its events begin a new chain.
     OfCommand,
-    /// It may be a copy.
+    /// The effect has neither a cause nor an answer. Its events may be copies from another application.
     Unknown,
 }
 
 impl PassedCause {
-    /// The answer for an effect without a caller.
+    /// Encodes `cause` as the answer of an effect that has no caller.
     pub(crate) fn answer(cause: &Cause) -> RecordedAnswer {
         RecordedAnswer::Reply([MARK, &cause.encode_to_vec()].concat().into())
     }
 
-    /// The write for the effect of another application's job; none if its events begin a chain.
+    /// Encodes `cause` as the annotation of an effect that answers a job of another application.
+    ///
+    /// Returns none if the events of that effect begin a new chain.
     pub(crate) fn annotation(cause: &Cause) -> Option<RecordWrite> {
-        let remote = cause.remote.as_deref().filter(|it| it.is_passed_on())?;
+        let remote = cause.remote.as_deref().filter(|remote| remote.is_passed_on())?;
         let mut text = BASE64.encode(remote.encode_to_vec());
         if text.len() > Annotation::BYTES_MAX {
             text = BASE64.encode(remote.in_doubt().encode_to_vec());
@@ -39,28 +50,32 @@ impl PassedCause {
         Some(Annotation(text).to_write())
     }
 
-    /// True if `effect` passes a chain on.
+    /// True if `effect` may carry a cause, in its answer or in an annotation.
     pub(crate) fn is_in(effect: &Effect) -> bool {
         effect.answer.bytes().starts_with(MARK) || Annotation::of(&effect.records).is_some()
     }
 
+    /// Reads what the effect at `offset` says about the cause of its events.
     pub(crate) async fn read(journal: &dyn Journal, offset: Offset) -> Result<Self, Fault> {
-        // Also without a causation, which a new cluster keeps only once it has activated its engine version.
+        // The outcome is read even for an event without a causation in its metadata. Such an event may still belong to
+        // a chain, since a new cluster keeps causations only once it has activated its engine version.
         let (outcome, annotation) = match journal.annotated_outcome(offset).await {
             // A compaction has removed the answer.
             Err(fault) if fault.code() == FaultCode::Expired => return Ok(Self::Unknown),
             read => read?,
         };
-        let of_job = || RemoteCause::decode(&*BASE64.decode(annotation?.0).ok()?).ok();
-        let answered = outcome.payload.strip_prefix(MARK).and_then(|it| Cause::decode(it).ok());
-        Ok(match answered.or_else(|| of_job().map(Cause::of_remote_job)) {
+
+        let cause = from_answer(&outcome.payload).or_else(|| from_annotation(annotation?));
+        Ok(match cause {
             Some(cause) => Self::Chain(cause),
             None if outcome.payload.is_empty() => Self::Unknown,
             None => Self::OfCommand,
         })
     }
 
-    /// The cause for a copy of the event with `meta`; none if that begins a chain.
+    /// The cause that goes to another application with a copy of the event that has `meta`.
+    ///
+    /// Returns none if the event begins a new chain.
     pub(crate) async fn for_copy(
         journal: &dyn Journal,
         meta: &EventMeta,
@@ -72,4 +87,17 @@ impl PassedCause {
         let job = CauseOfJob { cause, began_ms: at_ms, recorded_ms: at_ms, ..Default::default() };
         job.to_remote(journal).await.map(Some)
     }
+}
+
+/// Decodes what [`PassedCause::answer`] has encoded; none for any other answer.
+fn from_answer(payload: &[u8]) -> Option<Cause> {
+    let encoded = payload.strip_prefix(MARK)?;
+    Cause::decode(encoded).ok()
+}
+
+/// Decodes what [`PassedCause::annotation`] has encoded; none if the annotation is not such a cause.
+fn from_annotation(annotation: Annotation) -> Option<Cause> {
+    let encoded = BASE64.decode(annotation.0).ok()?;
+    let remote = RemoteCause::decode(&*encoded).ok()?;
+    Some(Cause::of_remote_job(remote))
 }

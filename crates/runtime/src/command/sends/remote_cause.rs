@@ -1,6 +1,10 @@
-//! A cause as it crosses between applications. Offsets mean nothing in another journal, so it has wall times.
+//! Translates a [cause](super::cause) for another application, and judges there which earlier events a saga gets.
 //!
-//! Without it, an outage would decide which events a saga gets.
+//! Suppose a step of a saga calls another application, and an outage delays that call by an hour. The saga that the
+//! call begins must still get the events of that hour. Otherwise the outage would decide which events a saga gets.
+//!
+//! The offsets of one journal mean nothing in another journal. So a [`RemoteCause`] says by wall times from when on
+//! events count. Where wall times cannot decide, an event is in doubt: the saga does not get it, and reports that.
 
 use std::mem::take;
 
@@ -9,86 +13,110 @@ use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal};
 use prost::Message;
 
-use super::{Cause, GotEvents};
+use super::cause::Cause;
+use super::got_events::GotEvents;
 use crate::base::copied_streams::CURSOR_CATEGORY;
 
-/// An event that precedes a cause by less than this may follow it by another clock.
+/// How much the clocks of two applications are assumed to differ. An event that seems to precede the cause by at most
+/// this time may in fact have followed it.
 const SKEW_MS: u64 = 1000;
 
+/// A cause as it travels between applications, with a call or with a copied event.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RemoteCause {
     /// The wall time from which events count; none if the cause is in this journal.
     #[prost(uint64, optional, tag = "1")]
     pub(crate) since_ms: Option<u64>,
-    /// The offset of the callee's first answer to the same run. Events count from there, whatever the clocks say.
+    /// The offset, in the callee's journal, of the callee's first answer to the same run of the calling saga. The
+    /// events from that offset on count, whatever the clocks say.
     #[prost(uint64, optional, tag = "2")]
     answered_at: Option<u64>,
-    /// They do not count.
+    /// The events that the sagas of the chain have already received. These events do not count again.
     #[prost(message, required, tag = "3")]
     pub(crate) got: GotEvents,
-    /// Set if another saga may have got any event before this time.
+    /// The wall time at which the current round began, if the chain has repeated itself. Another saga may have received
+    /// any event before this time.
     #[prost(uint64, optional, tag = "4")]
     round_ms: Option<u64>,
     /// True if the caller has sent the command before.
     #[prost(bool, tag = "5")]
     is_repeated: bool,
-    /// The hashes of the names of the commands and subscribers in the chain; empty unless an event has begun it.
+    /// The hashes of the names of the commands and subscribers in the chain; empty unless an event has begun the chain.
     #[prost(fixed32, repeated, tag = "6")]
     names: Vec<u32>,
-    /// The time of the first event by which the chain has reached a subscriber of this application.
+    /// The wall time of the first event by which the chain has reached a subscriber of this application.
     #[prost(uint64, optional, tag = "7")]
     entered_ms: Option<u64>,
 }
 
-/// What an event from before the start of a saga means to it.
+/// Says whether a saga gets an event that was recorded before the saga began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Earlier {
+    /// The event follows the cause, so the saga gets it.
     Counts,
-    /// It would count within one application, unless another saga has got it.
+    /// The event might count if the chain lay within one application. But another saga may have received it, or it is
+    /// too close to the cause for the clocks to tell the order.
     InDoubt,
+    /// The event precedes the cause.
     TooEarly,
 }
 
-/// What a job or a call knows of its cause without a read of the journal.
+/// What a job or a call knows of its cause without a read of the journal. [`to_remote`](Self::to_remote) reads the
+/// rest.
 #[derive(Default)]
 pub(crate) struct CauseOfJob {
     pub(crate) cause: Cause,
-    /// The wall time of the cause, if that has no event.
+    /// The wall time at which the job began. It serves as the time of the cause unless an earlier time is found.
     pub(crate) began_ms: u64,
-    /// The wall time at which a round would begin, and the effect whose events belong to that round.
+    /// The wall time at which a round would begin, unless the effect at `recorded_at` has events.
     pub(crate) recorded_ms: u64,
+    /// The offset of the effect that has recorded the job. A round would begin at the time of that effect's events, so
+    /// that they belong to the round.
     pub(crate) recorded_at: Option<u64>,
+    /// See [`RemoteCause::answered_at`].
     pub(crate) answered_at: Option<u64>,
-    /// True if sagas that the cause does not know may have got events.
+    /// True if sagas may have received events that `cause` does not list. A round must then begin.
     pub(crate) is_round: bool,
+    /// True if the caller has sent the command before.
     pub(crate) is_repeated: bool,
 }
 
 impl CauseOfJob {
+    /// Translates the offsets and versions of the cause into wall times, by reading the events that they name.
     pub(crate) async fn to_remote(&self, journal: &dyn Journal) -> Result<RemoteCause, Fault> {
         let cause = &self.cause;
-        let former = self.cause.remote.as_deref();
-        let first = events_at(journal, cause.earliest()).await?;
-        let since_ms = [time_of(&first), former.and_then(|it| it.since_ms)].into_iter().flatten();
-        let since_ms = Some(since_ms.fold(self.began_ms, u64::min));
+        // The chain may itself have come from another application.
+        let inherited = cause.remote.as_deref();
+
+        // Events count from the earliest time that is known for the chain.
+        let first_events = events_at(journal, cause.earliest()).await?;
+        let times = [time_of(&first_events), inherited.and_then(|remote| remote.since_ms)];
+        let since_ms = times.into_iter().flatten().fold(self.began_ms, u64::min);
+
         let mut got = GotEvents::of(journal, cause.linked()).await?;
-        former.iter().for_each(|it| got.add(&it.got));
-        for delivered in first.iter().filter(|it| cause.is_begun_by(it)) {
+        if let Some(inherited) = inherited {
+            got.add(&inherited.got);
+        }
+        // The event that began the chain is not before `since_ms`, but it must not count either.
+        for delivered in first_events.iter().filter(|event| cause.is_begun_by(event)) {
             got.add_event(journal, delivered).await?;
         }
-        let mut round_ms = former.and_then(|it| it.round_ms);
+
+        let mut round_ms = inherited.and_then(|remote| remote.round_ms);
         if self.is_round || cause.is_round() || got.is_unknown {
             let recorded = events_at(journal, self.recorded_at).await?;
-            round_ms = time_of(&recorded).or(Some(self.recorded_ms));
+            round_ms = Some(time_of(&recorded).unwrap_or(self.recorded_ms));
         }
-        let mut names = former.map(|it| it.names.clone()).unwrap_or_default();
+
+        let mut names = inherited.map(|remote| remote.names.clone()).unwrap_or_default();
         names.extend(cause.passed_names());
         sort(&mut names);
         names.dedup();
+
         Ok(RemoteCause {
             names,
             entered_ms: None,
-            since_ms,
+            since_ms: Some(since_ms),
             answered_at: self.answered_at,
             got,
             round_ms,
@@ -98,28 +126,36 @@ impl CauseOfJob {
 }
 
 impl RemoteCause {
-    /// The cause of what follows the event at `offset`, if that is a copy. Later events may have overtaken it.
+    /// The cause of the work that follows the event at `offset`; none unless that event is copied from another
+    /// application.
+    ///
+    /// A copy arrives late, so events that happened after the original may precede the copy in this journal. Therefore
+    /// events count from the wall time of the copied event, and not only from its offset.
     pub(super) async fn of_copy(
         journal: &dyn Journal,
         offset: Offset,
     ) -> Result<Option<Self>, Fault> {
         let events = events_at(journal, Some(offset.0)).await?;
-        let is_copy = events.iter().any(|it| it.meta.stream.category() == CURSOR_CATEGORY);
+        // Each effect that copies events also has an event in the stream of the importer's cursor.
+        let is_copy = events.iter().any(|event| event.meta.stream.category() == CURSOR_CATEGORY);
         Ok(is_copy.then(|| Self { since_ms: time_of(&events), ..Self::default() }))
     }
 
-    /// True if the events of its handlers belong to the chain.
+    /// True if the events that a handler records under this cause continue the chain. Otherwise they begin a new chain.
     pub(super) fn is_passed_on(&self) -> bool {
         !self.names.is_empty() && !self.is_repeated
     }
 
-    /// A short form, in which no earlier event counts.
+    /// A short form for a cause that is too large to record. Under it, no earlier event counts.
     pub(super) fn in_doubt(&self) -> Self {
+        // One name is kept, so that the cause is still passed on.
         let names = self.names.iter().take(1).copied().collect();
         Self { since_ms: self.since_ms, got: GotEvents::unknown(), names, ..Self::default() }
     }
 
-    /// Notes that an event of `at_ms` has passed the chain on to a subscriber.
+    /// Notes that an event with the wall time `at_ms` has passed the chain on to a subscriber of this application.
+    ///
+    /// If it is unknown which events the earlier sagas have received, a round begins at that event.
     pub(super) fn enter(&mut self, at_ms: u64) {
         self.entered_ms.get_or_insert(at_ms);
         if take(&mut self.got.is_unknown) {
@@ -127,14 +163,19 @@ impl RemoteCause {
         }
     }
 
-    /// Begins a round if the chain has had the command or the subscriber with this `hash` in another application.
+    /// Notes that the chain has reached the command or the subscriber whose name has `hash`.
+    ///
+    /// If the chain had that name before it came here, a round begins at the time when it entered this application.
     pub(super) fn note_name(&mut self, hash: u32) {
         if self.names.contains(&hash) {
             self.round_ms = self.round_ms.max(self.entered_ms);
         }
     }
 
-    /// The cause for the sagas that a handler sends at `now_ms`. No answer says which events its former sagas have got.
+    /// Adapts the cause of a call for the sagas that the called handler sends at `now_ms`.
+    ///
+    /// The answer of a handler does not say which events its sagas have received. So if the handler may have run for
+    /// this chain before, a round begins now.
     pub(crate) fn for_handler(mut self, now_ms: u64) -> Self {
         if self.is_repeated || self.round_ms.is_some() {
             self.round_ms = Some(now_ms);
@@ -142,42 +183,51 @@ impl RemoteCause {
         self
     }
 
-    /// Only events from `round_ms` on count, and those since `since_ms` are in doubt.
+    /// Begins a round: only the events from `round_ms` on count, and the earlier events since `since_ms` are in doubt.
     pub(super) fn begin_round(&mut self, since_ms: u64, round_ms: u64) {
-        self.since_ms = Some(self.since_ms.map_or(since_ms, |it| it.min(since_ms)));
+        self.since_ms = Some(self.since_ms.map_or(since_ms, |known_ms| known_ms.min(since_ms)));
         self.round_ms = Some(round_ms);
     }
 
-    /// True if another saga may have got `event` before this round.
+    /// True if `event` precedes the current round, so that another saga may have received it.
     pub(crate) fn precedes_round(&self, event: &RecordedEvent) -> bool {
-        self.round_ms.is_some_and(|it| event.meta.at.as_millis() < it)
+        self.round_ms.is_some_and(|round_ms| event.meta.at.as_millis() < round_ms)
     }
 
+    /// Decides by its time and offset whether a saga with this cause gets `event`, which precedes the start of the
+    /// saga.
+    ///
+    /// The caller must also check that the event is not in [`got`](Self::got).
     pub(crate) fn judge(&self, event: &RecordedEvent) -> Earlier {
         let at_ms = event.meta.at.as_millis();
         let offset = event.meta.position.offset.0;
-        match self.since_ms.is_some_and(|it| at_ms >= it)
-            || self.answered_at.is_some_and(|it| offset >= it)
-        {
-            true if self.precedes_round(event) => Earlier::InDoubt,
-            true => Earlier::Counts,
-            false if self.since_ms.is_some_and(|it| at_ms + SKEW_MS >= it) => Earlier::InDoubt,
-            false => Earlier::TooEarly,
+        let follows_cause = self.since_ms.is_some_and(|since_ms| at_ms >= since_ms)
+            || self.answered_at.is_some_and(|answered_at| offset >= answered_at);
+        if follows_cause {
+            return if self.precedes_round(event) { Earlier::InDoubt } else { Earlier::Counts };
         }
+
+        let is_within_skew = self.since_ms.is_some_and(|since_ms| at_ms + SKEW_MS >= since_ms);
+        if is_within_skew { Earlier::InDoubt } else { Earlier::TooEarly }
     }
 }
 
-/// The events of the effect at `offset`.
+/// Reads the events of the effect at `offset`. Without an offset, there are none.
 async fn events_at(
     journal: &dyn Journal,
     offset: Option<u64>,
 ) -> Result<Vec<RecordedEvent>, Fault> {
-    let Some(offset) = offset.filter(|it| *it > 0).map(Offset) else { return Ok(Vec::new()) };
+    let offset = match offset {
+        Some(offset) if offset > 0 => Offset(offset),
+        _ => return Ok(Vec::new()),
+    };
     let mut events = journal.page(Offset(offset.0 - 1), &Filter::All, 1).await?.events;
-    events.retain(|it| it.meta.position.offset == offset);
+    // If that effect has no events, the page has those of a later effect.
+    events.retain(|event| event.meta.position.offset == offset);
     Ok(events)
 }
 
+/// The wall time of the `events` of one effect.
 fn time_of(events: &[RecordedEvent]) -> Option<u64> {
-    events.first().map(|it| it.meta.at.as_millis())
+    events.first().map(|event| event.meta.at.as_millis())
 }

@@ -1,3 +1,7 @@
+//! Keeps the states of recently loaded aggregates in memory, so that the next load reads only the newer events.
+//!
+//! The size of a state is not known. The cache estimates it by the payload bytes that were folded into the state.
+
 use std::hash::{BuildHasherDefault, DefaultHasher};
 
 use catga_core::{AggregateState, StreamName};
@@ -7,21 +11,22 @@ use quick_cache::{OptionsBuilder, Weighter};
 /// The capacity of the cache, measured in the payload bytes that were folded into the states.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// The maximum weight of one state: a state is rarely as large as all events of a long stream.
+/// The most bytes that are counted for one state, since a state is rarely as large as all events of a long stream.
 const STATE_BYTES_MAX: u64 = 4 << 20;
 
-/// The overhead of an entry.
+/// The bytes that are counted for each entry in addition to its state.
 const ENTRY_BYTES: u64 = 512;
 
-/// The minimum version of a cached state. Shorter streams are just as fast to read.
+/// The fewest events of a stream whose state is cached. A shorter stream is just as fast to read again.
 const EVENTS_MIN: u64 = 8;
 
-/// Caches the states of recently loaded aggregates, so that only newer events are read.
+/// The last known state of each recently loaded stream. A state may lack the newest events.
 pub(crate) struct AggregateCache(Cache<StreamName, AggregateState, StateWeight, Hasher>);
 
-/// Not randomized, since simulations must be deterministic.
+/// A hasher without a random seed, since simulations must be deterministic.
 type Hasher = BuildHasherDefault<DefaultHasher>;
 
+/// Estimates the memory of an entry, in bytes.
 #[derive(Clone)]
 struct StateWeight;
 
@@ -33,13 +38,13 @@ impl Weighter<StreamName, AggregateState> for StateWeight {
 
 impl AggregateCache {
     pub(crate) fn new() -> Self {
-        let items = (BYTES_MAX / (4 * ENTRY_BYTES)) as usize;
+        let estimated_items = (BYTES_MAX / (4 * ENTRY_BYTES)) as usize;
         let hasher = Hasher::default();
         let lifecycle = DefaultLifecycle::default();
-        // One shard, since an entry that is heavier than a shard is not cached.
+        // Shards would divide the capacity, and an entry that is heavier than its shard is not cached. So there is one.
         let options = OptionsBuilder::new()
             .shards(1)
-            .estimated_items_capacity(items)
+            .estimated_items_capacity(estimated_items)
             .weight_capacity(BYTES_MAX)
             .build()
             .expect("both capacities are set");
@@ -54,7 +59,7 @@ impl AggregateCache {
         self.0.remove(stream);
     }
 
-    /// Caches a state that is folded from applied events.
+    /// Caches `state`, unless its stream is short. The state must be folded from applied events only.
     pub(crate) fn insert(&self, stream: &StreamName, state: AggregateState) {
         debug_assert!(state.undecided.is_none(), "the state may never come to be");
         if state.version >= EVENTS_MIN {
@@ -63,4 +68,4 @@ impl AggregateCache {
     }
 }
 
-catga_core::debug_struct!(AggregateCache, |it| len: it.0.len());
+catga_core::debug_struct!(AggregateCache, |cache| len: cache.0.len());

@@ -1,4 +1,8 @@
-//! The records for ending a stream or beginning it again, and the condition that blocks appends to an ended stream.
+//! Checks that a stream has begun, and makes the records and conditions for the boundaries of a stream.
+//!
+//! A boundary is an event that ends its stream (`end`) or begins it again (`begin_again`). An end leaves a record that
+//! blocks all later appends. Either boundary may add an entry to the [retention queue](super::retention_queue), so that
+//! the events before the boundary are forgotten later.
 
 use std::time::Duration;
 
@@ -14,29 +18,32 @@ use crate::command::commit::Writes;
 use crate::command::stored::encode;
 use crate::command::streams::retention_queue::RetentionQueue;
 
-/// The key of the record with the last version of an ended stream. The record is never deleted.
+/// The key of the record that marks `stream` as ended. The record has the last version, and is never deleted.
 ///
-/// It uses the scheduler's prefix, since a leader accepts forwarded conditions only on scheduler records.
+/// The key has the scheduler's prefix, since a leader accepts a forwarded condition on a record only under that prefix.
 pub(crate) fn ended_key(stream: &StreamName) -> StreamName {
     StreamName::from_stored(["catga.agenda/ended/", stream.as_str()].concat())
 }
 
-/// The condition of an event that is appended at any version.
+/// The condition that `stream` has not ended. An event that is appended at any version of the stream needs it.
 pub(crate) fn not_ended(stream: &StreamName) -> Condition {
     Condition::RecordAt { key: ended_key(stream), offset: None }
 }
 
-/// True if `stream` has events. A node that lacks them may only lag, so it asks the leader first.
+/// True if `stream` has events.
 pub(crate) async fn has_begun(journal: &dyn Journal, stream: &StreamName) -> Result<bool, Fault> {
     let newest = || journal.stream_page_before(stream, Offset(u64::MAX), 1);
     if !newest().await?.events.is_empty() {
         return Ok(true);
     }
+
+    // This node may merely lag. So it asks the leader and catches up before it says that the stream is absent.
     journal.head(ReadLevel::Linearizable).await?;
     Ok(!newest().await?.events.is_empty())
 }
 
-/// Fails unless all `streams` have events. They need no condition, since a stream exists for good.
+/// Fails unless all `streams` have events. The effect needs no condition for that, since a stream that has begun exists
+/// forever.
 pub(crate) async fn check_begun(
     journal: &dyn Journal,
     streams: &[StreamName],
@@ -49,7 +56,10 @@ pub(crate) async fn check_begun(
     Ok(())
 }
 
-/// The records for the streams that a transaction ends or begins again.
+/// Makes the records for the streams that a transaction ends or begins again.
+///
+/// # Errors
+/// When the active engine version cannot forget events.
 pub(crate) fn boundary_writes(
     commands: &Commands,
     boundaries: &[StagedBoundary],
@@ -62,6 +72,7 @@ pub(crate) fn boundary_writes(
         );
         return Err(Fault::new(FaultCode::UpgradePending, message));
     }
+
     let mut writes = Writes::default();
     for StagedBoundary { stream, boundary, version, forget_after, .. } in boundaries {
         add_boundary(commands, (stream, *version), (*boundary, *forget_after), &mut writes);
@@ -69,7 +80,9 @@ pub(crate) fn boundary_writes(
     Ok(writes)
 }
 
-/// Adds the records for a boundary at `version` of `stream`. Its retention counts from now, in journal time.
+/// Adds the records for a boundary, which is the event `version` of `stream`.
+///
+/// With `forget_after`, the earlier events are due to be forgotten that long from now, in journal time.
 pub(crate) fn add_boundary(
     commands: &Commands,
     (stream, version): (&StreamName, u64),
@@ -79,9 +92,13 @@ pub(crate) fn add_boundary(
     if boundary == Boundary::End {
         writes.put(ended_key(stream), encode(&version));
     }
-    if let Some(time) = forget_after.filter(|_| version > 1) {
-        let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let due_ms = commands.balancer.journal_times_ms().end().saturating_add(ms);
+
+    // A boundary that is the first event of its stream leaves nothing to forget.
+    if let Some(retention) = forget_after
+        && version > 1
+    {
+        let retention_ms = u64::try_from(retention.as_millis()).unwrap_or(u64::MAX);
+        let due_ms = commands.balancer.journal_times_ms().end().saturating_add(retention_ms);
         RetentionQueue::Streams.push(due_ms, stream, version, writes);
     }
 }

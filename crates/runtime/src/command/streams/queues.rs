@@ -1,10 +1,21 @@
-//! Commands on the same stream queue up, so that they do not conflict.
+//! Queues the commands on one stream, so that they do not conflict.
 //!
-//! A command takes a permit for the first stream that it loads, and waits for it in FIFO order. It releases the permit
-//! as soon as its effect is proposed, and hands over the resulting state. The next command starts from that state, on
-//! condition that the previous effect is recorded. So commands on one stream share entries and syncs of the log.
+//! A command takes a permit for the first stream that it loads, and waits for that permit in FIFO order. It releases
+//! the permit as soon as its effect is proposed, and leaves the resulting state in the queue. The next command starts
+//! from that state, on condition that the previous effect is recorded. So the commands on one stream share entries and
+//! syncs of the log.
 //!
-//! Correctness depends only on conditions. A command without a permit just conflicts more often.
+//! The queue of a stream exists only while the stream is in use:
+//!
+//! | state | event | next state |
+//! |---|---|---|
+//! | absent or undecided | a command takes the permit | held |
+//! | held | the permit is dropped, and a command waits | held by that command |
+//! | held | the permit is dropped, no command waits, and the last effect has no decision | undecided |
+//! | held | the permit is dropped, no command waits, and no effect lacks a decision | absent |
+//! | undecided | the last effect has counted, or any announced effect has failed | absent |
+//!
+//! Correctness depends only on the conditions of effects. A command without a permit just conflicts more often.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -18,11 +29,11 @@ use tokio::sync::{SetOnce, oneshot};
 use crate::base::context::NodeContext;
 use crate::base::telemetry::{Contended, StreamWait};
 
-/// A command stops waiting when no permit for the stream was passed on for this long. This avoids a deadlock if the
-/// holder waits for that command.
+/// A queue has stalled if its permit was not passed on for this long. A waiting command then goes on without the
+/// permit, which avoids a deadlock if the holder has called that command and waits for its answer.
 const STALL_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// How long a command waits at most for the decision on the effect before it.
+/// The longest time that a command waits for the decision on the previous effect.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often a waiting command checks whether the previous effect is recorded.
@@ -32,102 +43,118 @@ const DECISION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 pub(crate) struct StreamQueues {
     by_stream: Mutex<HashMap<StreamName, Queue>>,
+    /// Says for telemetry whether the keys are streams or tags.
     subject: Contended,
 }
 
+/// The commands that use one stream.
 #[derive(Debug, Default)]
 struct Queue {
+    /// True while a command has the permit.
     has_holder: bool,
-    /// True while the holder waits for the log. The others then wait for the decision timeout too.
+    /// True while the holder waits for the log. The commands in the queue then wait up to [`DECISION_TIMEOUT`] longer
+    /// before they treat the queue as stalled.
     awaits_decision: bool,
-    /// How many permits were passed on.
+    /// How often the permit was passed on. A waiting command sees from this count that the queue moves.
     passed_on: u64,
+    /// The commands that wait for the permit, oldest first. A closed sender belongs to a command that has given up.
     waiting: VecDeque<oneshot::Sender<StreamPermit>>,
     /// The last effect with events of this stream, until the journal has decided it.
     undecided: Option<UndecidedEffect>,
 }
 
-/// An effect that is proposed and not decided.
+/// An effect that is proposed and has no decision yet, as the next command on one of its streams sees it.
 #[derive(Clone, Debug)]
 pub(crate) struct UndecidedEffect {
     attempt: AttemptId,
-    /// The resulting state, if known.
+    /// The state of the stream after the effect, if it is known.
     pub(crate) state: Option<AggregateState>,
+    /// The decision, which the [`EffectDecision`] of the effect sets.
     counted: Arc<SetOnce<bool>>,
 }
 
-/// Lets one command run next on a stream. Dropping it passes it to the next command in the queue.
+/// The right of one command to run next on a stream. Dropping the permit passes it to the next command in the queue.
 #[derive(Debug)]
 pub(crate) struct StreamPermit {
     queues: Arc<StreamQueues>,
     stream: StreamName,
 }
 
-/// Notifies the commands that started from an effect's states whether it was recorded. Dropping it reports false.
+/// Tells the commands that wait for a proposed effect, or have started from its states, whether the effect has counted.
+///
+/// The command that has proposed the effect owns this value. Dropping it reports that the effect has not counted.
 #[derive(Debug)]
 pub(crate) struct EffectDecision {
     queues: Arc<StreamQueues>,
+    /// The streams in whose queues the effect was announced.
     streams: Vec<StreamName>,
     attempt: AttemptId,
     counted: Arc<SetOnce<bool>>,
 }
 
 impl StreamQueues {
+    /// Creates queues whose keys are tags, for [`TagTurn`](super::tag_turn::TagTurn).
     pub(crate) fn of_tags() -> Self {
         Self { subject: Contended::Tag, ..Self::default() }
     }
 
-    /// Waits for the permit of `stream`; none if its queue stalls.
+    /// Waits for the permit of `stream`; none if the queue [stalls](STALL_TIMEOUT).
     pub(crate) async fn wait(
         self: &Arc<Self>,
         stream: &StreamName,
         node: &NodeContext,
     ) -> Option<StreamPermit> {
-        let (sender, mut permit) = oneshot::channel();
-        let mut passed_on = {
+        let (sender, mut receiver) = oneshot::channel();
+        let mut seen_passes = {
             let mut by_stream = self.by_stream.lock();
             let queue = by_stream.entry(stream.clone()).or_default();
             if !queue.has_holder {
                 queue.has_holder = true;
                 return Some(self.permit(stream));
             }
-            // Remove waiters that gave up behind a slow holder.
+            // Commands that have given up would otherwise pile up behind a slow holder.
             while queue.waiting.front().is_some_and(oneshot::Sender::is_closed) {
                 queue.waiting.pop_front();
             }
             queue.waiting.push_back(sender);
             queue.passed_on
         };
+
         let _wait = StreamWait::for_turn(node, self.subject, stream);
-        let mut stalled = Duration::ZERO;
+        let mut stalled_for = Duration::ZERO;
         loop {
             let until = node.host.now().saturating_add(STALL_TIMEOUT);
-            if let Ok(permit) = node.deadlines.by(until, &mut permit).await {
-                return permit.ok();
+            if let Ok(received) = node.deadlines.by(until, &mut receiver).await {
+                return received.ok();
             }
+
             let mut by_stream = self.by_stream.lock();
             match by_stream.get_mut(stream) {
-                Some(queue) if queue.passed_on > passed_on => {
-                    (passed_on, stalled) = (queue.passed_on, Duration::ZERO);
+                // The queue is long, but it moves.
+                Some(queue) if queue.passed_on > seen_passes => {
+                    seen_passes = queue.passed_on;
+                    stalled_for = Duration::ZERO;
                 }
-                // Bounded, since the holder's caller may have stopped polling it.
-                Some(queue) if queue.awaits_decision && stalled <= DECISION_TIMEOUT => {
-                    stalled += STALL_TIMEOUT;
+                // The holder waits for the log, which may be slow. This wait has a limit too, since the holder's caller
+                // may have stopped polling the holder.
+                Some(queue) if queue.awaits_decision && stalled_for <= DECISION_TIMEOUT => {
+                    stalled_for += STALL_TIMEOUT;
                 }
-                queue => {
-                    if let Some(queue) = queue {
-                        // Later commands do not wait as long for this holder.
+                // The queue has stalled, so this command leaves it.
+                stalled_queue => {
+                    if let Some(queue) = stalled_queue {
+                        // The later commands need not spend the decision timeout on the same holder.
                         queue.awaits_decision = false;
                     }
                     drop(by_stream);
-                    // The permit may have arrived after the timeout.
-                    return permit.try_recv().ok();
+                    // The permit may have arrived between the timeout and the lock.
+                    return receiver.try_recv().ok();
                 }
             }
         }
     }
 
-    /// The permit of `stream`; none if another command has it.
+    /// Takes the permit of `stream` without waiting; none if another command has it.
     pub(crate) fn try_get(self: &Arc<Self>, stream: &StreamName) -> Option<StreamPermit> {
         let mut by_stream = self.by_stream.lock();
         let queue = by_stream.entry(stream.clone()).or_default();
@@ -162,17 +189,18 @@ impl StreamPermit {
         &self.stream
     }
 
-    /// The last effect on the stream, unless it is decided.
+    /// The last effect that was proposed for the stream; none if that effect has its decision.
     pub(crate) fn undecided(&self) -> Option<UndecidedEffect> {
         self.queues.by_stream.lock().get(&self.stream)?.undecided.clone()
     }
 }
 
 impl UndecidedEffect {
-    /// Waits for the decision, which the caller of the command announces; true if the effect counted.
+    /// Waits for the decision on this effect. Returns true if the effect is known to have counted.
     ///
-    /// That caller may have stopped polling its future. So this returns false once `is_recorded` finds the command, or
-    /// at `until`. The stream must then be read from the journal.
+    /// The decision comes from the future of the command that proposed the effect, and the caller of that command may
+    /// have stopped polling it. So the wait also ends, with false, once `is_recorded` finds that command in the
+    /// journal, at `until`, or after [`DECISION_TIMEOUT`]. The stream must then be read from the journal.
     pub(crate) async fn counted(
         &self,
         host: &dyn Host,
@@ -182,8 +210,8 @@ impl UndecidedEffect {
     ) -> bool {
         let until = until.min(host.now().saturating_add(DECISION_TIMEOUT));
         loop {
-            let next = host.now().saturating_add(DECISION_CHECK_INTERVAL).min(until);
-            if let Ok(counted) = deadlines.by(next, self.counted.wait()).await {
+            let next_check = host.now().saturating_add(DECISION_CHECK_INTERVAL).min(until);
+            if let Ok(counted) = deadlines.by(next_check, self.counted.wait()).await {
                 return *counted;
             }
             if host.now() >= until || is_recorded(self.attempt.message) {
@@ -194,8 +222,9 @@ impl UndecidedEffect {
 }
 
 impl EffectDecision {
-    /// Announces the proposed effect of `attempt` to the next commands on `streams`, which it changes. `states` are
-    /// the resulting states, where known, sorted by name.
+    /// Announces the proposed effect of `attempt` to the next commands on the `streams` that the effect changes.
+    ///
+    /// `states` has the states of those streams after the effect, as far as they are known. It must be sorted by name.
     pub(crate) fn announce(
         queues: &Arc<StreamQueues>,
         attempt: AttemptId,
@@ -205,9 +234,11 @@ impl EffectDecision {
         let counted = Arc::new(SetOnce::new());
         let mut by_stream = queues.by_stream.lock();
         for stream in &streams {
-            let index = states.binary_search_by(|(name, _)| name.cmp(stream));
-            let state = index.ok().map(|index| states[index].1.clone());
-            let state = state.map(|state| AggregateState { undecided: Some(attempt), ..state });
+            let found = states.binary_search_by(|(name, _)| name.cmp(stream));
+            let state = found.ok().map(|index| {
+                let (_, state) = &states[index];
+                AggregateState { undecided: Some(attempt), ..state.clone() }
+            });
             let effect = UndecidedEffect { attempt, state, counted: Arc::clone(&counted) };
             by_stream.entry(stream.clone()).or_default().undecided = Some(effect);
         }
@@ -215,29 +246,34 @@ impl EffectDecision {
         Self { queues: Arc::clone(queues), streams, attempt, counted }
     }
 
-    /// Wakes the commands that wait for the decision. Returns the resulting states, except for streams with a later
-    /// effect.
+    /// Reports whether the effect has `counted`, and wakes the commands that wait for this decision.
+    ///
+    /// If it has counted, returns the resulting states for the cache. A stream for which a later effect has been
+    /// announced is left out.
     pub(crate) fn decided(self, counted: bool) -> Vec<(StreamName, AggregateState)> {
         self.end(counted)
     }
 
+    /// Does the work of [`decided`](Self::decided) by reference, so that `drop` can call it too.
     fn end(&self, counted: bool) -> Vec<(StreamName, AggregateState)> {
         let mut states = Vec::new();
         let mut by_stream = self.queues.by_stream.lock();
         for stream in &self.streams {
             let Some(queue) = by_stream.get_mut(stream) else { continue };
-            // If this effect was not recorded, all later effects that started from it fail too.
             let is_last = queue.undecided.as_ref().is_some_and(|last| last.attempt == self.attempt);
+            // If this effect has not counted, a later effect that started from it fails too, and so is removed as well.
             if is_last || !counted {
-                let last = queue.undecided.take().and_then(|last| last.state);
-                let last = last.map(|state| AggregateState { undecided: None, ..state });
-                states.extend(last.filter(|_| counted).map(|state| (stream.clone(), state)));
+                let last_state = queue.undecided.take().and_then(|last| last.state);
+                if counted && let Some(state) = last_state {
+                    states.push((stream.clone(), AggregateState { undecided: None, ..state }));
+                }
             }
             if queue.undecided.is_none() && !queue.has_holder {
                 by_stream.remove(stream);
             }
         }
         drop(by_stream);
+
         let _ = self.counted.set(counted);
         states
     }
@@ -249,14 +285,18 @@ impl Drop for StreamPermit {
         let Some(queue) = by_stream.get_mut(&self.stream) else { return };
         queue.passed_on += 1;
         queue.awaits_decision = false;
+
         while let Some(next) = queue.waiting.pop_front() {
             if !next.is_closed() {
+                // The lock is released before the send. If the next command gives up just now, the send fails and drops
+                // the new permit. That runs this function again, which passes the permit on.
                 drop(by_stream);
-                // If the waiting command ends just now, this drops the permit, which passes it on.
                 let _ = next.send(self.queues.permit(&self.stream));
                 return;
             }
         }
+
+        // No command waits. The queue stays only if the next command must find an undecided effect there.
         queue.has_holder = false;
         if queue.undecided.is_none() {
             by_stream.remove(&self.stream);

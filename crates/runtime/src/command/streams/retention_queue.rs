@@ -1,4 +1,8 @@
-//! The retention queues: empty records with the keys `catga.agenda/forget/QUEUE/TIME/VERSION/STREAM`.
+//! Writes and parses the entries of the retention queues, which say when the old events of a stream may be forgotten.
+//!
+//! An entry is an empty record with the key `catga.agenda/forget/QUEUE/TIME/VERSION/STREAM`. The numbers are
+//! hexadecimal. The time has a fixed width, so that the order of the keys is the order in which the entries are due.
+//! `maintenance/retention` reads the entries, and forgets the events.
 
 use bytes::Bytes;
 use catga_core::StreamName;
@@ -6,20 +10,23 @@ use catga_core::StreamName;
 use crate::base::hex::push_hex;
 use crate::command::commit::Writes;
 
-/// The prefix of both queues.
+/// The common prefix of the keys of both queues.
 pub(crate) const QUEUES: &str = "catga.agenda/forget/";
 
+/// One of the two queues. They differ in what the time of an entry means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RetentionQueue {
-    /// Streams of aggregates, by the journal time at which they are due.
+    /// The streams of aggregates. An entry has the journal time at which it is due.
     Streams,
-    /// Sagas, by the journal time of their end, so that a changed `limits.ended_sagas` applies to all of them.
+    /// The streams of sagas. An entry has the journal time at which its saga ended, and not the time at which it is
+    /// due. So a change of `limits.ended_sagas` also applies to the sagas that have already ended.
     Sagas,
 }
 
 impl RetentionQueue {
     pub(crate) const ALL: [Self; 2] = [Self::Streams, Self::Sagas];
 
+    /// The prefix of the keys of this queue.
     pub(crate) fn prefix(self) -> &'static str {
         match self {
             Self::Streams => "catga.agenda/forget/streams/",
@@ -27,9 +34,12 @@ impl RetentionQueue {
         }
     }
 
-    /// Adds an entry to the effect with the event `version` of `stream`.
+    /// Adds an entry to `writes`, which must become the effect that records the event `version` of `stream`.
     pub(crate) fn push(self, time_ms: u64, stream: &StreamName, version: u64, writes: &mut Writes) {
-        let mut key = String::with_capacity(self.prefix().len() + 34 + stream.as_str().len());
+        // Two numbers of at most 16 digits, each followed by a slash.
+        const NUMBERS_LEN: usize = 34;
+        let mut key =
+            String::with_capacity(self.prefix().len() + NUMBERS_LEN + stream.as_str().len());
         key.push_str(self.prefix());
         push_hex(&mut key, time_ms, 16);
         key.push('/');
@@ -38,10 +48,13 @@ impl RetentionQueue {
         writes.put(StreamName::from_stored(key), Bytes::new());
     }
 
-    /// The time, the version and the stream of an entry; none for another key.
+    /// Returns the time, the version and the stream in `key`; none if `key` is not an entry of this queue.
     pub(crate) fn parse(self, key: &str) -> Option<(u64, u64, &str)> {
         let mut parts = key.strip_prefix(self.prefix())?.splitn(3, '/');
-        let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
-        Some((number()?, number()?, parts.next()?))
+        let mut next_number = || u64::from_str_radix(parts.next()?, 16).ok();
+        let time_ms = next_number()?;
+        let version = next_number()?;
+        let stream = parts.next()?;
+        Some((time_ms, version, stream))
     }
 }

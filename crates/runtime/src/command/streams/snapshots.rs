@@ -1,7 +1,10 @@
-//! Snapshots of aggregates: the states of long streams, stored in files to shorten the first load after a start.
+//! Stores the states of long streams in files, so that the first load of an aggregate after a start is short.
 //!
-//! Only the build that wrote a snapshot uses it, so a changed fold never gets an old state. Streams are hashed to a
-//! fixed number of files, and overwrite each other's snapshots on a collision. Any file may be deleted at any time.
+//! Only the build that wrote a snapshot uses it, so a fold whose code has changed never gets an old state. The names of
+//! streams are hashed to a fixed number of files, and two streams with the same hash overwrite each other's snapshots.
+//! Any file may be deleted at any time, since a load without a snapshot folds all events.
+//!
+//! [`file`](mod@file) has the format of a snapshot.
 
 mod file;
 #[cfg(test)]
@@ -32,28 +35,29 @@ use crate::base::stamp::stamp;
 
 const LOG_TARGET: &str = "catga_runtime::command::streams::snapshots";
 
-/// The number of events between two snapshots of a stream.
+/// The fewest events between two snapshots of a stream. A stream with fewer events has no snapshot.
 const INTERVAL: u64 = 1000;
 
 /// The maximum number of files.
-const FILES: u64 = 4096;
+const FILES_MAX: u64 = 4096;
 
 /// The maximum size of an encoded state.
 const STATE_BYTES_MAX: usize = 1 << 20;
 
 /// The maximum number of streams whose last snapshot version is cached.
-const REMEMBERED: u64 = 4 * FILES;
+const VERSIONS_MAX: u64 = 4 * FILES_MAX;
 
 /// The snapshots of one node.
 pub(crate) struct Snapshots {
     files: NamedFiles,
     host: Arc<dyn Host>,
-    /// The hash of the executable. No snapshot is used until it is known.
+    /// The hash of the executable; `None` if the executable cannot be read. No snapshot is used until the hash is
+    /// known.
     build: OnceLock<Option<u64>>,
     journal: Arc<dyn Journal>,
     /// For each stream, the version of the last snapshot that was read or offered; zero if none was usable.
     versions: Cache<StreamName, u64, UnitWeighter, BuildHasherDefault<DefaultHasher>>,
-    /// Limits writes to one at a time. A skipped snapshot is offered again by a later load.
+    /// Allows one write at a time. A state that is offered meanwhile is skipped, and a later load offers it again.
     writer: Arc<Semaphore>,
 }
 
@@ -61,13 +65,16 @@ impl Snapshots {
     pub(crate) fn new(files: NamedFiles, host: Arc<dyn Host>, journal: Arc<dyn Journal>) -> Self {
         let hasher = BuildHasherDefault::default();
         let lifecycle = DefaultLifecycle::default();
-        let versions = Cache::with(FILES as usize, REMEMBERED, UnitWeighter, hasher, lifecycle);
+        let versions =
+            Cache::with(FILES_MAX as usize, VERSIONS_MAX, UnitWeighter, hasher, lifecycle);
         let build = OnceLock::new();
         let writer = Arc::new(Semaphore::new(1));
         Self { files, host, build, journal, versions, writer }
     }
 
-    /// Hashes the executable on a thread if there are snapshots to read. The first write does it otherwise.
+    /// Starts a thread that hashes the executable, if there are snapshots to read.
+    ///
+    /// Without snapshots the hash is not needed yet, and the first write computes it.
     pub(crate) fn prepare(self: &Arc<Self>) -> Option<Task> {
         if !self.files.has_files() {
             return None;
@@ -79,69 +86,85 @@ impl Snapshots {
         Some(self.host.spawn_thread("hash executable", Box::pin(hash)))
     }
 
-    /// Returns the hash of the executable. The first call blocks.
+    /// Returns the hash of the executable. The first call blocks the thread.
     fn hash_build(&self) -> Option<u64> {
         *self.build.get_or_init(|| self.host.executable_hash())
     }
 
-    /// Reads the snapshot of a stream whose last version is `last`; none unless it is usable. Blocks.
+    /// Reads the snapshot of `stream`, whose newest event has `last_version`. Blocks the thread.
+    ///
+    /// Returns none if the stream has no usable snapshot.
     pub(crate) async fn read(
         &self,
         stream: &StreamName,
-        last: u64,
+        last_version: u64,
         codec: &SnapshotCodec,
     ) -> Option<AggregateState> {
-        if last < INTERVAL {
+        if last_version < INTERVAL {
             return None;
         }
-        let state = self.usable(stream, last, codec).await.unwrap_or_else(|why| {
+        let state = self.read_checked(stream, last_version, codec).await.unwrap_or_else(|why| {
             tracing::debug!(target: LOG_TARGET, %stream, why, "folding all events: the snapshot is not used");
             None
         });
+
+        // With a version of zero, the next state that is offered replaces a missing or unusable snapshot.
         self.versions.insert(stream.clone(), state.as_ref().map_or(0, |state| state.version));
         state
     }
 
-    async fn usable(
+    /// Reads the file of `stream`, and decodes the state if it fits this build and this journal.
+    ///
+    /// Returns none if the stream has no snapshot, or if the hash of the executable is not known. An error says why an
+    /// existing snapshot cannot be used.
+    async fn read_checked(
         &self,
         stream: &StreamName,
         last: u64,
         codec: &SnapshotCodec,
     ) -> Result<Option<AggregateState>, String> {
         let Some(build) = self.build.get().copied().flatten() else { return Ok(None) };
-        let file = SnapshotFile::read(&*self.files.files, &self.path(stream))?;
-        let Some((version, file)) = file.filter(|(_, file)| file.stream == stream.as_str()) else {
+        let found = SnapshotFile::read(&*self.files.files, &self.path(stream))?;
+        // The file may have the snapshot of another stream with the same hash.
+        let Some((version, file)) = found.filter(|(_, file)| file.stream == stream.as_str()) else {
             return Ok(None);
         };
-        if (file.build, file.incarnation, &*file.type_name)
-            != (build, self.journal.incarnation(), codec.type_name())
+
+        if file.build != build
+            || file.incarnation != self.journal.incarnation()
+            || file.type_name != codec.type_name()
         {
             return Err("it belongs to another build, journal or aggregate".to_owned());
         }
         if version > last {
             return Err(format!("it has version {version}, and the stream has {last}"));
         }
+        // A store that has lost its newest effects gives their offsets to other effects, within one incarnation.
         if stamp(&*self.journal, Offset(file.offset)).await != Some(file.stamp) {
             return Err("the journal has lost effects that it has".to_owned());
         }
+
         let state = catch_panic(|| codec.decode(&file.state))?;
         Ok(Some(AggregateState { state, version, bytes: file.state.len(), undecided: None }))
     }
 
-    /// Writes `state` in the background, if the last snapshot of the stream is old enough.
+    /// Writes `state` in the background, if it is at least [`INTERVAL`] events ahead of the last snapshot of `stream`.
     pub(crate) fn offer(
         self: &Arc<Self>,
         stream: &StreamName,
         state: AggregateState,
         codec: SnapshotCodec,
     ) {
+        // Each load offers its state, so a short stream is ruled out without a lookup in the cache.
         if state.version < INTERVAL
             || state.version < self.versions.get(stream).unwrap_or(0) + INTERVAL
         {
             return;
         }
         let Ok(permit) = Arc::clone(&self.writer).try_acquire_owned() else { return };
+        // The version is noted before the write, so that a write which fails is not repeated at each load.
         self.versions.insert(stream.clone(), state.version);
+
         let this = Arc::clone(self);
         let stream = stream.clone();
         let write = async move {
@@ -153,7 +176,7 @@ impl Snapshots {
         drop(self.host.spawn_behind("snapshot", Box::pin(write)));
     }
 
-    /// Encodes and writes a snapshot. Blocks.
+    /// Encodes `state`, and writes it as the snapshot of `stream`. Blocks the thread.
     async fn write(
         &self,
         stream: &StreamName,
@@ -167,10 +190,12 @@ impl Snapshots {
                 encoded.len()
             ));
         }
-        let since = self.journal.stream_after(stream, state.version - 1).await;
-        let since = since.map_err(|fault| fault.to_string())?;
-        let offset =
-            since.events.first().ok_or("its last event is not applied")?.meta.position.offset;
+
+        // A state has only the version of its last event, and the stamp needs the offset of that event.
+        let from_last = self.journal.stream_after(stream, state.version - 1).await;
+        let from_last = from_last.map_err(|fault| fault.to_string())?;
+        let last_folded = from_last.events.first().ok_or("its last event is not applied")?;
+        let offset = last_folded.meta.position.offset;
         let file = SnapshotFile {
             offset: offset.0,
             stamp: stamp(&*self.journal, offset).await.ok_or("its last effect cannot be read")?,
@@ -180,6 +205,7 @@ impl Snapshots {
             type_name: codec.type_name().to_owned(),
             state: encoded.into(),
         };
+
         self.files.create_dir().await.map_err(|error| error.to_string())?;
         let path = self.path(stream);
         let content = file.content();
@@ -188,46 +214,58 @@ impl Snapshots {
         written.await.map_err(|error| error.to_string())
     }
 
-    /// Removes the snapshot of `stream`, of any build, unless it has at least `version`. Blocks.
+    /// Removes the snapshot of `stream` if it is older than `version`, whichever build wrote it. Blocks the thread.
     pub(crate) fn remove_before(&self, stream: &StreamName, version: u64) -> Result<(), Fault> {
+        // No snapshot has a version below `INTERVAL`.
         if version <= INTERVAL {
             return Ok(());
         }
-        let files = &*self.files.files;
         let path = self.path(stream);
-        let stays =
-            |(at, file): (u64, SnapshotFile)| at >= version || file.stream != stream.as_str();
-        if !SnapshotFile::read(files, &path).is_ok_and(|file| file.is_none_or(stays)) {
+        let may_stay = match SnapshotFile::read(&*self.files.files, &path) {
+            Ok(Some((file_version, file))) => {
+                file_version >= version || file.stream != stream.as_str()
+            }
+            Ok(None) => true,
+            // An unreadable file may still contain an old state of this stream.
+            Err(_) => false,
+        };
+        if !may_stay {
             self.versions.remove(stream);
             self.remove(&path)?;
         }
         Ok(())
     }
 
-    /// Removes the snapshots of forgotten events, and unfinished files. A power failure may have undone a removal, or
-    /// the node was no member when the events were due.
+    /// Removes unfinished files, and the snapshots that are older than the first kept event of their stream.
+    ///
+    /// [`remove_before`](Self::remove_before) alone can leave such a snapshot. A power failure may have undone the
+    /// removal, or this node was not a member when the events were due to be forgotten.
     pub(crate) async fn sweep(&self, node: &NodeContext) -> Result<(), Fault> {
         let mut paths = self.files.paths().map_err(|error| Fault::internal(error.to_string()))?;
-        // File systems and other programs add names of their own.
-        paths.retain(|path| path.extension().is_some_and(|it| it == "snapshot" || it == "new"));
+        // File systems and other programs may add files of their own, which must stay.
+        paths.retain(|path| {
+            path.extension().is_some_and(|extension| extension == "snapshot" || extension == "new")
+        });
         if paths.is_empty() {
             return Ok(());
         }
+
         let journal = node.current_journal().await?;
         for path in paths {
-            // A file that is being written looks unfinished.
+            // The permit keeps writers out, since a file that is being written looks unfinished.
             let permit = self.writer.acquire().await;
-            let stays = match SnapshotFile::read(&*self.files.files, &path) {
+            let may_stay = match SnapshotFile::read(&*self.files.files, &path) {
                 Ok(Some((version, file))) => {
                     let stream = StreamName::from_stored(file.stream);
                     let mark = journal.record(&KeptFrom::key(&stream)).await?;
-                    let kept = mark.and_then(|mark| KeptFrom::decode(&mark.value));
-                    path == self.path(&stream) && version >= kept.unwrap_or_default().version
+                    let kept_from = mark.and_then(|mark| KeptFrom::decode(&mark.value));
+                    // A file that was written completely but never renamed has another path.
+                    path == self.path(&stream) && version >= kept_from.unwrap_or_default().version
                 }
                 Ok(None) => true,
                 Err(_) => false,
             };
-            if !stays {
+            if !may_stay {
                 self.remove(&path)?;
             }
             drop(permit);
@@ -236,6 +274,7 @@ impl Snapshots {
         Ok(())
     }
 
+    /// Removes the file at `path`, if there is one.
     fn remove(&self, path: &Path) -> Result<(), Fault> {
         match self.files.files.remove(path) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(Fault::internal(format!(
@@ -246,12 +285,14 @@ impl Snapshots {
         }
     }
 
+    /// The path of the file to which the name of `stream` is hashed.
     fn path(&self, stream: &StreamName) -> PathBuf {
-        self.files.path(&format!("{:03x}", payload_hash(stream.as_str().as_bytes()) % FILES))
+        let hash = payload_hash(stream.as_str().as_bytes());
+        self.files.path(&format!("{:03x}", hash % FILES_MAX))
     }
 }
 
-/// Runs code of the program, which may panic.
+/// Runs the program's code that encodes or decodes a state. Returns its error or its panic as text.
 fn catch_panic<T, E: fmt::Display>(run: impl FnOnce() -> Result<T, E>) -> Result<T, String> {
     match catch_unwind(AssertUnwindSafe(run)) {
         Ok(result) => result.map_err(|error| error.to_string()),
@@ -259,4 +300,4 @@ fn catch_panic<T, E: fmt::Display>(run: impl FnOnce() -> Result<T, E>) -> Result
     }
 }
 
-catga_core::debug_struct!(Snapshots, |it| files: it.files);
+catga_core::debug_struct!(Snapshots, |snapshots| files: snapshots.files);

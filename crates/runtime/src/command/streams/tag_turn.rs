@@ -1,7 +1,10 @@
-//! Commands that have conflicted on a tag take turns.
+//! Lets the commands that have conflicted on a tag take turns, so that they do not conflict again.
 //!
-//! A handler names its tags only while it runs, so a tag has a queue only after a conflict. Each command in it runs
-//! once the views have the previous one's effect. A command waits for a tag before any stream, so none can deadlock.
+//! For example, many orders of one customer all call `tx.require` with the tag of that customer. A handler names its
+//! tags only while it runs, so a tag gets a queue only after a conflict. Each command in the queue runs once the views
+//! have folded the effect of the previous command.
+//!
+//! A command waits for its tag before it waits for any stream. Because of this fixed order, commands cannot deadlock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,19 +18,25 @@ use crate::base::telemetry::{Contended, StreamWait};
 /// The turn of one attempt at a tag. Dropping it lets the next command run.
 pub(crate) struct TagTurn {
     queues: Arc<StreamQueues>,
+    /// The permit of the tag's queue; none once it has been passed on.
     permit: Option<StreamPermit>,
-    /// Held until the attempt has its verdict.
+    /// Set when the effect is proposed, and held until the attempt has its verdict. The next command waits until this
+    /// value is dropped.
     decision: Option<EffectDecision>,
 }
 
 impl TagTurn {
-    /// Waits until the commands before this one have their verdicts; none if the queue stalls.
+    /// Waits until the earlier commands in the queue of `tag` have their verdicts.
+    ///
+    /// Returns none if the queue stalls, or if the deadline `until` passes in the queue.
     pub(crate) async fn wait(streams: &Streams, tag: &Tag, until: Duration) -> Option<Box<Self>> {
         let queues = Arc::clone(&streams.tag_queues);
         let name = queue_name(tag);
         let waiting = queues.wait(&name, &streams.node);
-        let permit = streams.node.deadlines.by(until, waiting).await.ok()??;
-        // This also covers the wait for the views, and a handler that reads a table.
+        let permit = streams.node.deadlines.by(until, waiting).await.ok().flatten()?;
+
+        // This mark makes the later commands wait longer before they treat the queue as stalled. It stays set for the
+        // whole turn, since the holder also waits for the views, and its handler may read a table.
         queues.set_awaits_decision(&name, true);
         if let Some(effect) = permit.undecided() {
             let _wait = StreamWait::for_verdict(&streams.node, Contended::Tag, &name);
@@ -36,40 +45,42 @@ impl TagTurn {
         Some(Box::new(Self { queues, permit: Some(permit), decision: None }))
     }
 
-    /// Lets the next command run at once, unless `staged` has an event with the tag.
+    /// Keeps the turn only if `staged` has an event with the tag. Otherwise the next command may run at once.
     pub(crate) fn keep_for(&mut self, staged: &Staged) {
-        self.permit.take_if(|permit| !changes(staged, permit.stream().as_str()));
+        self.permit.take_if(|permit| !records_tag(staged, permit.stream().as_str()));
     }
 
-    /// Lets the next command wait for the verdict on `attempt`.
+    /// Passes the permit to the next command, which then waits for the verdict on the proposed `attempt`.
     pub(crate) fn pass_on(&mut self, attempt: AttemptId) {
         if let Some(permit) = self.permit.take() {
             let names = vec![permit.stream().clone()];
-            self.decision.replace(EffectDecision::announce(
-                &self.queues,
-                attempt,
-                names,
-                Vec::new(),
-            ));
+            let states = Vec::new();
+            // The effect is announced before the permit is dropped, so that the next command finds it.
+            self.decision = Some(EffectDecision::announce(&self.queues, attempt, names, states));
         }
     }
 
-    /// The index of a condition on a tag that `staged` changes and for which commands wait.
+    /// Finds a queue that the effect of `staged` would overtake: `staged` requires and records a tag for which other
+    /// commands take turns. Returns the index of the condition on that tag.
     pub(crate) fn overtaken_by(streams: &Streams, staged: &Staged) -> Option<usize> {
+        // Usually no tag is contended, and then no name of a queue needs to be allocated.
         if streams.tag_queues.len() == 0 {
             return None;
         }
         staged.conditions.iter().position(|condition| {
-            matches!(condition, Condition::TagQuiet { tag, .. }
-                if streams.tag_queues.contains(&queue_name(tag)) && changes(staged, tag.as_str()))
+            let Condition::TagQuiet { tag, .. } = condition else { return false };
+            streams.tag_queues.contains(&queue_name(tag)) && records_tag(staged, tag.as_str())
         })
     }
 }
 
+/// The key of the queue of `tag`. Tags reuse the queues that are made for streams, whose keys are names of streams.
 fn queue_name(tag: &Tag) -> StreamName {
     StreamName::from_stored(tag.as_str())
 }
 
-fn changes(staged: &Staged, tag: &str) -> bool {
-    staged.events.iter().flat_map(|event| &event.tags).any(|it| it.as_str() == tag)
+/// True if an event of `staged` has `tag`.
+fn records_tag(staged: &Staged, tag: &str) -> bool {
+    let mut tags = staged.events.iter().flat_map(|event| &event.tags);
+    tags.any(|recorded| recorded.as_str() == tag)
 }

@@ -1,6 +1,10 @@
-//! A stream belongs to the tenant that began it. A call of another tenant is refused, or else reported.
+//! Checks that a call uses only the streams of its own tenant.
 //!
-//! The first event names that tenant, so the rule holds on all nodes and for the streams of earlier releases.
+//! A stream belongs to the tenant that began it, which is called its owner. If the program has called
+//! `separate_tenants`, a call of another tenant is refused. Otherwise that call goes on, and the node raises a finding.
+//!
+//! The owner is read from the first event of the stream. So all nodes agree on it, and the rule also holds for the
+//! streams that earlier releases began.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasherDefault, DefaultHasher};
@@ -10,23 +14,24 @@ use bytes::Bytes;
 use catga_core::{Condition, EventMeta, Fault, Offset, StreamName, Tx};
 use catga_journal::KeptFrom;
 use quick_cache::UnitWeighter;
-use quick_cache::sync::Cache;
+use quick_cache::sync::{Cache, DefaultLifecycle};
 
 use crate::base::context::NodeContext;
 use crate::command::commit::Writes;
 use crate::{Finding, FindingCode};
 
-/// The most streams whose owner is cached. Finding the first event of a long stream takes time.
+/// The most streams whose owner is cached. The cache exists because finding the first event of a long stream is slow.
 const STREAMS_MAX: usize = 65_536;
 
-/// The tenant that began a stream; none if that call had no tenant.
+/// The tenant that began a stream; none if the call that began it had no tenant.
 type Owner = Option<Arc<str>>;
 
 /// What the program has declared about its tenants.
 #[derive(Debug, Default)]
 pub(crate) struct TenantRules {
+    /// True if a call to the stream of another tenant is refused, and not only reported.
     pub(crate) are_separate: bool,
-    /// The categories that all tenants may use, as they are stored.
+    /// The categories of streams that all tenants may use, spelt as in the stored names of streams.
     pub(crate) shared: BTreeSet<String>,
 }
 
@@ -36,69 +41,91 @@ pub(crate) struct StreamTenants {
     node: Arc<NodeContext>,
     /// Set before the node serves.
     pub(crate) rules: OnceLock<TenantRules>,
-    /// The hasher is not randomized, since simulations must be deterministic.
+    /// The owners of recently used streams. The hasher has no random seed, since simulations must be deterministic.
     owners: Cache<StreamName, Owner, UnitWeighter, BuildHasherDefault<DefaultHasher>>,
 }
 
 impl StreamTenants {
     pub(crate) fn new(node: Arc<NodeContext>) -> Self {
-        let (rules, hasher, lifecycle) = Default::default();
+        let hasher = BuildHasherDefault::default();
+        let lifecycle = DefaultLifecycle::default();
         let owners = Cache::with(STREAMS_MAX, STREAMS_MAX as u64, UnitWeighter, hasher, lifecycle);
-        Self { node, rules, owners }
+        Self { node, rules: OnceLock::new(), owners }
     }
 
-    /// Checks that `tenant` may use `stream`. Returns a condition if that holds only while the stream is absent.
+    /// Checks that `tenant` may use `stream`.
+    ///
+    /// If tenants are separate and the stream has no events yet, another tenant may still begin it. The result is then
+    /// the condition that the stream is absent.
     ///
     /// # Errors
-    /// Only if tenants are separate: `denied` for the stream of another one, or the fault of a read.
+    /// Only if tenants are separate: `denied` if the stream belongs to another tenant, or the fault of a failed read.
     pub(crate) async fn admit(
         &self,
         stream: &StreamName,
         tenant: Option<&str>,
     ) -> Result<Option<Condition>, Fault> {
-        let Some((tenant, rules)) = tenant.zip(self.rules.get()) else { return Ok(None) };
+        let Some(tenant) = tenant else { return Ok(None) };
+        let Some(rules) = self.rules.get() else { return Ok(None) };
         let category = stream.category();
-        if is_of_catga(stream) || rules.shared.contains(category) {
+        if is_built_in(stream) || rules.shared.contains(category) {
             return Ok(None);
         }
-        match (self.owner(stream).await, rules.are_separate) {
-            (Ok(Some(Some(owner))), true) if *owner != *tenant => {
-                Err(Fault::denied(format!("this `{category}` belongs to another tenant")))
-            }
-            (Ok(Some(Some(owner))), false) if *owner != *tenant => {
-                self.node.findings.warn(shared_stream(category));
+
+        match self.owner(stream).await {
+            // Another tenant began the stream.
+            Ok(Some(Some(owner))) if *owner != *tenant => {
+                if rules.are_separate {
+                    return Err(Fault::denied(format!(
+                        "this `{category}` belongs to another tenant"
+                    )));
+                }
+                self.node.findings.warn(shared_stream_finding(category));
                 Ok(None)
             }
-            (Ok(None), true) => Ok(Some(Condition::StreamAbsent { stream: stream.clone() })),
-            (Err(fault), true) => Err(fault),
+            Ok(None) if rules.are_separate => {
+                Ok(Some(Condition::StreamAbsent { stream: stream.clone() }))
+            }
+            Err(fault) if rules.are_separate => Err(fault),
+            // The stream belongs to this tenant or to no tenant, or the program does not separate tenants.
             _ => Ok(None),
         }
     }
 
-    /// Checks the streams to which `tx` appends without a load.
+    /// Checks the streams to which `tx` appends without having loaded them, and adds the resulting conditions to `tx`.
     pub(crate) async fn admit_appends(&self, tx: &Tx) -> Result<(), Fault> {
-        let tenant @ Some(_) = tx.context().tenant.as_deref() else { return Ok(()) };
+        let tenant = tx.context().tenant.as_deref();
+        if tenant.is_none() {
+            return Ok(());
+        }
         for stream in tx.with_staged(|staged| staged.appended_streams()) {
-            let absent = self.admit(&stream, tenant).await?;
-            tx.with_staged(|staged| staged.conditions.extend(absent));
+            let still_absent = self.admit(&stream, tenant).await?;
+            tx.with_staged(|staged| staged.conditions.extend(still_absent));
         }
         Ok(())
     }
 
-    /// Checks that `tenant` may read an event. Catga's own streams have no owner, but their events hold a tenant's data.
+    /// Checks that `tenant` may read `event`.
     pub(crate) async fn admit_event(
         &self,
         event: &EventMeta,
         tenant: Option<&str>,
     ) -> Result<(), Fault> {
-        let is_foreign = tenant.zip(event.tenant.as_deref()).is_some_and(|(own, its)| own != its);
-        if is_foreign && self.are_separate() && is_of_catga(&event.stream) {
+        let is_foreign = match (tenant, event.tenant.as_deref()) {
+            (Some(reader), Some(writer)) => reader != writer,
+            _ => false,
+        };
+        // A built-in stream has no owner, but each of its events may hold the data of the tenant that recorded it.
+        if is_foreign && self.are_separate() && is_built_in(&event.stream) {
             return Err(Fault::denied("the event belongs to another tenant"));
         }
         self.admit(&event.stream, tenant).await.map(drop)
     }
 
-    /// Records the owner of `stream` if the first event that is `kept` names another, as that of a schedule does.
+    /// Preserves the owner of `stream` when the events before `kept` are forgotten.
+    ///
+    /// The first kept event usually names the owner too. If it does not, for example because a schedule has recorded
+    /// it, a record with the owner is added to `writes`.
     pub(crate) async fn keep_owner(
         &self,
         stream: &StreamName,
@@ -109,30 +136,34 @@ impl StreamTenants {
         let (owner, page) = match (self.owner(stream).await, page) {
             (Ok(owner), Ok(page)) => (owner, page),
             (Err(fault), _) | (_, Err(fault)) if self.are_separate() => return Err(fault),
-            // Damage in events that are due must not stop the retention of other programs.
+            // If the program does not separate tenants, damage in the events that are due must not stop retention.
             _ => return Ok(()),
         };
-        if let (Some(owner), Some(kept)) = (owner, page.events.first())
-            && owner != kept.meta.tenant
+
+        if let Some(owner) = owner
+            && let Some(first_kept) = page.events.first()
+            && owner != first_kept.meta.tenant
         {
-            let owner = Bytes::copy_from_slice(owner.unwrap_or_default().as_bytes());
-            writes.put(owner_key(stream), owner);
+            let name = Bytes::copy_from_slice(owner.unwrap_or_default().as_bytes());
+            writes.put(owner_key(stream), name);
         }
         Ok(())
     }
 
     fn are_separate(&self) -> bool {
-        self.rules.get().is_some_and(|it| it.are_separate)
+        self.rules.get().is_some_and(|rules| rules.are_separate)
     }
 
-    /// None if this node has no event of `stream`.
+    /// Finds the owner of `stream`; none if this node has no event of the stream.
     async fn owner(&self, stream: &StreamName) -> Result<Option<Owner>, Fault> {
         if let Some(owner) = self.owners.get(stream) {
             return Ok(Some(owner));
         }
+
         let page = self.node.journal.stream_page(stream, Offset::ZERO, 1).await?;
         let Some(first) = page.events.first() else { return Ok(None) };
         let mut owner = first.meta.tenant.clone();
+        // If earlier events are forgotten, `keep_owner` may have recorded another owner than this event names.
         if first.meta.version > 1
             && let Some(record) = self.node.journal.record(&owner_key(stream)).await?
         {
@@ -144,17 +175,18 @@ impl StreamTenants {
     }
 }
 
-/// True for the streams of unique values, people and sagas, which have rules of their own.
-fn is_of_catga(stream: &StreamName) -> bool {
+/// True for Catga's own streams: those of unique values, people and sagas. These features have their own rules.
+fn is_built_in(stream: &StreamName) -> bool {
     stream.as_str().starts_with("catga.")
 }
 
-/// The record has the name of the tenant, or is empty if the stream has none.
+/// The key of the record that preserves the owner of `stream`. The record has the name of the tenant, or is empty if
+/// the stream belongs to no tenant.
 fn owner_key(stream: &StreamName) -> StreamName {
     StreamName::from_stored(["catga.agenda/tenant/", stream.as_str()].concat())
 }
 
-fn shared_stream(category: &str) -> Finding {
+fn shared_stream_finding(category: &str) -> Finding {
     let message = format!(
         "a tenant has used a stream of `{category}` that another tenant began; put the tenant into its key and call \
          `.separate_tenants()` on the builder, or declare the aggregate with `.shared_by_tenants::<…>()`"

@@ -1,89 +1,37 @@
 //! Decides from which offset on the condition of `Tx::require` counts events.
 //!
-//! It is the offset of the oldest view that the handler may read. Not all views of the node count, since one table
-//! that lags would then delay the commands of all services. A service's guard covers its own views and those of the
-//! services that it can ask. It also learns the views that its handlers reach in any other way.
+//! A handler that decides from a view calls `tx.require(tag)`. Its effect then counts only if no event with the tag was
+//! recorded after a certain offset. That is the offset of the slowest view that the handler may read. For example, if
+//! the journal is at 100 and a view is at 97, an event with the tag at 98 makes the handler run again.
+//!
+//! The guard of a service covers its own views and the views of the services that it can ask. It also learns the views
+//! that its handlers reach in any other way. It does not simply cover all views of the node, since one lagging table
+//! would then delay the commands of all services.
 
-use std::any::TypeId;
-use std::collections::HashMap;
-use std::fmt::Debug;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{Condition, Fault, FaultCode, NewEvent, Offset, Staged, Tag, ViewSet};
+use catga_core::{Condition, Fault, FaultCode, Offset, Staged, ViewSet};
 use catga_journal::Watermark;
 use catga_journal::failpoints::Failpoint;
-use parking_lot::Mutex;
 
-use super::Views;
-use super::claims::Claims;
-use super::tags::{self, DeclaredTags};
-use super::void_guards::{Decider, VoidGuards};
-use crate::base::context::NodeContext;
-use crate::base::guarded_tags;
-use crate::{Finding, FindingCode};
-
-const LOG_TARGET: &str = "catga_runtime::command::views::guard";
-
-/// The views from this number on share a bit.
-const LAST_BIT: usize = 62;
-
-/// The views of a node.
-#[derive(Clone, Debug, Default)]
-struct AllViews {
-    numbered: Vec<Arc<Watermark>>,
-    tables: Vec<(ViewSet, Arc<dyn Gaps>)>,
-    has_deferred_table: bool,
-    /// Each view, with a text that is set once it lacks forgotten events.
-    lacks: Vec<(ViewSet, Arc<OnceLock<String>>)>,
-    /// The tags of each view, and those of the declared aggregates, which count for all services.
-    tags: Vec<(Option<ViewSet>, DeclaredTags)>,
-    void_guards: Arc<Mutex<VoidGuards>>,
-    claims: Arc<Mutex<Claims>>,
-}
-
-impl AllViews {
-    /// True if one of the `read` views folds `event`, or if no view was read.
-    fn folds(&self, read: ViewSet, event: &NewEvent) -> bool {
-        read.0 == 0 || self.folds_named(read, &event.name)
-    }
-
-    fn folds_named(&self, read: ViewSet, event: &str) -> bool {
-        let is_read = |view: &Option<ViewSet>| view.is_some_and(|it| it.0 & read.0 != 0);
-        self.tags.iter().any(|it| is_read(&it.0) && it.1.may_fold(event))
-    }
-
-    /// True if one of the `read` views lacks forgotten events.
-    fn is_incomplete(&self, read: ViewSet) -> bool {
-        self.lacks.iter().any(|(view, lacks)| view.0 & read.0 != 0 && lacks.get().is_some())
-    }
-}
-
-/// The effects that a table has passed without storing them. No condition counts their events.
-pub(crate) trait Gaps: Debug + Send + Sync {
-    /// True if one of them has an event with `tag`.
-    fn lacks(&self, tag: &Tag) -> bool;
-
-    /// True if one of them is at or before `offset`.
-    fn has_any_upto(&self, offset: Offset) -> bool;
-
-    /// An offset after which none of them was stored or discarded.
-    fn filled_at(&self) -> Offset;
-}
+use super::all_views::{AllViews, TableGaps, bit, overlaps};
 
 /// The views that the conditions of one service cover.
 #[derive(Debug, Default)]
 pub(crate) struct GuardedViews {
-    /// A [`ViewSet`], which only grows.
-    set: AtomicU64,
-    all: Arc<OnceLock<AllViews>>,
+    /// The covered views, as the bits of a [`ViewSet`]. The set only grows.
+    pub(super) covered: AtomicU64,
+    /// All views of the node. Set once all services are built.
+    pub(super) all: Arc<OnceLock<AllViews>>,
 }
 
-/// The guard of one attempt.
+/// The state of the covered views when one attempt at a handler began.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Guard {
-    /// The offset of the covered view that was furthest behind when the attempt began.
+    /// The offset of the covered view that was furthest behind. `Tx::require` counts the events after it.
     pub(crate) offset: Offset,
+    /// The views from which `offset` was computed, as the bits of a [`ViewSet`].
     covered: u64,
 }
 
@@ -93,22 +41,29 @@ impl GuardedViews {
         self.all.get().is_some_and(|all| all.has_deferred_table)
     }
 
-    /// Begins an attempt on a node that has applied `applied`. A quarantined view does not count: it rejects reads,
-    /// and would make each effect with a `Tx::require` conflict for good.
+    /// Makes the guard for an attempt that begins now. The node has applied the journal up to `applied`.
+    ///
+    /// A quarantined view is left out. It rejects reads, so no decision can rest on it. It also never advances, so its
+    /// offset would make each effect with a `Tx::require` conflict forever.
     pub(crate) fn begin(&self, applied: Offset) -> Guard {
-        let covered = self.set.load(Ordering::Relaxed);
+        let covered = self.covered.load(Ordering::Relaxed);
         let lagging = self.members(covered).filter_map(|folded| {
             let offset = folded.get();
             (offset < applied && !folded.is_closed()).then_some(offset)
         });
-        let oldest = lagging.min().filter(|_| !Failpoint::GuardIgnoresViews.is_active());
-        Guard { offset: oldest.unwrap_or(applied), covered }
+        let offset = match lagging.min() {
+            Some(slowest) if !Failpoint::GuardIgnoresViews.is_active() => slowest,
+            _ => applied,
+        };
+        Guard { offset, covered }
     }
 
-    /// Makes the conditions of an attempt cover the views that it has `read`. Returns true if one is on a tag.
+    /// Makes the `conditions` of an attempt cover the views that its handler has `read`.
+    ///
+    /// Returns true if one of the conditions is on a tag.
     ///
     /// # Errors
-    /// When the attempt requires a tag, and has read a table that has stopped or lacks an event with the tag.
+    /// When the attempt requires a tag, and has read a table that has stopped or that lacks an event with the tag.
     pub(crate) fn finish(
         &self,
         (guard, read): (Guard, ViewSet),
@@ -117,17 +72,24 @@ impl GuardedViews {
         if !conditions.iter().any(|condition| matches!(condition, Condition::TagQuiet { .. })) {
             return Ok(false);
         }
-        if read.0 & ViewSet::STOPPED.0 != 0 {
+        if overlaps(read, ViewSet::STOPPED) {
             return Err(Fault::new(
                 FaultCode::ProjectionQuarantined,
                 "the handler has read a table that has stopped, so `Tx::require` cannot guard its \
                  decision; `/health` names the table",
             ));
         }
+
+        // A view that the guard did not cover may have been behind the guard's offset.
         let mut may_have_missed = read.0 & !guard.covered != 0;
-        let tables = self.all.get().into_iter().flat_map(|all| &all.tables);
-        for (_, table) in tables.filter(|it| it.0.0 & read.0 != 0) {
-            let is_lacking = |condition: &Condition| matches!(condition, Condition::TagQuiet { tag, .. } if table.lacks(tag));
+        for TableGaps { table, gaps } in self.tables() {
+            if !overlaps(*table, read) {
+                continue;
+            }
+            let is_lacking = |condition: &Condition| match condition {
+                Condition::TagQuiet { tag, .. } => gaps.lacks(tag),
+                _ => false,
+            };
             if conditions.iter().any(is_lacking) {
                 return Err(Fault::new(
                     FaultCode::ProjectionQuarantined,
@@ -135,25 +97,30 @@ impl GuardedViews {
                      `Tx::require`; `/health` names the table",
                 ));
             }
-            may_have_missed |= table.filled_at() > guard.offset;
+            // A gap that was closed during the attempt may still have been open when the handler read the table.
+            may_have_missed |= gaps.filled_at() > guard.offset;
         }
+
         if may_have_missed {
-            // The age of what it has read is unknown. If a tag was ever used, the handler runs again, and is covered.
-            self.set.fetch_or(read.0, Ordering::Relaxed);
+            // It is unknown how old the data was that the handler has read, so the effect counts only if its tags were
+            // never used. Otherwise the handler runs again, under a guard that covers the views that it has read.
+            self.covered.fetch_or(read.0, Ordering::Relaxed);
             require_unused(conditions);
         }
         Ok(true)
     }
 
-    /// Lets an attempt that has `read` an incomplete view record something only under tags that no event has ever had.
-    /// Returns true if that applies.
+    /// Tightens the conditions of an attempt that has `read` a view which lacks forgotten events, and that records
+    /// events or sends. Its effect then counts only if no event has ever had one of the required tags.
+    ///
+    /// Returns true if the attempt is such a case.
     pub(crate) fn distrust_incomplete(&self, read: ViewSet, staged: &mut Staged) -> bool {
-        let applies = self.all.get().is_some_and(|all| all.is_incomplete(read))
-            && !(staged.events.is_empty() && staged.sends.is_empty());
-        if applies {
+        let has_read_incomplete = self.all.get().is_some_and(|all| all.is_incomplete(read));
+        let is_distrusted = has_read_incomplete && !records_nothing(staged);
+        if is_distrusted {
             require_unused(&mut staged.conditions);
         }
-        applies
+        is_distrusted
     }
 
     /// The fault of a handler whose guard relies on an incomplete view.
@@ -166,227 +133,63 @@ impl GuardedViews {
         )
     }
 
-    /// Reports a handler that records something under a tag which matches no event, and notes its
-    /// [void guards](super::void_guards) and its [claims](super::claims).
-    pub(crate) fn check_tags(
-        &self,
-        node: &NodeContext,
-        (decider, read): (Decider, ViewSet),
-        staged: &mut Staged,
-    ) {
-        if staged.events.is_empty() && staged.sends.is_empty() {
-            return;
-        }
-        for condition in staged.conditions.iter().filter(|_| node.peers.is_some()) {
-            // Zero does not say when the handler has read.
-            if let Condition::TagQuiet { tag, after } = condition
-                && *after > Offset::ZERO
-            {
-                guarded_tags::note_guard(node, tags::split(tag).0, *after);
-            }
-        }
-        let covered = self.set.load(Ordering::Relaxed);
-        let is_covered = |view: ViewSet| covered == 0 || view.0 & covered != 0;
-        let is_declared = |tag: &Tag| {
-            let mut declared = self.all.get().into_iter().flat_map(|all| &all.tags);
-            declared.any(|(view, tags)| view.is_none_or(is_covered) && tags.may_have(tag))
-        };
-        if let Some(problem) = tags::check(staged, is_declared) {
-            let handler = decider.name;
-            let message = format!(
-                "`{handler}` {problem}; give `Tag::new` the name and the value of the field in `#[event(tag = …)]`"
-            );
-            report(node, FindingCode::TagUnmatched.finding(message).with("handler", handler));
-        }
-        if let Some(all) = self.all.get() {
-            let mut guards = all.void_guards.lock();
-            guards.note((decider, read), staged, &|read, event| all.folds(read, event));
-            guards.add_synonyms(staged);
-            // With an incomplete view, a value that is equal by chance would fail the command.
-            let is_read = |event: &str| all.folds_named(read, event) && !all.is_incomplete(read);
-            all.claims.lock().widen(staged, is_read);
-        }
-    }
-
-    /// Reports a `job` that records, without a guard, a tag which its cause has required and left to it.
-    #[inline]
-    pub(crate) fn check_caused(&self, node: &NodeContext, job: Decider, staged: &Staged) {
-        if job.cause.is_some() && staged.events.iter().any(|event| !event.tags.is_empty()) {
-            self.check_tagged(node, job, staged);
-        }
-    }
-
-    fn check_tagged(&self, node: &NodeContext, job: Decider, staged: &Staged) {
-        let (Some(all), handler) = (self.all.get(), job.name) else { return };
-        let left = all.void_guards.lock().left_to(job, staged, &|read, it| all.folds(read, it));
-        if let Some((guard, tag)) = left {
-            let message = format!(
-                "`{guard}` requires the tag `{tag}`, and `{handler}` records it later without a guard, so two \
-                 commands can both pass; record the event in `{guard}`, or decide again and call `tx.require` in \
-                 `{handler}`"
-            );
-            report(node, FindingCode::TagUnguarded.finding(message).with("handler", handler));
-        }
-    }
-
-    /// Waits until all covered views are folded up to `offset` or quarantined.
+    /// Waits until each covered view has folded up to `offset` or is quarantined.
     pub(crate) async fn reach(&self, offset: Offset) {
-        let members: Vec<_> = self.members(self.set.load(Ordering::Relaxed)).collect();
+        let members: Vec<_> = self.members(self.covered.load(Ordering::Relaxed)).collect();
         for folded in members {
             folded.reach(offset).await;
         }
     }
 
-    /// All views of the node that lack an effect up to `offset`, whether they are covered or not.
+    /// Returns all views of the node that lack an effect up to `offset`, whether this guard covers them or not.
+    ///
+    /// The result always includes [`ViewSet::STOPPED`].
     pub(crate) fn behind(&self, offset: Offset) -> ViewSet {
-        let all = self.all.get().into_iter().flat_map(|all| &all.numbered).enumerate();
-        let behind = all.filter(|(_, folded)| folded.get() < offset);
-        let behind = behind.fold(ViewSet::STOPPED.0, |set, (number, _)| set | bit(number));
-        // Read last, since a table notes a gap before its offset passes it.
-        let tables = self.all.get().into_iter().flat_map(|all| &all.tables);
-        let with_gaps = tables.filter(|(_, gaps)| gaps.has_any_upto(offset));
-        ViewSet(with_gaps.fold(behind, |set, (table, _)| set | table.0))
+        let mut behind = ViewSet::STOPPED;
+        let Some(all) = self.all.get() else { return behind };
+        for (number, folded) in all.numbered.iter().enumerate() {
+            if folded.get() < offset {
+                behind.0 |= bit(number);
+            }
+        }
+
+        // The gaps are read after the offsets, since a table notes a gap before its offset passes that gap.
+        for TableGaps { table, gaps } in &all.tables {
+            if gaps.has_any_upto(offset) {
+                behind.0 |= table.0;
+            }
+        }
+        behind
     }
 
+    /// The watermarks of the views whose bits are in `set`.
     fn members(&self, set: u64) -> impl Iterator<Item = &Arc<Watermark>> {
-        let all = self.all.get().filter(|_| set != 0).map_or(&[][..], |all| &all.numbered);
-        let numbered = all.iter().enumerate();
+        let candidates: &[Arc<Watermark>] = match self.all.get() {
+            // A service without views skips the scan.
+            Some(all) if set != 0 => &all.numbered,
+            _ => &[],
+        };
+        let numbered = candidates.iter().enumerate();
         numbered.filter(move |(number, _)| set & bit(*number) != 0).map(|(_, folded)| folded)
+    }
+
+    /// All tables of the node.
+    fn tables(&self) -> &[TableGaps] {
+        self.all.get().map_or(&[], |all| &all.tables)
     }
 }
 
+/// True if the transaction has neither events nor sends.
+#[inline]
+pub(super) fn records_nothing(staged: &Staged) -> bool {
+    staged.events.is_empty() && staged.sends.is_empty()
+}
+
+/// Changes each condition on a tag so that it holds only if no event has ever had the tag.
 fn require_unused(conditions: &mut [Condition]) {
     for condition in conditions {
         if let Condition::TagQuiet { after, .. } = condition {
             *after = Offset::ZERO;
         }
-    }
-}
-
-fn report(node: &NodeContext, finding: Finding) {
-    if node.findings.raise(finding.clone()) {
-        tracing::error!(target: LOG_TARGET, "{finding}");
-    }
-}
-
-fn bit(number: usize) -> u64 {
-    1 << number.min(LAST_BIT)
-}
-
-/// Collects which views each service can reach, while a node is built.
-#[derive(Debug, Default)]
-pub(crate) struct ViewReach {
-    added: AllViews,
-    all: Arc<OnceLock<AllViews>>,
-    /// Each service with the messages that its clients can send.
-    services: Vec<(Arc<GuardedViews>, Vec<TypeId>)>,
-    /// The views and the messages of the service that is being built.
-    own: Vec<Arc<Watermark>>,
-    asks: Vec<TypeId>,
-    asks_anything: AtomicBool,
-}
-
-impl ViewReach {
-    /// Gives a view to the service that is being built. Returns the set that its reads must note.
-    pub(crate) fn add_view(&mut self, folded: &Arc<Watermark>) -> ViewSet {
-        index_in(&mut self.own, folded);
-        ViewSet(bit(index_in(&mut self.added.numbered, folded)))
-    }
-
-    /// As [`add_view`](Self::add_view), for a table.
-    pub(crate) fn add_table(&mut self, folded: &Arc<Watermark>, gaps: Arc<dyn Gaps>) -> ViewSet {
-        let set = self.add_view(folded);
-        self.added.tables.push((set, gaps));
-        set
-    }
-
-    pub(crate) fn add_deferred_table(&mut self) {
-        self.added.has_deferred_table = true;
-    }
-
-    /// Notes the text that is set once `view` lacks forgotten events.
-    pub(crate) fn add_lacks(&mut self, view: ViewSet, lacks: Arc<OnceLock<String>>) {
-        self.added.lacks.push((view, lacks));
-    }
-
-    /// Notes the tags of a `view`, or of an aggregate.
-    pub(crate) fn add_tags(&mut self, view: Option<ViewSet>, tags: DeclaredTags) {
-        self.added.tags.push((view, tags));
-    }
-
-    /// Notes that the service that is being built can send `messages`.
-    pub(crate) fn add_client(&mut self, messages: impl Iterator<Item = TypeId>) {
-        self.asks.extend(messages);
-    }
-
-    /// Notes that the service that is being built can send any message.
-    pub(crate) fn add_node_handle(&self) {
-        self.asks_anything.store(true, Ordering::Relaxed);
-    }
-
-    /// Ends a service, and returns its views.
-    pub(crate) fn take_views(&mut self) -> Views {
-        let own = std::mem::take(&mut self.own);
-        let set = match std::mem::take(self.asks_anything.get_mut()) {
-            true => !ViewSet::STOPPED.0,
-            false => {
-                own.iter().fold(0, |set, it| set | bit(index_in(&mut self.added.numbered, it)))
-            }
-        };
-        let guarded = Arc::new(GuardedViews { set: set.into(), all: self.all.clone() });
-        self.services.push((guarded.clone(), std::mem::take(&mut self.asks)));
-        Views { own: own.into(), guarded }
-    }
-
-    /// Extends each guard by the views of the services that it can ask, once all services are built.
-    pub(crate) fn link(&self, by_message: &HashMap<TypeId, Views>) {
-        let _ = self.all.set(self.added.clone());
-        let mut has_grown = true;
-        while std::mem::take(&mut has_grown) {
-            for (guarded, asks) in &self.services {
-                for asked in asks.iter().filter_map(|message| by_message.get(message)) {
-                    let more = asked.guarded.set.load(Ordering::Relaxed);
-                    has_grown |= more & !guarded.set.fetch_or(more, Ordering::Relaxed) != 0;
-                }
-            }
-        }
-    }
-}
-
-/// The index of `folded` in `list`, to which it is added if it is missing.
-fn index_in(list: &mut Vec<Arc<Watermark>>, folded: &Arc<Watermark>) -> usize {
-    list.iter().position(|known| Arc::ptr_eq(known, folded)).unwrap_or_else(|| {
-        list.push(folded.clone());
-        list.len() - 1
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn guard_covers_services_that_are_asked_indirectly_and_no_quarantined_view() {
-        let [far, unrelated, own] = [3, 1, 7].map(|it| Arc::new(Watermark::new(Offset(it))));
-        let near_query = TypeId::of::<u8>();
-        let far_query = TypeId::of::<u16>();
-        let mut reach = ViewReach::default();
-        let mut service = |view: Option<&Arc<Watermark>>, asks: Option<TypeId>| {
-            view.map(|view| reach.add_view(view));
-            reach.add_client(asks.into_iter());
-            reach.take_views()
-        };
-        let asking = service(Some(&own), Some(near_query));
-        let near = service(None, Some(far_query));
-        service(Some(&unrelated), None);
-        let by_message =
-            HashMap::from([(near_query, near), (far_query, service(Some(&far), None))]);
-        reach.link(&by_message);
-        let offset = || asking.guarded.begin(Offset(9)).offset;
-        assert_eq!(offset(), Offset(3));
-        far.close();
-        assert_eq!(offset(), Offset(7));
-        own.close();
-        assert_eq!(offset(), Offset(9));
     }
 }

@@ -1,34 +1,45 @@
-//! Finds the tags of `Tx::require` that match no event.
+//! Finds the tags of `Tx::require` that match no event, and so guard nothing.
 //!
-//! No command is refused for one: a node knows only the events that it reads, so the tag may still be right.
+//! A tag has the form `NAME/VALUE`. For example, a handler requires `email/Ann@example.com`, but its event has the tag
+//! `email/ann@example.com`. Or it requires `costumer/7`, and no event declares a tag of that name.
+//!
+//! Such a tag is reported, but its command is not refused. A node knows only the types of events that it reads, so the
+//! tag may still be right. This file also has the functions on tags that the other checks share.
 
 use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Condition, EventVisitor, KeyKind, Offset, Staged, StreamEvent, StreamPlace, Tag};
 
-/// The tags that the events of a view or an aggregate declare.
+/// The tags that the events of one view or one aggregate declare.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeclaredTags {
+    /// By the name of a tag, the kinds of values that the events have for it.
     fields: VecMap<&'static str, Vec<KeyKind>>,
     /// The names of the events.
     events: VecSet<&'static str>,
-    /// False if an event was implemented by hand. None if the view names no events.
+    /// True if the macro has implemented all events, so that `fields` is complete. False if an event was implemented by
+    /// hand, and none if the view does not name its events.
     are_derived: Option<bool>,
 }
 
 impl EventVisitor for DeclaredTags {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
         self.events.extend(E::NAMES.iter().copied());
-        self.add(E::tag_fields(), !E::key_fields().is_empty());
+        let tag_fields = E::tag_fields();
+        // An event that is implemented by hand lists neither the fields of its key nor those of its tags.
+        let is_derived = !E::key_fields().is_empty();
+        self.add(tag_fields, is_derived);
     }
 }
 
 impl DeclaredTags {
+    /// Collects the tags of the events that `visit_events` visits.
     pub(crate) fn of(visit_events: impl FnOnce(&mut Self)) -> Self {
         let mut tags = Self::default();
         visit_events(&mut tags);
         tags
     }
 
+    /// Adds the name and the kind of each tag of one type of event.
     fn add(&mut self, fields: Vec<(&'static str, KeyKind)>, is_derived: bool) {
         *self.are_derived.get_or_insert(true) &= is_derived;
         for (name, kind) in fields {
@@ -36,52 +47,66 @@ impl DeclaredTags {
         }
     }
 
+    /// True if the view names `event`, or does not name its events at all.
     pub(super) fn may_fold(&self, event: &str) -> bool {
         self.are_derived.is_none() || self.events.contains(event)
     }
 
+    /// True if an event declares a tag with the name of `tag`, and the value of `tag` fits the type of that field.
+    /// Also true if the declared tags are not all known.
     pub(super) fn may_have(&self, tag: &Tag) -> bool {
         let (name, value) = split(tag);
         let fits = |kind: &KeyKind| match kind {
             KeyKind::Text => !value.contains('/'),
-            KeyKind::Integer => value.bytes().all(|it| matches!(it, b'-' | b'0'..=b'9')),
+            KeyKind::Integer => value.bytes().all(|byte| matches!(byte, b'-' | b'0'..=b'9')),
             KeyKind::Uuid => value.len() == 36 && !value.contains(char::is_uppercase),
             KeyKind::Unknown => true,
         };
-        self.are_derived != Some(true)
-            || self.fields.get(name).is_some_and(|kinds| kinds.iter().any(fits))
+        let are_all_known = self.are_derived == Some(true);
+        !are_all_known || self.fields.get(name).is_some_and(|kinds| kinds.iter().any(fits))
     }
 }
 
-/// Says what is wrong with a required tag, if anything. The transaction then also requires the similar tag of its own
-/// events, which costs at most another run.
+/// Checks the tags that `staged` requires but does not record. Returns what is wrong with one of them, if anything.
+///
+/// If an event of `staged` has a tag that resembles the wrong one, the handler has probably meant that tag. The
+/// transaction then requires it too, which costs at most another run of the handler.
 pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> Option<String> {
-    let all = required(staged);
-    let mut own: VecSet<_> = staged.events.iter().flat_map(|event| &event.tags).collect();
-    let required: Vec<_> = all.iter().filter(|(tag, _)| !own.contains(*tag)).collect();
-    if required.is_empty() {
+    let required = required(staged);
+    let mut recorded: VecSet<_> = staged.events.iter().flat_map(|event| &event.tags).collect();
+    let unrecorded: Vec<_> = required.iter().filter(|(tag, _)| !recorded.contains(*tag)).collect();
+    if unrecorded.is_empty() {
         return None;
     }
-    own.retain(|tag| !all.contains_key(*tag));
-    let by_name: VecMap<_, _> = own.iter().map(|it| ((split(it).0, letters(it)), *it)).collect();
-    let by_value: VecMap<_, _> = by_name.iter().map(|((_, value), it)| (value, *it)).collect();
+
+    // The tags that the handler may have meant are those that it records without requiring them.
+    recorded.retain(|tag| !required.contains_key(*tag));
+    let by_name_and_value: VecMap<_, _> =
+        recorded.iter().map(|tag| ((name_of(tag), normalized_value(tag)), *tag)).collect();
+    let by_value: VecMap<_, _> =
+        by_name_and_value.iter().map(|((_, value), tag)| (value, *tag)).collect();
+
     let mut problem = None;
-    for (tag, after) in required {
-        let name = split(tag).0;
-        let value = letters(tag);
-        let (why, similar) = match by_name.get(&(name, value.clone())) {
-            Some(own) => ("spells its value otherwise than the event that it records", Some(own)),
+    for (tag, after) in unrecorded {
+        let name = name_of(tag);
+        let value = normalized_value(tag);
+        let (why, meant) = match by_name_and_value.get(&(name, value.clone())) {
+            Some(meant) => {
+                ("spells its value otherwise than the event that it records", Some(meant))
+            }
+            // A handler may well require a tag that only other handlers record.
             None if is_declared(tag) => continue,
             None => ("no event of its views has a tag of that name and type", by_value.get(&value)),
         };
-        let guard = similar.map(|own| Condition::TagQuiet { tag: (*own).clone(), after: *after });
-        staged.conditions.extend(guard);
+        if let Some(&meant) = meant {
+            staged.conditions.push(Condition::TagQuiet { tag: meant.clone(), after: *after });
+        }
         problem = Some(format!("requires the tag `{name}`, but {why}"));
     }
     problem
 }
 
-/// The tags of the conditions, each with the offset after which it must be quiet.
+/// The tags that `staged` requires. Each has the offset after which no event may have that tag.
 pub(super) fn required(staged: &Staged) -> VecMap<Tag, Offset> {
     let required = staged.conditions.iter().filter_map(|condition| match condition {
         Condition::TagQuiet { tag, after } => Some((tag.clone(), *after)),
@@ -90,12 +115,38 @@ pub(super) fn required(staged: &Staged) -> VecMap<Tag, Offset> {
     required.collect()
 }
 
+/// Gives `staged` one condition for each of the `added` tags, except for the tags that are already `required`.
+pub(super) fn add_conditions(
+    staged: &mut Staged,
+    required: &VecMap<Tag, Offset>,
+    added: Vec<(Tag, Offset)>,
+) {
+    let distinct = VecMap::from_iter(added);
+    let new = distinct.into_iter().filter(|(tag, _)| !required.contains_key(tag));
+    staged.conditions.extend(new.map(|(tag, after)| Condition::TagQuiet { tag, after }));
+}
+
+/// Splits `tag` into its name and its value.
 pub(super) fn split(tag: &Tag) -> (&str, &str) {
     tag.as_str().split_once('/').unwrap_or((tag.as_str(), ""))
 }
 
-/// The value of a tag without its case, blanks and punctuation.
-fn letters(tag: &Tag) -> String {
-    let value = split(tag).1.replace("%2F", "").replace("%25", "");
-    value.chars().flat_map(char::to_lowercase).filter(|it| it.is_alphanumeric()).collect()
+/// The part of `tag` before its value, such as `customer` in `customer/7`.
+pub(super) fn name_of(tag: &Tag) -> &str {
+    let (name, _) = split(tag);
+    name
+}
+
+/// The part of `tag` after its name, such as `7` in `customer/7`.
+pub(super) fn value_of(tag: &Tag) -> &str {
+    let (_, value) = split(tag);
+    value
+}
+
+/// The value of `tag` in lower case and without blanks or punctuation, so that two spellings of a value are equal.
+fn normalized_value(tag: &Tag) -> String {
+    // These are the escapes of `/` and `%`. Their digits and letters must not stay in the result.
+    let value = value_of(tag).replace("%2F", "").replace("%25", "");
+    let lower_case = value.chars().flat_map(char::to_lowercase);
+    lower_case.filter(|character| character.is_alphanumeric()).collect()
 }

@@ -1,126 +1,170 @@
-//! Finds guards whose handler records no event with the required tag, so that two runs of it do not conflict.
+//! Watches void guards: calls of `Tx::require` whose handler records no event with the required tag.
 //!
-//! That is right for a precondition. So this module acts only on what shows otherwise: the handler records the value
-//! under another tag, or a job that it has caused records the tag.
+//! Two runs of such a handler do not conflict with each other. That is right if the tag guards a mere precondition, so
+//! a void guard alone is not reported. This module acts only on two signs that the runs were meant to conflict:
+//!
+//! - The handler always records the required value under another tag. For example, it requires `name/ann` and records
+//!   `new_name/ann`. Then `new_name` is a synonym of `name`, and each guard on `name` also requires `new_name`.
+//! - A job that the handler has caused, such as a send, records the tag later without a guard. That is a finding.
 
 use std::collections::VecDeque;
 
 use catga_core::sorted::{VecMap, VecSet};
-use catga_core::{Condition, MessageId, NewEvent, Staged, Tag, ViewSet};
+use catga_core::{MessageId, NewEvent, Staged, Tag, ViewSet};
 
-use super::tags::{required, split};
+use super::tags::{add_conditions, name_of, required, split, value_of};
 
-/// The most guards that are kept until their jobs run.
-const OPEN_MAX: usize = 1024;
+/// The most void guards that are remembered for the jobs that their handlers may have caused.
+const RECENT_MAX: usize = 1024;
 
-/// True if one of the views folds the event.
+/// Tells whether one of the given views folds the event.
 pub(super) type Folds<'a> = &'a dyn Fn(ViewSet, &NewEvent) -> bool;
 
-/// One run of a handler or a subscriber.
+/// Identifies one run of a handler or a subscriber, so that a job can be traced to the run that has caused it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Decider {
+    /// The name of the command or of the subscriber.
     pub(super) name: &'static str,
-    /// The causation of the jobs that it begins.
+    /// The id that the jobs which this run begins have as their causation.
     id: MessageId,
-    /// The message that has caused it.
+    /// The id of the message that has caused this run.
     pub(super) cause: Option<MessageId>,
 }
 
 impl Decider {
+    /// A run of the handler of the command `id`.
     pub(crate) fn command(name: &'static str, id: MessageId, cause: Option<MessageId>) -> Self {
         Self { name, id, cause }
     }
 
-    /// The delivery of an event of the command `id`.
+    /// The delivery of an event that the command `id` has recorded.
     pub(crate) fn delivery(name: &'static str, id: MessageId) -> Self {
         Self { name, id, cause: Some(id) }
     }
 
-    /// The subscribers of one event share their id, and do not cause each other.
+    /// True if this run has caused the `other` run.
     fn has_caused(self, other: Self) -> bool {
-        other.cause == Some(self.id) && (self.cause, other.id) != (Some(self.id), self.id)
+        // All deliveries of one event have the same id, which is also their cause. They do not cause each other.
+        let are_sibling_deliveries = self.cause == Some(self.id) && other.id == self.id;
+        other.cause == Some(self.id) && !are_sibling_deliveries
     }
 }
 
-/// What a node has seen of such guards since its start.
+/// What a node has seen of void guards since its start.
 #[derive(Debug, Default)]
 pub(super) struct VoidGuards {
-    /// By the name of a required tag, the name of a recorded one, and their handler: true if they have always had the
-    /// same value.
-    synonyms: VecMap<(String, String, &'static str), bool>,
-    /// Oldest first.
-    open: VecDeque<OpenGuard>,
+    /// For each pair, true if its two tags have had the same value in every run so far.
+    synonyms: VecMap<TagPair, bool>,
+    /// The latest void guards, oldest first.
+    recent: VecDeque<VoidGuard>,
 }
 
+/// The names of two tags that may be synonyms: one handler requires the first, and records the second instead.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TagPair {
+    required: String,
+    recorded: String,
+    handler: &'static str,
+}
+
+/// A tag that one run of a handler has required and not recorded.
 #[derive(Debug)]
-struct OpenGuard {
+struct VoidGuard {
     tag: Tag,
     decider: Decider,
+    /// The views that the handler has read.
     read: ViewSet,
 }
 
+/// A tag that a handler has required, and that one of its jobs records without a guard.
+pub(super) struct LeftTag {
+    /// The name of the handler.
+    pub(super) required_by: &'static str,
+    /// The name of the tag, without its value.
+    pub(super) name: String,
+}
+
 impl VoidGuards {
-    /// Notes each required tag that no event of `staged` has.
+    /// Notes each tag that `staged` requires and does not record, and looks for its synonyms among the recorded tags.
     pub(super) fn note(
         &mut self,
-        (decider, read): (Decider, ViewSet),
+        decider: Decider,
+        read: ViewSet,
         staged: &Staged,
         folds: Folds<'_>,
     ) {
-        let mut void = required(staged);
-        staged.events.iter().flat_map(|it| &it.tags).for_each(|tag| _ = void.remove(tag));
-        if void.is_empty() {
+        let mut void_tags = required(staged);
+        for tag in staged.events.iter().flat_map(|event| &event.tags) {
+            void_tags.remove(tag);
+        }
+        if void_tags.is_empty() {
             return;
         }
+
+        // An event that none of the handler's views folds cannot change the handler's next decision.
         let folded = staged.events.iter().filter(|event| folds(read, event));
-        let own: VecSet<_> = folded.flat_map(|event| &event.tags).map(split).collect();
-        let others: VecSet<_> = own.iter().map(|(name, _)| *name).collect();
-        let mut pairs = VecMap::new();
-        for tag in void.keys() {
+        let recorded: VecSet<_> = folded.flat_map(|event| &event.tags).map(split).collect();
+        let recorded_names: VecSet<_> = recorded.iter().map(|(name, _)| *name).collect();
+
+        // By a required name and a recorded name: true if the two tags share a value in this run.
+        let mut shares_value = VecMap::new();
+        for tag in void_tags.keys() {
             let (name, value) = split(tag);
-            for other in others.iter().filter(|it| **it != name) {
-                *pairs.entry((name, *other)).or_insert(false) |= own.contains(&(other, value));
+            for other in recorded_names.iter().filter(|other| **other != name) {
+                let is_shared = recorded.contains(&(other, value));
+                *shares_value.entry((name, *other)).or_insert(false) |= is_shared;
             }
-            if self.open.len() == OPEN_MAX {
-                self.open.pop_front();
+            if self.recent.len() == RECENT_MAX {
+                self.recent.pop_front();
             }
-            self.open.push_back(OpenGuard { tag: tag.clone(), decider, read });
+            self.recent.push_back(VoidGuard { tag: tag.clone(), decider, read });
         }
-        for ((name, other), is_same) in pairs {
-            let key = (name.to_owned(), other.to_owned(), decider.name);
-            *self.synonyms.entry(key).or_insert(true) &= is_same;
+
+        // A single run without a shared value shows for good that the two names are not synonyms.
+        for ((name, other), is_shared) in shares_value {
+            let pair = TagPair {
+                required: name.to_owned(),
+                recorded: other.to_owned(),
+                handler: decider.name,
+            };
+            *self.synonyms.entry(pair).or_insert(true) &= is_shared;
         }
     }
 
-    /// Also requires each required value under the synonyms of its tag, which costs at most another run.
+    /// Makes `staged` require each required value under the synonyms of its tag too. A wrong guess costs at most
+    /// another run of the handler.
     pub(super) fn add_synonyms(&self, staged: &mut Staged) {
-        if !self.synonyms.values().any(|is_same| *is_same) {
+        if !self.synonyms.values().any(|is_synonym| *is_synonym) {
             return;
         }
-        let known = required(staged);
+
+        let required = required(staged);
         let mut added = Vec::new();
-        for ((name, other, _), _) in self.synonyms.iter().filter(|(_, is_same)| **is_same) {
-            for (tag, after) in known.iter().filter(|(tag, _)| split(tag).0 == name) {
-                added.push((Tag::from_stored(format!("{other}/{}", split(tag).1)), *after));
+        for (pair, _) in self.synonyms.iter().filter(|(_, is_synonym)| **is_synonym) {
+            let other = &pair.recorded;
+            for (tag, after) in required.iter().filter(|(tag, _)| name_of(tag) == pair.required) {
+                let synonym = Tag::from_stored(format!("{other}/{}", value_of(tag)));
+                added.push((synonym, *after));
             }
         }
-        let added =
-            VecMap::from_iter(added).into_iter().filter(|(tag, _)| !known.contains_key(tag));
-        staged.conditions.extend(added.map(|(tag, after)| Condition::TagQuiet { tag, after }));
+        add_conditions(staged, &required, added);
     }
 
-    /// The handler that has caused `job`, and the name of its tag, if `staged` records that tag without a guard.
+    /// Finds a tag that was left to `job`: the run that caused the job has a void guard on the tag, and the job's
+    /// transaction `staged` records the tag without requiring it.
     pub(super) fn left_to(
         &self,
         job: Decider,
         staged: &Staged,
         folds: Folds<'_>,
-    ) -> Option<(&'static str, String)> {
-        let guard = self.open.iter().filter(|it| it.decider.has_caused(job)).find(|guard| {
+    ) -> Option<LeftTag> {
+        let mut guards_of_cause = self.recent.iter().filter(|guard| guard.decider.has_caused(job));
+        let guard = guards_of_cause.find(|guard| {
             let mut events = staged.events.iter();
-            events.any(|event| event.tags.contains(&guard.tag) && folds(guard.read, event))
-                && !required(staged).contains_key(&guard.tag)
+            let is_recorded =
+                events.any(|event| event.tags.contains(&guard.tag) && folds(guard.read, event));
+            is_recorded && !required(staged).contains_key(&guard.tag)
         })?;
-        Some((guard.decider.name, split(&guard.tag).0.to_owned()))
+        Some(LeftTag { required_by: guard.decider.name, name: name_of(&guard.tag).to_owned() })
     }
 }

@@ -1,4 +1,7 @@
-//! A batch of lines and its receipt, which are JSON, and their way from any node to the leader.
+//! Carries a batch of imported lines from any node to the leader, and the leader's receipt back. Both travel as JSON.
+//!
+//! A batch names the prefix of the input that comes before it, and a receipt names the prefix that is recorded. So a
+//! batch can be sent again when its receipt is lost, for example during an election.
 
 use std::time::Duration;
 
@@ -9,50 +12,62 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::line::Line;
-use super::{QUESTION, recording, undeclared};
+use super::{QUESTION, no_portable_events, recording};
 use crate::node::NodeInner;
 use crate::node::call::appending::wait_until_folded;
 use crate::{Node, Question, Questions, Unanswered};
 
-/// The most lines of a batch, whose effects are in flight together.
+/// The maximum number of lines in a batch. The effects of all its lines are in flight together.
 pub(super) const LINES_MAX: usize = 1000;
 
 /// How long a batch is retried. That covers several elections.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIME: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// Asks the leader to record a batch.
 const RECORD: Question =
     Question { name: QUESTION, bytes_max: 4 << 20, wait: Duration::from_secs(20) };
+
+/// The same question with an empty body, which tests whether a member's build knows imported events.
 const PROBE: Question = Question { wait: Duration::from_secs(2), ..RECORD };
 
-/// The first events of an input. It is the value of the record of an import.
+/// Identifies the first events of an input, by their number and their hash.
+///
+/// The record of an import stores the prefix that the import has recorded so far.
 #[derive(Clone, Copy, PartialEq, prost::Message, Serialize, Deserialize)]
 pub(super) struct Prefix {
+    /// The number of events.
     #[prost(uint64, tag = "1")]
     pub(super) events: u64,
-    /// See [`Line::hash_after`].
+    /// The [hash](Line::hash_after) of their lines.
     #[prost(fixed64, tag = "2")]
     pub(super) hash: u64,
 }
 
-/// Lines that are recorded only if their import is at `after`, so that a batch can be repeated.
+/// Consecutive lines of an input. A batch without lines only asks for a [`Receipt`].
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Batch {
+    /// The name of the import.
     pub(super) name: String,
+    /// The events before these lines. The leader records the lines only if the import has recorded exactly this prefix,
+    /// so a repeated batch records nothing twice.
     pub(super) after: Prefix,
-    /// Each with the prefix that it ends.
+    /// Each line, with the prefix of the input that ends with it. The pair is a JSON array between nodes.
     pub(super) lines: Vec<(Prefix, Line)>,
 }
 
+/// Says how far an import has come after a batch.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Receipt {
+    /// The events that the import has recorded. They may include all lines of the batch, its first lines, or none.
     pub(super) recorded: Prefix,
+    /// The offset of the effect that has recorded the last of these events.
     pub(super) offset: Offset,
-    /// The most bytes of a batch.
+    /// The maximum size of a batch, which is the leader's `limits.command_bytes`.
     pub(super) bytes_max: usize,
 }
 
-/// The answer of the leader. An error has the code and the message of a fault.
+/// The leader's answer to another node. An error is the code and the message of a fault.
 type Answer = Result<Receipt, (String, String)>;
 
 pub(super) fn encode(value: &impl Serialize) -> Bytes {
@@ -60,25 +75,29 @@ pub(super) fn encode(value: &impl Serialize) -> Bytes {
 }
 
 pub(super) fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, Fault> {
-    serde_json::from_slice(json).map_err(|it| Fault::invalid(format!("malformed batch: {it}")))
+    serde_json::from_slice(json)
+        .map_err(|error| Fault::invalid(format!("malformed batch: {error}")))
 }
 
-/// Has the leader record `batch`. Waiting for the views keeps their lag, which delays commands, within one batch.
+/// Has the leader record the encoded `batch`, and returns the encoded receipt.
 pub(super) async fn submit(node: &Node, batch: Bytes) -> Result<Bytes, Fault> {
     let context = &node.0.context;
-    let until = context.host.now() + PATIENCE;
+    let retry_until = context.host.now() + RETRY_TIME;
     loop {
         context.lifecycle.check_call()?;
         match ask_leader(node, batch.clone()).await {
             Ok(receipt) => {
+                // An import begins with an empty batch, so this check comes before its first event is recorded.
                 if receipt.recorded.events == 0 {
                     check_members(node).await?;
                 }
+                // Views that lag delay commands. Waiting for the views here limits their lag to one batch.
                 context.wait_applied(receipt.offset).await;
                 wait_until_folded(&node.0, receipt.offset).await;
                 return Ok(encode(&receipt));
             }
-            Err(fault) if fault.is_retryable() && context.host.now() < until => {
+            // A retry is safe even if the batch may have been recorded, because of `Batch::after`.
+            Err(fault) if fault.is_retryable() && context.host.now() < retry_until => {
                 context.host.sleep(RETRY_PAUSE).await;
             }
             Err(fault) => return Err(fault),
@@ -86,35 +105,41 @@ pub(super) async fn submit(node: &Node, batch: Bytes) -> Result<Bytes, Fault> {
     }
 }
 
+/// Makes one attempt to record `batch`: on this node if it leads or has no peers, and otherwise on the leader.
 async fn ask_leader(node: &Node, batch: Bytes) -> Result<Receipt, Fault> {
     if node.0.context.runs_here() {
         return Box::pin(recording::record(&node.0, &batch)).await;
     }
+
     let leader = node.0.context.journal.leadership().leader;
     let leader = leader.ok_or_else(|| Fault::new(FaultCode::NotLeader, "there is no leader"))?;
     match Questions::of(node).ask(&leader, RECORD, batch).await {
-        Ok(answer) if answer.is_empty() => Err(undeclared(leader.as_str())),
+        Ok(answer) if answer.is_empty() => Err(no_portable_events(leader.as_str())),
         Ok(answer) => decode::<Answer>(&answer)?.map_err(|(code, message)| {
             Fault::new(FaultCode::parse(&code).unwrap_or(FaultCode::Internal), message)
         }),
         Err(why) => {
+            // The leader may run an older build, which cannot answer. The check then gives a clearer fault.
             check_members(node).await?;
             Err(Fault::new(FaultCode::InDoubt, format!("no receipt from {leader}: {why}")))
         }
     }
 }
 
+/// Records a batch that another node has passed to this one, and returns the encoded [`Answer`].
 pub(super) async fn answer(node: &NodeInner, batch: Bytes) -> Result<Bytes, Unanswered> {
     let receipt = Box::pin(recording::record(node, &batch)).await;
-    let answer: Answer = receipt.map_err(|it| (it.code().as_str().into(), it.message().into()));
+    let answer: Answer =
+        receipt.map_err(|fault| (fault.code().as_str().into(), fault.message().into()));
     Ok(encode(&answer))
 }
 
-/// Fails if a running member does not know imported events.
+/// Fails if a running member has a build that does not know imported events. A member that is down is ignored.
 async fn check_members(node: &Node) -> Result<(), Fault> {
-    let members = node.0.context.peers.as_ref().map(|it| it.members()).unwrap_or_default();
-    let asked = members.iter().map(|it| Questions::of(node).ask(&it.name, PROBE, Bytes::new()));
-    for (member, answer) in members.iter().zip(join_all(asked).await) {
+    let members = node.0.context.peers.as_ref().map(|peers| peers.members()).unwrap_or_default();
+    let probes =
+        members.iter().map(|member| Questions::of(node).ask(&member.name, PROBE, Bytes::new()));
+    for (member, answer) in members.iter().zip(join_all(probes).await) {
         if let Err(Unanswered::OlderBuild | Unanswered::NoOperatorRoutes) = answer {
             let message = format!(
                 "{} runs an older build, whose subscribers would act on imported events; finish the upgrade",

@@ -1,4 +1,7 @@
-//! Converts between JSON and the payloads of the declared types.
+//! The portable event types of a program, and the conversions between their JSON and their recorded payloads.
+//!
+//! Each conversion goes through the event's Rust type. So an import checks the data of a line as strictly as serde can,
+//! and both an import and an export upcast an event from a past schema.
 
 use std::any::TypeId;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -7,35 +10,48 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_core::sorted::VecMap;
 use catga_core::{
-    Aggregate, Decryption, EventMeta, EventVisitor, Fault, NewEvent, RecordedEvent, StreamEvent,
-    StreamName, StreamPlace, new_event, panic_message,
+    Aggregate, Decryption, EventMeta, EventVisitor, Fault, NewEvent, Position, RecordedEvent,
+    StreamEvent, StreamName, StreamPlace, Timestamp, new_event, panic_message,
 };
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::line::{Line, reason};
+use super::line::{Line, json_error_text};
 use crate::base::typed_json;
 
+/// The event types that the program has declared as portable.
 #[derive(Default)]
 pub(crate) struct EventTypes {
     all: Vec<EventType>,
-    /// [`Aggregate::FORGET_AFTER`] by the type of the aggregate.
+    /// The [`Aggregate::FORGET_AFTER`] of each declared aggregate, by the aggregate's type.
     retentions: VecMap<TypeId, Option<Duration>>,
 }
 
+/// One portable event type. Its Rust type is erased, and only the function pointers still know it.
 pub(super) struct EventType {
     id: TypeId,
+    /// The type of the aggregate to whose streams the event belongs.
     aggregate: TypeId,
     pub(super) name: &'static str,
+    /// The version of the current schema.
     pub(super) version: u32,
+    /// Where in a stream the aggregate accepts the event. None if the aggregate does not fold it.
     pub(super) place: Option<StreamPlace>,
-    is: fn(&RecordedEvent) -> bool,
-    is_past: fn(&str, u32) -> bool,
-    read: fn(&str) -> Result<NewEvent, String>,
-    write: fn(&RecordedEvent, Option<&mut Decryption>) -> Result<Written, String>,
+    /// True if a recorded event is of this type, in the current or a past schema.
+    is_type_of: fn(&RecordedEvent) -> bool,
+    /// True if a name and a version are those of a past schema of this type.
+    is_past_schema: fn(&str, u32) -> bool,
+    /// Converts JSON in the current schema to an event that can be recorded.
+    from_json: fn(&str) -> Result<NewEvent, String>,
+    /// Converts a recorded event to JSON, and upcasts it if needed. With a [`Decryption`], personal data is written in
+    /// the form which that asks for. Without one, the data stays encrypted.
+    to_json: fn(&RecordedEvent, Option<&mut Decryption>) -> Result<EventJson, String>,
 }
 
-/// The stream and the JSON of an event in its current schema.
-type Written = (Option<StreamName>, Box<RawValue>);
+/// An event as JSON in its current schema, with the stream that follows from its data.
+pub(super) struct EventJson {
+    pub(super) stream: Option<StreamName>,
+    pub(super) data: Box<RawValue>,
+}
 
 impl EventVisitor for EventTypes {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
@@ -44,70 +60,86 @@ impl EventVisitor for EventTypes {
 }
 
 impl EventTypes {
+    /// Declares all event types that the aggregate `A` folds.
     pub(crate) fn add_folded<A: Aggregate>(&mut self) {
         A::visit_events(self);
         self.retentions.insert(TypeId::of::<A>(), A::FORGET_AFTER);
     }
 
+    /// Declares the event type `E`. A second declaration of a type replaces the first.
     pub(crate) fn add<E: StreamEvent>(&mut self) {
-        self.all.retain(|it| it.id != TypeId::of::<E>());
+        self.all.retain(|declared| declared.id != TypeId::of::<E>());
         self.all.push(EventType {
             id: TypeId::of::<E>(),
             aggregate: TypeId::of::<E::Stream>(),
             name: E::NAME,
             version: E::VERSION,
             place: E::place_in_stream(),
-            is: RecordedEvent::is::<E>,
-            is_past: |name, schema| E::past(name, schema).is_some(),
-            read: |json| {
-                let event: E = typed_json::decode(json.as_bytes()).map_err(|it| reason(&it))?;
-                Ok(new_event(&event).map_err(|fault| fault.message().to_owned())?.0)
-            },
-            write: |event, decryption| {
-                let event: E = event.decode().map_err(|error| error.reason().to_owned())?;
-                let write = || to_raw_value(&event).map_err(|error| reason(&error));
-                Ok((event.stream(), decryption.map_or_else(write, |it| it.serialize(write))?))
-            },
+            is_type_of: RecordedEvent::is::<E>,
+            is_past_schema: |name, schema| E::past(name, schema).is_some(),
+            from_json: from_json::<E>,
+            to_json: to_json::<E>,
         });
     }
 
-    pub(super) fn forget_after(&self, of: &EventType) -> Option<Duration> {
-        self.retentions.get(&of.aggregate).copied().flatten()
+    /// The [`Aggregate::FORGET_AFTER`] for the streams of `event_type`. None also if its aggregate is not declared.
+    pub(super) fn forget_after(&self, event_type: &EventType) -> Option<Duration> {
+        self.retentions.get(&event_type.aggregate).copied().flatten()
     }
 
-    /// The types as which readers get `event`: several if a release has split it.
+    /// The portable types as which `event` can be read. There are several if a release has split the event's type.
     pub(super) fn of_event(&self, event: &RecordedEvent) -> Vec<&EventType> {
-        self.all.iter().filter(|it| (it.is)(event)).collect()
+        self.all.iter().filter(|event_type| (event_type.is_type_of)(event)).collect()
     }
 
+    /// Finds the type of the event in `line`, by its name and schema. Fails unless exactly one type fits.
     pub(super) fn of_line(&self, line: &Line) -> Result<&EventType, Fault> {
         let name = &*line.name;
-        let schema = |of: &EventType| line.schema.unwrap_or(of.version);
-        let mut found: Vec<_> =
-            self.all.iter().filter(|it| it.has_schema(name, schema(it))).collect();
-        if let (Some(stream), 2..) = (&line.stream, found.len()) {
-            found.retain(|it| (it.is)(&recorded(name, schema(it), stream, Bytes::new())));
+        let schema_for = |event_type: &EventType| line.schema.unwrap_or(event_type.version);
+        let mut candidates: Vec<_> = self
+            .all
+            .iter()
+            .filter(|event_type| event_type.has_schema(name, schema_for(event_type)))
+            .collect();
+
+        // Events of different aggregates may share a name. The line's stream then decides.
+        if candidates.len() > 1
+            && let Some(stream) = &line.stream
+        {
+            candidates.retain(|event_type| {
+                let event = stand_in_event(name, schema_for(event_type), stream, Bytes::new());
+                (event_type.is_type_of)(&event)
+            });
         }
-        let why = match found[..] {
+
+        let why = match candidates[..] {
             [only] => return Ok(only),
             [] => "is no portable event in this schema",
             _ => "fits several types, so it needs its `stream` and a current schema",
         };
-        let known: Vec<_> =
-            self.all.iter().map(|it| format!("`{}` in schema {}", it.name, it.version)).collect();
+        let declared: Vec<_> = self
+            .all
+            .iter()
+            .map(|event_type| format!("`{}` in schema {}", event_type.name, event_type.version))
+            .collect();
         Err(Fault::invalid(format!(
             "`{name:.80}` {why}; the program declares {}",
-            known.join(", ")
+            declared.join(", ")
         )))
     }
 }
 
 impl EventType {
+    /// True if `name` and `schema` are those of the current schema of this type, or of a past one.
     fn has_schema(&self, name: &str, schema: u32) -> bool {
-        (name, schema) == (self.name, self.version) || (self.is_past)(name, schema)
+        let is_current = name == self.name && schema == self.version;
+        is_current || (self.is_past_schema)(name, schema)
     }
 
-    /// Reads the data of `line` as `json` has it, in which the personal data of `people` is encrypted.
+    /// Converts an imported `line` to an event in the current schema.
+    ///
+    /// `json` replaces the line's own `data`: it is the same data with the personal values encrypted. `people` has the
+    /// keys of the people to whom these values belong.
     pub(super) fn read(
         &self,
         line: &Line,
@@ -115,52 +147,85 @@ impl EventType {
         mut people: Decryption,
     ) -> Result<NewEvent, Fault> {
         let schema = line.schema.unwrap_or(self.version);
-        self.guarded(|| {
-            if (self.is_past)(&line.name, schema) {
-                // Both built-in formats decode JSON.
-                let past = recorded(&line.name, schema, "", json.get().to_owned().into());
-                json = (self.write)(&past, None)?.1;
+        self.catching_panics(|| {
+            if (self.is_past_schema)(&line.name, schema) {
+                // Only a recorded event can be upcast. The JSON can serve as its payload, because both built-in formats
+                // also decode JSON.
+                let past = stand_in_event(&line.name, schema, "", json.get().to_owned().into());
+                json = (self.to_json)(&past, None)?.data;
             }
-            let (event, is_personal) = Decryption::watch_in(|| (self.read)(json.get()));
-            let event = event.map_err(with_personal_form)?;
-            if !is_personal {
+
+            let (event, has_personal_data) = Decryption::watch_in(|| (self.from_json)(json.get()));
+            let event = event.map_err(with_personal_advice)?;
+            if !has_personal_data {
                 return Ok(event);
             }
-            let event = recorded(self.name, self.version, "", event.payload);
-            let (_, json) = (self.write)(&event, Some(&mut people))?;
+
+            // The personal values were encrypted without knowing their types. Writing the event with `people` decrypts
+            // each value, checks it against its type, and encrypts it again as a handler would.
+            let event = stand_in_event(self.name, self.version, "", event.payload);
+            let json = (self.to_json)(&event, Some(&mut people))?.data;
             if !people.missing().is_empty() {
+                // `people` has everyone with a plain or erased value, so the line itself had an encrypted value.
                 return Err("its personal data is encrypted; export it with `--decrypt`".to_owned());
             }
-            (self.read)(json.get())
+            (self.from_json)(json.get())
         })
     }
 
+    /// Converts a recorded event to JSON for an export. With `people`, its personal data is decrypted.
     pub(super) fn write(
         &self,
         event: &RecordedEvent,
         people: Option<&mut Decryption>,
-    ) -> Result<Written, Fault> {
-        self.guarded(|| (self.write)(event, people))
+    ) -> Result<EventJson, Fault> {
+        self.catching_panics(|| (self.to_json)(event, people))
     }
 
-    /// Runs the program's upcasts and its implementations of serde, which may panic.
-    fn guarded<T>(&self, convert: impl FnOnce() -> Result<T, String>) -> Result<T, Fault> {
+    /// Runs `convert`, and turns its error or its panic into a fault. A conversion calls the program's upcasts and
+    /// serde implementations, which may panic.
+    fn catching_panics<T>(&self, convert: impl FnOnce() -> Result<T, String>) -> Result<T, Fault> {
         catch_unwind(AssertUnwindSafe(convert))
             .unwrap_or_else(|panic| Err(format!("it panicked: {}", panic_message(&*panic))))
             .map_err(|why| Fault::invalid(format!("the data of `{}`: {why}", self.name)))
     }
 }
 
-/// Adds advice to the errors of `Personal`, which all have this word.
-fn with_personal_form(why: String) -> String {
-    match why.contains("encrypted") {
-        true => why + r#"; write a personal field as {"person": ID, "plain": VALUE}"#,
-        false => why,
+/// Implements [`EventType::from_json`] for the type `E`.
+fn from_json<E: StreamEvent>(json: &str) -> Result<NewEvent, String> {
+    let event: E = typed_json::decode(json.as_bytes()).map_err(|error| json_error_text(&error))?;
+    let (encoded, _) = new_event(&event).map_err(|fault| fault.message().to_owned())?;
+    Ok(encoded)
+}
+
+/// Implements [`EventType::to_json`] for the type `E`.
+fn to_json<E: StreamEvent>(
+    event: &RecordedEvent,
+    decryption: Option<&mut Decryption>,
+) -> Result<EventJson, String> {
+    let event: E = event.decode().map_err(|error| error.reason().to_owned())?;
+    let stream = event.stream();
+    let write = || to_raw_value(&event).map_err(|error| json_error_text(&error));
+    let data = match decryption {
+        Some(decryption) => decryption.serialize(write)?,
+        None => write()?,
+    };
+    Ok(EventJson { stream, data })
+}
+
+/// If the error `why` is about a personal field, adds how to write such a field. All errors of `Personal` have the word
+/// "encrypted".
+fn with_personal_advice(why: String) -> String {
+    if why.contains("encrypted") {
+        why + r#"; write a personal field as {"person": ID, "plain": VALUE}"#
+    } else {
+        why
     }
 }
 
-fn recorded(name: &str, schema: u32, stream: &str, payload: Bytes) -> RecordedEvent {
-    let (position, at) = Default::default();
-    let meta = EventMeta::new(position, StreamName::from_stored(stream), 1, at);
+/// Makes up a [`RecordedEvent`] that is not in the journal, for the functions of a type that take only recorded events.
+fn stand_in_event(name: &str, schema: u32, stream: &str, payload: Bytes) -> RecordedEvent {
+    let stream = StreamName::from_stored(stream);
+    let meta = EventMeta::new(Position::default(), stream, 1, Timestamp::default());
     RecordedEvent { name: name.into(), schema, payload, tags: [].into(), meta }
 }

@@ -1,24 +1,32 @@
-//! Writes the history as lines, a page at a time.
+//! [`EventExport`]: writes the portable events of the history as JSON lines, one page at a time.
+//!
+//! The first page fixes where the export ends, so the export finishes even if commands keep recording events. Each
+//! event is written in its current schema. Events that are not portable are left out, and their names are reported.
 
 use catga_core::{Boundary, Decryption, Fault, PersonalForm, RecordedEvent};
 use serde::{Deserialize, Serialize};
 
 use super::batch::LINES_MAX;
-use super::event_types::EventType;
+use super::event_types::{EventJson, EventType};
 use super::line::{Line, LineBoundary};
 use super::{PortableEvents, located};
 use crate::{Events, HistoryCursor, Node};
 
-/// An export as JSON lines, from [`Node::export_events`]. It has all that was acknowledged before its first page.
+/// An export as JSON lines, from [`Node::export_events`]. It has all portable events that were acknowledged before its
+/// first page was read.
 #[derive(Debug)]
 #[must_use = "nothing is exported before `next`"]
 pub struct EventExport {
     node: Node,
-    /// It keeps the tenant of the call that began the export.
+    /// Selects all events. It is created once, so that each page is read as the tenant that began the export.
     events: Events,
+    /// Where the next page begins. None before the first page, and after the last.
     after: Option<HistoryCursor>,
+    /// Where the export ends. None until the first page has fixed that point.
     before: Option<HistoryCursor>,
+    /// True if personal data is written as plain text.
     decrypts: bool,
+    /// The names of the events that were left out so far, because they are not portable.
     left_out: Vec<String>,
 }
 
@@ -26,34 +34,45 @@ pub struct EventExport {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExportedPage {
-    /// Whole lines.
+    /// The lines of the page, each with its line feed.
     pub lines: String,
+    /// The names of the events in this page's range that are not portable.
     left_out: Vec<String>,
-    /// Where the next page begins; none after the last.
+    /// The cursor at which the next page begins; none after the last page.
     pub next: Option<String>,
-    /// Where the export ends.
+    /// The cursor at which the export ends.
     pub before: String,
 }
 
 impl ExportedPage {
-    /// Adds the names of its events that are not portable.
+    /// Adds to `names` the names of the events that this page has left out because they are not portable. No name is
+    /// added twice.
     pub fn add_left_out(&self, names: &mut Vec<String>) {
-        self.left_out.iter().for_each(|name| add_once(names, name));
+        for name in &self.left_out {
+            add_once(names, name);
+        }
     }
 }
 
 impl EventExport {
     pub(crate) fn new(node: Node) -> Self {
-        let (after, before, decrypts, left_out) = Default::default();
-        Self { events: node.events(), node, after, before, decrypts, left_out }
+        Self {
+            events: node.events(),
+            node,
+            after: None,
+            before: None,
+            decrypts: false,
+            left_out: Vec::new(),
+        }
     }
 
-    /// Writes personal data as plain text, which an import needs. No erasure reaches such an export.
+    /// Writes personal data as plain text, which an import needs. Erasing a person later does not remove their
+    /// data from such an export.
     pub fn decrypted(self) -> Self {
         Self { decrypts: true, ..self }
     }
 
-    /// Returns the lines of up to 1,000 further events, each with its line feed; none at the end.
+    /// Returns the lines of up to 1,000 further events, each with its line feed. Returns `None` at the end.
     ///
     /// # Errors
     /// When the history cannot be read, or an event cannot be written as JSON.
@@ -61,11 +80,14 @@ impl EventExport {
     /// # Cancel safety
     /// Dropping the future loses no line.
     pub async fn next(&mut self) -> Result<Option<String>, Fault> {
-        while self.after.is_some() || self.before.is_none() {
+        while !self.is_finished() {
             let page = self.page().await?;
             page.add_left_out(&mut self.left_out);
             let cursor = |text: String| text.parse().expect("this node has written it");
-            (self.after, self.before) = (page.next.map(cursor), Some(cursor(page.before)));
+            self.after = page.next.map(cursor);
+            self.before = Some(cursor(page.before));
+
+            // A page has no lines if none of its events is portable.
             if !page.lines.is_empty() {
                 return Ok(Some(page.lines));
             }
@@ -73,71 +95,97 @@ impl EventExport {
         Ok(None)
     }
 
-    /// The names of the events that it has passed so far because they are not portable.
+    /// The names of the events that the export has left out so far, because they are not portable.
     pub fn left_out(&self) -> &[String] {
         &self.left_out
     }
 
+    /// Continues an export at the cursors of an earlier [`ExportedPage`], and includes all tenants. The route for
+    /// operators uses this, since it keeps no state between two requests.
     #[doc(hidden)]
     pub fn between(self, after: Option<HistoryCursor>, before: Option<HistoryCursor>) -> Self {
         Self { events: self.events.all_tenants(), after, before, ..self }
     }
 
+    /// Reads the next page, without advancing the export.
     #[doc(hidden)]
     pub async fn page(&self) -> Result<ExportedPage, Fault> {
-        (PortableEvents::of(&self.node.0)?.export)(self).await
+        let portable = PortableEvents::of(&self.node.0)?;
+        (portable.export)(self).await
     }
 
+    /// True if a page has been read, and it had no cursor for a next page.
+    fn is_finished(&self) -> bool {
+        self.before.is_some() && self.after.is_none()
+    }
+
+    /// Implements [`page`](Self::page).
     pub(super) async fn read_page(&self) -> Result<ExportedPage, Fault> {
         let node = &self.node.0.context;
-        // For each page, since a load balancer may give the next one to a node that lags.
+        // The node catches up before every page, not only the first: a load balancer may pass the request for a later
+        // page to a node that lags.
         let head = node.confirmed_head(node.limits.deadline).await?.offset;
         let before = self.before.unwrap_or_else(|| node.position(head.next()).into());
-        let events = self.after.into_iter().fold(self.events.clone(), Events::after);
-        let page = events.before(before).page(LINES_MAX).await?;
+        let mut events = self.events.clone().before(before);
+        if let Some(after) = self.after {
+            events = events.after(after);
+        }
+        let page = events.page(LINES_MAX).await?;
+
         let mut people = self.decrypts.then(|| Decryption::in_form(PersonalForm::WithPerson));
         let mut lines = String::new();
         let mut left_out = Vec::new();
         for event in &page.events {
             let place = || format!("version {} of {}", event.meta.version, event.meta.stream);
-            let types = PortableEvents::of(&self.node.0)?.types.of_event(event);
-            if types.is_empty() && !is_internal(event) {
+            let event_types = PortableEvents::of(&self.node.0)?.types.of_event(event);
+            if event_types.is_empty() && !is_internal(event) {
                 add_once(&mut left_out, &event.name);
             }
-            for (index, of) in types.iter().enumerate() {
-                let line = self.line(event, of, &mut people).await;
+
+            // An event that a release has split into several types becomes several lines. Only the first of them can
+            // begin the stream again, and only the last can end it.
+            for (index, event_type) in event_types.iter().enumerate() {
+                let line = self.line(event, event_type, &mut people).await;
                 let mut line = line.map_err(|fault| located(&place(), &fault, ""))?;
+                let is_first = index == 0;
+                let is_last = index + 1 == event_types.len();
                 line.boundary = match event.boundary() {
-                    Some(Boundary::BeginAgain) if index == 0 => Some(LineBoundary::BeginAgain),
-                    Some(Boundary::End) if index + 1 == types.len() => Some(LineBoundary::End),
+                    Some(Boundary::BeginAgain) if is_first => Some(LineBoundary::BeginAgain),
+                    Some(Boundary::End) if is_last => Some(LineBoundary::End),
                     _ => None,
                 };
                 lines += &serde_json::to_string(&line).expect("a line has no map");
                 lines.push('\n');
             }
         }
+
         let next = page.has_more.then(|| page.next.to_string());
         Ok(ExportedPage { lines, left_out, next, before: before.to_string() })
     }
 
+    /// Converts `event` to a line of the type `event_type`, without a boundary. With `people`, personal data is
+    /// decrypted, and the keys that this needs are added to `people`.
     async fn line(
         &self,
         event: &RecordedEvent,
-        of: &EventType,
+        event_type: &EventType,
         people: &mut Option<Decryption>,
     ) -> Result<Line, Fault> {
-        let meta = &event.meta;
-        let (stream, data) = loop {
-            let written = of.write(event, people.as_mut())?;
-            let Some(people) = people else { break written };
-            if !self.node.load_people(people).await? {
-                break written;
+        // Only writing an event shows whose data it has. So it is written again after missing keys have been loaded.
+        let EventJson { stream, data } = loop {
+            let json = event_type.write(event, people.as_mut())?;
+            let Some(people) = people else { break json };
+            let were_keys_missing = self.node.load_people(people).await?;
+            if !were_keys_missing {
+                break json;
             }
         };
+
+        let meta = &event.meta;
         Ok(Line {
-            name: of.name.to_owned(),
-            schema: Some(of.version),
-            stream: stream.map(|it| it.to_string()),
+            name: event_type.name.to_owned(),
+            schema: Some(event_type.version),
+            stream: stream.map(|stream| stream.to_string()),
             at: meta.at.to_string().into(),
             data,
             boundary: None,
@@ -148,13 +196,15 @@ impl EventExport {
     }
 }
 
-/// True for the events of sagas, cursors and keys. The claims of unique values are data of the program.
+/// True for the runtime's own events, such as those of sagas, cursors and keys. An export leaves them out without
+/// reporting them. The claims of unique values are not internal, since they are data of the program.
 fn is_internal(event: &RecordedEvent) -> bool {
-    event.meta.stream.category().strip_prefix("catga.").is_some_and(|it| it != "unique")
+    let built_in = event.meta.stream.category().strip_prefix("catga.");
+    built_in.is_some_and(|category| category != "unique")
 }
 
 fn add_once(names: &mut Vec<String>, name: &str) {
-    if names.iter().all(|it| it != name) {
+    if names.iter().all(|known| known != name) {
         names.push(name.to_owned());
     }
 }

@@ -1,3 +1,5 @@
+//! Fuzzes the parsing and hashing of a line, and the splitting of an input into lines.
+
 use bytes::Bytes;
 use catga_fuzz::Choices;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -18,6 +20,7 @@ fn a_line_is_refused_or_reads_back_with_its_hash() {
         if is_changed {
             choices.change(&mut text);
         }
+
         match Line::parse(&text, Some(&TimeZone::UTC)) {
             Ok(Some(line)) => {
                 let again = Line::parse(&serde_json::to_vec(&line).unwrap(), None);
@@ -31,14 +34,16 @@ fn a_line_is_refused_or_reads_back_with_its_hash() {
 #[test]
 fn lines_do_not_depend_on_their_chunks() {
     catga_fuzz::target!(4_000, 64, |input: &[u8]| {
-        let text: String =
-            input.iter().map(|it| ['a', 'ü', '\r', '\n'][usize::from(it % 4)]).collect();
+        let alphabet = ['a', 'ü', '\r', '\n'];
+        let text: String = input.iter().map(|byte| alphabet[usize::from(byte % 4)]).collect();
         let chunks = text.as_bytes().chunks(1 + input.len() % 7);
-        let chunks = stream::iter(chunks.map(|it| Ok(Bytes::copy_from_slice(it))));
+        let chunks = stream::iter(chunks.map(|chunk| Ok(Bytes::copy_from_slice(chunk))));
         let mut splitter = Splitter::new(chunks.boxed(), 8);
-        for (line, number) in text.replace("\r\n", "\n").replace('\r', "\n").lines().zip(1..) {
+
+        let with_line_feeds = text.replace("\r\n", "\n").replace('\r', "\n");
+        for (line, number) in with_line_feeds.lines().zip(1..) {
             let read = splitter.next().now_or_never().unwrap();
-            assert_eq!(splitter.number, number);
+            assert_eq!(splitter.line_number, number);
             if line.len() > 8 {
                 return assert!(read.is_err());
             }

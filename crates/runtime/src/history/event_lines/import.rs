@@ -1,4 +1,9 @@
-//! Reads an input, skips what its import has recorded, and submits the rest in batches.
+//! [`EventImport`]: reads the input of an import, skips the lines that are already recorded, and submits the other
+//! lines in batches.
+//!
+//! This runs in the process that has the input, which may be a node or the command line. For example, if a run has
+//! stopped after 5,000 events, the next run under the same name hashes the first 5,000 events of its input. If the hash
+//! equals the recorded one, that run continues with event 5,001.
 
 use std::fmt::Display;
 use std::pin::pin;
@@ -17,19 +22,22 @@ use super::splitter::{Chunks, Splitter};
 use super::{ImportTarget, located, time};
 use crate::base::race::yield_now;
 
-/// The most bytes by which a line grows in a batch.
+/// The maximum number of bytes that a line gains when it is encoded in a batch, such as for its prefix.
 const LINE_OVERHEAD: usize = 100;
 
 /// An import of JSON lines, from [`Node::import_events`](crate::Node::import_events).
 #[must_use = "nothing is imported before `read` or `stream`"]
 pub struct EventImport<'a> {
     target: Box<dyn ImportTarget>,
+    /// The name of the zone for times that have none.
     zone: Option<String>,
+    /// The callback of [`on_progress`](Self::on_progress).
     report: Box<dyn FnMut(ImportProgress) + Send + 'a>,
     progress: ImportProgress,
-    /// The lines that are read and not yet passed, and their numbers.
+    /// The lines that have been read from the input, and are not yet known to be recorded.
     batch: Batch,
-    numbers: Vec<u64>,
+    /// The number that each line of `batch` has in the input, where blank lines count too.
+    line_numbers: Vec<u64>,
 }
 
 /// How far an [`EventImport`] has come.
@@ -40,19 +48,26 @@ pub struct ImportProgress {
     pub imported: u64,
     /// The events that an earlier run had recorded.
     pub skipped: u64,
-    /// The number of the line with the last of these events.
+    /// The number of the line that has the last imported or skipped event.
     pub lines: u64,
 }
 
 impl EventImport<'_> {
+    /// Creates the import `name`, which submits its batches to `target`.
     #[doc(hidden)]
     pub fn to(target: Box<dyn ImportTarget>, name: &str) -> Self {
         let batch = Batch { name: name.trim().to_owned(), ..Batch::default() };
-        let (zone, progress, numbers) = Default::default();
-        Self { target, zone, report: Box::new(drop), progress, batch, numbers }
+        Self {
+            target,
+            zone: None,
+            report: Box::new(drop),
+            progress: ImportProgress::default(),
+            batch,
+            line_numbers: Vec::new(),
+        }
     }
 
-    /// Sets the zone of times that have none, such as `UTC` or `Europe/Berlin`. By default they are refused.
+    /// Sets the zone, such as `UTC` or `Europe/Berlin`, for times that name none. By default such times are refused.
     pub fn zone(self, zone: &str) -> Self {
         Self { zone: Some(zone.trim().to_owned()), ..self }
     }
@@ -62,24 +77,25 @@ impl EventImport<'_> {
         self,
         report: impl FnMut(ImportProgress) + Send + 'r,
     ) -> EventImport<'r> {
-        let Self { target, zone, progress, batch, numbers, .. } = self;
-        EventImport { target, zone, report: Box::new(report), progress, batch, numbers }
+        let Self { target, zone, progress, batch, line_numbers, .. } = self;
+        EventImport { target, zone, report: Box::new(report), progress, batch, line_numbers }
     }
 
     /// Imports the lines of `reader`, in their order.
     ///
     /// # Errors
-    /// At the first line that cannot be imported. The fault has its number, and the lines before it stay recorded.
-    /// `payload-mismatch` if the input does not begin with the events that this name has recorded.
+    /// At the first line that cannot be imported. The fault has the number of that line, and the lines before it stay
+    /// recorded. `payload-mismatch` if the input does not begin with the events already imported under this name.
     ///
     /// # Cancel safety
-    /// After dropping the future, some first lines are recorded. Repeat the import to continue.
+    /// If the future is dropped, the lines up to some point stay recorded. Repeat the import to continue.
     pub async fn read(self, reader: impl AsyncRead + Send) -> Result<ImportProgress, Fault> {
         let mut reader = pin!(reader);
         let mut buffer = vec![0; 64 << 10];
         let chunks = stream::poll_fn(|cx| {
             let mut buffer = ReadBuf::new(&mut buffer);
             let read = ready!(reader.as_mut().poll_read(cx, &mut buffer));
+            // A read of no bytes is the end of the input.
             let chunk = (!buffer.filled().is_empty()).then(|| buffer.filled().to_vec());
             Poll::Ready(read.map(|()| chunk).transpose())
         });
@@ -91,71 +107,110 @@ impl EventImport<'_> {
         self,
         chunks: impl Stream<Item = Result<B, E>> + Send,
     ) -> Result<ImportProgress, Fault> {
-        let chunks = chunks.map(|it| it.map(B::into).map_err(|it| it.to_string())).boxed();
+        let chunks =
+            chunks.map(|chunk| chunk.map(B::into).map_err(|error| error.to_string())).boxed();
         self.run(chunks).await
     }
 
     async fn run(mut self, chunks: Chunks<'_>) -> Result<ImportProgress, Fault> {
-        let unknown = |name| Fault::invalid(format!("`{name}` is no zone such as Europe/Berlin"));
-        let zone =
-            self.zone.take().map(|it| time::zone(&it).ok_or_else(|| unknown(it))).transpose()?;
+        let zone = self.zone.as_deref().map(parse_default_zone).transpose()?;
+
+        // The batch is still empty, so this only asks what earlier runs have recorded.
         let Receipt { mut recorded, bytes_max, .. } = self.submit().await?;
-        let mut input = Splitter::new(chunks, bytes_max / 2);
-        let earlier = recorded.events;
+        let recorded_earlier = recorded.events;
+
+        // A batch is filled until it passes a quarter of the limit, since its last line may add half of the limit.
+        let line_bytes_max = bytes_max / 2;
+        let batch_bytes = bytes_max / 4;
+        let mut input = Splitter::new(chunks, line_bytes_max);
         loop {
-            // The last line of a batch may add half of the limit.
-            let has_more = self.fill(&mut input, zone.as_ref(), bytes_max / 4).await;
-            while let Some(number) = self.pass(recorded, earlier)? {
-                recorded = self.submit().await.map_err(|it| in_line(number, &it))?.recorded;
+            // A bad line is reported only below, after the lines before it are recorded.
+            let has_more = self.fill_batch(&mut input, zone.as_ref(), batch_bytes).await;
+
+            // The leader may record only the first lines of a batch, so the rest is submitted again.
+            while let Some(first_line) = self.drop_recorded(recorded, recorded_earlier)? {
+                let receipt = self.submit().await.map_err(|fault| in_line(first_line, &fault))?;
+                recorded = receipt.recorded;
             }
-            if !has_more.map_err(|why| in_line(input.number, &Fault::invalid(why)))? {
-                let is_whole = self.batch.after == recorded;
-                return if is_whole { Ok(self.progress) } else { Err(self.mismatch(recorded)) };
+
+            let has_more =
+                has_more.map_err(|why| in_line(input.line_number, &Fault::invalid(why)))?;
+            if !has_more {
+                break;
             }
+            // Lines that are skipped need no request, so this loop could otherwise occupy its thread.
             yield_now().await;
         }
+
+        if self.batch.after != recorded {
+            // The input has ended before all events that the import has recorded.
+            return Err(self.mismatch(recorded));
+        }
+        Ok(self.progress)
     }
 
-    /// Reads the next batch, of about `bytes_max`. Returns false at the end of the input.
-    async fn fill(
+    /// Reads lines into the batch, until it has [`LINES_MAX`] lines or more than `batch_bytes`. Returns false at the
+    /// end of the input.
+    ///
+    /// After an error, the batch has the lines before the bad one.
+    async fn fill_batch(
         &mut self,
         input: &mut Splitter<'_>,
         zone: Option<&TimeZone>,
-        bytes_max: usize,
+        batch_bytes: usize,
     ) -> Result<bool, String> {
         let mut prefix = self.batch.after;
         let mut bytes = 0;
-        while self.numbers.len() < LINES_MAX && bytes <= bytes_max {
+        while self.line_numbers.len() < LINES_MAX && bytes <= batch_bytes {
             let Some(text) = input.next().await? else { return Ok(false) };
             bytes += text.len() + LINE_OVERHEAD;
             let Some(line) = Line::parse(&text, zone)? else { continue };
             prefix = Prefix { events: prefix.events + 1, hash: line.hash_after(prefix.hash)? };
             self.batch.lines.push((prefix, line));
-            self.numbers.push(input.number);
+            self.line_numbers.push(input.line_number);
         }
         Ok(true)
     }
 
-    /// Drops the lines that are `recorded`, of which `earlier` runs have recorded some. Returns the next line's number.
-    fn pass(&mut self, recorded: Prefix, earlier: u64) -> Result<Option<u64>, Fault> {
-        let count = self.batch.lines.partition_point(|(it, _)| it.events <= recorded.events);
-        let last = self.batch.lines.drain(..count).zip(self.numbers.drain(..count)).next_back();
-        if let Some(((prefix, _), lines)) = last {
-            let skipped = prefix.events.min(earlier);
+    /// Removes the lines that are `recorded` from the batch, and reports the progress. The first `recorded_earlier`
+    /// events of the input count as skipped, since an earlier run has recorded them.
+    ///
+    /// Returns the number of the first line that is left, or `None` if the batch is empty.
+    ///
+    /// # Errors
+    /// If the input has reached the end of the recorded events, and its hash differs from theirs.
+    fn drop_recorded(
+        &mut self,
+        recorded: Prefix,
+        recorded_earlier: u64,
+    ) -> Result<Option<u64>, Fault> {
+        let count =
+            self.batch.lines.partition_point(|(prefix, _)| prefix.events <= recorded.events);
+        let last_prefix = self.batch.lines.drain(..count).next_back().map(|(prefix, _)| prefix);
+        let last_number = self.line_numbers.drain(..count).next_back();
+        if let Some(prefix) = last_prefix
+            && let Some(lines) = last_number
+        {
+            let skipped = prefix.events.min(recorded_earlier);
             self.batch.after = prefix;
             self.progress = ImportProgress { imported: prefix.events - skipped, skipped, lines };
             (self.report)(self.progress);
         }
-        if self.batch.after.events >= recorded.events && self.batch.after != recorded {
+
+        let has_reached_recorded = self.batch.after.events >= recorded.events;
+        if has_reached_recorded && self.batch.after != recorded {
             return Err(self.mismatch(recorded));
         }
-        Ok(self.numbers.first().copied())
+        Ok(self.line_numbers.first().copied())
     }
 
+    /// Submits the current batch, and returns its receipt.
     async fn submit(&mut self) -> Result<Receipt, Fault> {
-        decode(&self.target.submit(encode(&self.batch)).await?)
+        let receipt = self.target.submit(encode(&self.batch)).await?;
+        decode(&receipt)
     }
 
+    /// The fault for an input that does not begin with the `recorded` events.
     fn mismatch(&self, recorded: Prefix) -> Fault {
         let message = format!(
             "the import `{}` has recorded {} events, and this input does not begin with them; repeat it with those \
@@ -166,9 +221,16 @@ impl EventImport<'_> {
     }
 }
 
+/// Parses the argument of [`EventImport::zone`].
+fn parse_default_zone(name: &str) -> Result<TimeZone, Fault> {
+    time::parse_zone(name)
+        .ok_or_else(|| Fault::invalid(format!("`{name}` is no zone such as Europe/Berlin")))
+}
+
+/// Adds the `number` of the line that has failed to `fault`, and advice on how to continue.
 fn in_line(number: u64, fault: &Fault) -> Fault {
     let advice = "; earlier lines stay recorded, so repeat the import under the same name";
     located(&format!("line {number}"), fault, advice)
 }
 
-catga_core::debug_struct!(EventImport<'_>, |it| name: it.batch.name);
+catga_core::debug_struct!(EventImport<'_>, |import| name: import.batch.name);

@@ -1,6 +1,9 @@
-//! Encrypts the personal values of a line: `{"person": ID, "plain": VALUE}` or `{"person": ID, "erased": true}`.
+//! Encrypts the personal values in an imported line, and adds the people that the journal does not know yet.
 //!
-//! It does not know their types, so the type of the event decrypts, checks and encrypts each of them again.
+//! A line has such a value as `{"person": ID, "plain": VALUE}`, or as `{"person": ID, "erased": true}`. Both become
+//! `{"person": ID, "encrypted": HEX}`, which the event's type can deserialize. This module sees only JSON, and does not
+//! know the types of the values. So [`event_types`](super::event_types) later decrypts each value, checks it against
+//! its type, and encrypts it again.
 
 use std::sync::Arc;
 
@@ -10,21 +13,39 @@ use catga_core::{Decryption, Fault, Person, PersonalForm, person_record};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
-use super::line::reason;
+use super::line::json_error_text;
 use crate::base::hex::push_hex;
 use crate::command::commit::Writes;
 use crate::command::people::keys::{PersonKeys, RecordedPerson, people_added, person_erased};
 
-/// The people of one batch. An erased person is none.
+/// The people that the lines of one batch have named so far, by their ids. An erased person is `None`.
+///
+/// A person that an earlier line has added is not in the journal yet, so later lines must find the key here.
 #[derive(Default)]
 pub(super) struct BatchPeople(VecMap<Arc<str>, Option<Person>>);
 
-/// Calls `found` with each personal value and the id of its person, inner values first.
-pub(super) fn visit(json: &mut Value, found: &mut dyn FnMut(&str, &mut Value)) {
+/// The person of one personal value in a line.
+struct Mention {
+    id: Arc<str>,
+    /// True if the line says that the person is erased.
+    is_erased: bool,
+}
+
+/// Calls `found` for each personal value in `json`, with the id of its person. If personal values are nested, the inner
+/// ones come first.
+pub(super) fn visit_values(json: &mut Value, found: &mut dyn FnMut(&str, &mut Value)) {
     match json {
-        Value::Array(items) => items.iter_mut().for_each(|it| visit(it, found)),
+        Value::Array(items) => {
+            for item in items {
+                visit_values(item, found);
+            }
+        }
         Value::Object(fields) => {
-            fields.values_mut().for_each(|it| visit(it, found));
+            for field in fields.values_mut() {
+                visit_values(field, found);
+            }
+
+            // A personal value has exactly two fields: `person`, and either `plain` or `erased`.
             if fields.len() == 2 && (fields.contains_key("plain") || json["erased"] == true) {
                 match json["person"].clone() {
                     Value::String(id) => found(&id, json),
@@ -38,26 +59,34 @@ pub(super) fn visit(json: &mut Value, found: &mut dyn FnMut(&str, &mut Value)) {
 }
 
 impl BatchPeople {
-    /// Returns `data` with its personal values encrypted, and their people. `writes` gets the keys of new people.
+    /// Returns `data` with its personal values encrypted, and a [`Decryption`] with the keys of their people. Adds the
+    /// events and records of new people to `writes`.
+    ///
+    /// `data` is returned unchanged if it has no personal values, or if the node has no cipher for personal data.
     pub(super) async fn encrypt(
         &mut self,
         keys: &PersonKeys,
         data: &RawValue,
         writes: &mut Writes,
     ) -> Result<(Box<RawValue>, Decryption), Fault> {
-        let invalid = |error| Fault::invalid(reason(&error));
+        let invalid = |error| Fault::invalid(json_error_text(&error));
         let mut people = Decryption::in_form(PersonalForm::Encrypted);
-        let mut ids = Vec::new();
         let Some(cipher) = &keys.cipher else { return Ok((data.to_owned(), people)) };
+
+        // A visitor cannot await, so there are two visits, and the people are loaded between them.
         let mut json: Value = serde_json::from_str(data.get()).map_err(invalid)?;
-        visit(&mut json, &mut |id, value| ids.push((Arc::from(id), value["erased"] == true)));
-        if ids.is_empty() {
+        let mut mentions = Vec::new();
+        visit_values(&mut json, &mut |id, value| {
+            mentions.push(Mention { id: Arc::from(id), is_erased: value["erased"] == true });
+        });
+        if mentions.is_empty() {
             return Ok((data.to_owned(), people));
         }
-        for (id, is_erased) in ids {
+
+        for Mention { id, is_erased } in mentions {
             let person = match self.0.get(&id) {
                 Some(known) => known.clone(),
-                None => look_up(keys, &id, is_erased, writes).await?,
+                None => find_or_add(keys, &id, is_erased, writes).await?,
             };
             if is_erased && person.is_some() {
                 let message = format!("person `{id}` is erased in the line; erase them here too");
@@ -66,24 +95,32 @@ impl BatchPeople {
             self.0.insert(id.clone(), person.clone());
             people.add(id, person);
         }
+
         let mut result = Ok(());
-        visit(&mut json, &mut |id, value| {
-            let person = self.0.get(id).and_then(Option::as_ref);
-            let encrypted =
-                person.map(|it| cipher.encrypt(id, it.key(), &encoded(&value["plain"])));
+        visit_values(&mut json, &mut |id, value| {
+            let encrypted = match self.0.get(id).and_then(Option::as_ref) {
+                Some(person) => cipher.encrypt(id, person.key(), &plain_bytes(&value["plain"])),
+                // The value of an erased person is dropped.
+                None => Ok(Bytes::new()),
+            };
             let mut hex = String::new();
-            match encrypted.unwrap_or(Ok(Bytes::new())) {
+            match encrypted {
                 Ok(bytes) => bytes.iter().for_each(|byte| push_hex(&mut hex, (*byte).into(), 2)),
                 Err(error) => result = Err(Fault::invalid(format!("person `{id}`: {error}"))),
             }
             *value = json!({ "person": id, "encrypted": hex });
         });
-        result.and(Ok((to_raw_value(&json).map_err(invalid)?, people)))
+        let encrypted_data = to_raw_value(&json).map_err(invalid)?;
+        result?;
+        Ok((encrypted_data, people))
     }
 }
 
-/// Finds the person `id`, or adds a new one to `writes`.
-async fn look_up(
+/// Returns the person `id`, or `None` if the person is erased.
+///
+/// A person that the journal does not know is added to `writes`: as erased if the line says so (`is_erased`), and
+/// otherwise with a new key.
+async fn find_or_add(
     keys: &PersonKeys,
     id: &Arc<str>,
     is_erased: bool,
@@ -92,26 +129,43 @@ async fn look_up(
     if id.trim().is_empty() || id.starts_with("catga.") {
         return Err(Fault::invalid(format!("the id `{id}` of a person is blank or reserved")));
     }
-    let (person, (events, records)) = match keys.recorded_person(id).await? {
-        RecordedPerson::Erased => return Ok(None),
+
+    match keys.recorded_person(id).await? {
+        RecordedPerson::Erased => Ok(None),
         RecordedPerson::Unknown if is_erased => {
             let (event, records) = person_erased(id, "erased before the import");
-            (None, (vec![event], records))
+            add_new_person(
+                id,
+                Writes { events: vec![event], records, conditions: Vec::new() },
+                writes,
+            );
+            Ok(None)
         }
-        _ => {
+        RecordedPerson::Unknown | RecordedPerson::Known { .. } => {
             let staged = keys.person_to_encrypt(id).await?;
-            (Some(staged.person.clone()), people_added(&[staged]))
+            let person = staged.person.clone();
+            let (events, records) = people_added(&[staged]);
+            let is_new = !events.is_empty();
+            if is_new {
+                add_new_person(id, Writes { events, records, conditions: Vec::new() }, writes);
+            }
+            Ok(Some(person))
         }
-    };
-    if !events.is_empty() {
-        writes.append(Writes { events, records, conditions: Vec::new() });
-        writes.require(person_record(id), None);
     }
-    Ok(person)
 }
 
-/// The format of personal data is MessagePack, which also decodes the texts, arrays and objects of JSON.
-fn encoded(value: &Value) -> Vec<u8> {
+/// Appends `creation`, which records the new person `id`, to `writes`. The condition keeps it from overwriting a key
+/// that a command has created for the same person meanwhile.
+fn add_new_person(id: &str, creation: Writes, writes: &mut Writes) {
+    writes.append(creation);
+    writes.require(person_record(id), None);
+}
+
+/// Encodes a plain personal value into the bytes that are encrypted.
+///
+/// The format of personal data is MessagePack. Its decoder also accepts a string, an array or an object in JSON, so
+/// these stay JSON. Only a number, a boolean or null must be converted.
+fn plain_bytes(value: &Value) -> Vec<u8> {
     if matches!(value, Value::String(_) | Value::Array(_) | Value::Object(_)) {
         return value.to_string().into_bytes();
     }

@@ -1,10 +1,15 @@
-//! The leader's part of an import: checks each line of a batch against its stream, and commits their effects.
+//! The leader's part of an import: checks each line of a batch, and commits one effect for each line.
+//!
+//! No handler runs. A line must only decode as a portable event, and fit into its stream: for example, an event that
+//! creates an aggregate cannot follow other events. Each effect also writes the record of the import, so that record
+//! always says exactly which lines are recorded.
 
 use std::sync::Arc;
 
 use catga_core::sorted::VecMap;
 use catga_core::{
-    Boundary, Condition, Context, Fault, FaultCode, NewEvent, StreamName, StreamPlace, Timestamp,
+    Boundary, Condition, Context, Fault, FaultCode, NewEvent, Offset, StreamName, StreamPlace,
+    Timestamp,
 };
 
 use super::PortableEvents;
@@ -20,96 +25,140 @@ use crate::command::stored::{encode, read};
 use crate::command::streams::boundaries::add_boundary;
 use crate::node::NodeInner;
 
+/// The maximum length of the name of an import.
 const NAME_BYTES_MAX: usize = 200;
 
-/// The streams and people as the earlier lines of a batch leave them.
+/// Turns the lines of one batch into effects.
+///
+/// No effect is committed until the lines are staged. So this tracks the streams and people as the earlier lines of the
+/// batch leave them.
 struct Staging<'a> {
     commands: &'a Commands,
     types: &'a EventTypes,
-    streams: VecMap<StreamName, Head>,
+    streams: VecMap<StreamName, StreamHead>,
     people: BatchPeople,
 }
 
+/// The state of a stream after the lines that are staged so far.
 #[derive(Clone)]
-struct Head {
+struct StreamHead {
+    /// The version of the stream's last event, or 0 if it has none.
     version: u64,
     has_ended: bool,
-    /// The tenant of its first line in the batch.
-    tenant: Option<String>,
+    /// The tenant of the first line of the batch that belongs to this stream.
+    first_tenant: Option<String>,
 }
 
-/// Records the first lines of `batch`, as many as it can. A fault is that of the first line.
+/// The parts of the effect that records one line.
+struct StagedLine {
+    /// The original time of the event.
+    at: Timestamp,
+    context: Context,
+    writes: Writes,
+}
+
+/// Records as many lines from the beginning of the encoded `batch` as it can. The receipt says how far that is.
+///
+/// # Errors
+/// If no line could be recorded. A bad line further on only ends the batch. The importer then submits that line first
+/// in its next batch, so a fault about a line always belongs to the first one.
 pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, Fault> {
     let Batch { name, after, lines } = decode(batch)?;
     let commands = &*inner.commands;
+    let node = &commands.node;
     if name.is_empty() || name.len() > NAME_BYTES_MAX {
         return Err(Fault::invalid(format!(
             "an import needs a name of 1 to {NAME_BYTES_MAX} bytes"
         )));
     }
-    let node = &commands.node;
-    let key = StreamName::new("catga.agenda", &("event-import", &name));
     if !node.has(Feature::Forgetting) {
         let message =
             "an import needs engine version 5; upgrade all members and unset ENGINE_VERSION_MAX";
         return Err(Fault::new(FaultCode::UpgradePending, message));
     }
+
+    let import_key = StreamName::new("catga.agenda", &("event-import", &name));
     let journal = node.current_journal().await?;
-    let receipt =
-        |(offset, recorded)| Receipt { recorded, offset, bytes_max: node.limits.command_bytes };
-    let before = read::<Prefix>(journal, &key).await?;
-    if lines.is_empty() || before.unwrap_or_default().1 != after {
-        return Ok(receipt(before.unwrap_or_default()));
+    let receipt = |offset: Offset, recorded: Prefix| Receipt {
+        recorded,
+        offset,
+        bytes_max: node.limits.command_bytes,
+    };
+    let stored = read::<Prefix>(journal, &import_key).await?;
+    let (stored_at, recorded) = stored.unwrap_or_default();
+    if lines.is_empty() || recorded != after {
+        // The batch only asks for the progress, or does not continue the import, for example because it is a repeat.
+        return Ok(receipt(stored_at, recorded));
     }
+
     commands.admission.throttle.wait_in_background(node).await;
-    let (streams, people) = Default::default();
-    let mut staging =
-        Staging { commands, types: &PortableEvents::of(inner)?.types, streams, people };
+    let mut staging = Staging {
+        commands,
+        types: &PortableEvents::of(inner)?.types,
+        streams: VecMap::default(),
+        people: BatchPeople::default(),
+    };
     let mut staged = Vec::new();
     for (prefix, line) in lines.iter().take(LINES_MAX) {
         match staging.stage(line).await {
-            Ok((at, mut writes)) => {
-                writes.put(key.clone(), encode(prefix));
-                staged.push((at, context_of(line), writes));
+            Ok(mut staged_line) => {
+                staged_line.writes.put(import_key.clone(), encode(prefix));
+                staged.push(staged_line);
             }
             Err(fault) if staged.is_empty() => return Err(fault),
+            // The lines before the bad one are recorded first. The next batch gets the fault.
             Err(_) => break,
         }
     }
-    staged[0].2.require(key.clone(), before.map(|(offset, _)| offset));
+
+    // Only the first effect needs this condition, since each later effect commits only if its predecessor has.
+    staged[0].writes.require(import_key.clone(), stored.map(|(offset, _)| offset));
     commit(commands, staged).await?;
-    let now = read(journal, &key).await?.filter(|now| Some(*now) != before);
-    now.map(receipt)
-        .ok_or_else(|| Fault::new(FaultCode::Contention, "commands keep changing its stream"))
+
+    // The record shows how many effects have committed. If it is unchanged, even the first one has conflicted.
+    match read::<Prefix>(journal, &import_key).await? {
+        Some((offset, recorded)) if Some((offset, recorded)) != stored => {
+            Ok(receipt(offset, recorded))
+        }
+        _ => Err(Fault::new(FaultCode::Contention, "commands keep changing its stream")),
+    }
 }
 
-async fn commit(
-    commands: &Commands,
-    mut staged: Vec<(Timestamp, Context, Writes)>,
-) -> Result<(), Fault> {
+/// Commits one effect for each staged line, in order, up to the first conflict. A conflict is not an error.
+async fn commit(commands: &Commands, mut staged: Vec<StagedLine>) -> Result<(), Fault> {
     if commands.releases.may_be_outdated() {
         Box::pin(commands.releases.confirm_release()).await?;
     }
+
     let mut effects = Vec::new();
-    for (at, context, writes) in &mut staged {
-        let Writes { events, records, conditions } = std::mem::take(writes);
-        let at = *at;
-        let directive = None;
-        let cause = None;
-        effects.push(InternalEffect { at, context, events, records, conditions, directive, cause });
+    for line in &mut staged {
+        let Writes { events, records, conditions } = std::mem::take(&mut line.writes);
+        effects.push(InternalEffect {
+            at: line.at,
+            context: &line.context,
+            events,
+            records,
+            conditions,
+            directive: None,
+            cause: None,
+        });
     }
     commands.committer.commit_chain(effects).await.map(drop)
 }
 
 impl Staging<'_> {
-    async fn stage(&mut self, line: &Line) -> Result<(Timestamp, Writes), Fault> {
-        let Commands { node, people, gate, .. } = self.commands;
+    /// Checks `line`, and builds the parts of its effect.
+    async fn stage(&mut self, line: &Line) -> Result<StagedLine, Fault> {
+        let Commands { node, people: keys, gate, .. } = self.commands;
+        // No default zone is needed, since the importer has converted the time to RFC 3339.
         let at = line.time(None).map_err(Fault::invalid)?;
+
         let mut writes = Writes::default();
-        let of = self.types.of_line(line)?;
-        let (json, people) = self.people.encrypt(people, &line.data, &mut writes).await?;
-        let mut event = of.read(line, json, people)?;
-        if line.stream.as_ref().is_some_and(|it| it != event.stream.as_str()) {
+        let event_type = self.types.of_line(line)?;
+        let (json, people) = self.people.encrypt(keys, &line.data, &mut writes).await?;
+        let mut event = event_type.read(line, json, people)?;
+
+        if line.stream.as_ref().is_some_and(|stream| stream != event.stream.as_str()) {
             return Err(Fault::invalid(format!("its data belongs to the stream {}", event.stream)));
         }
         if event.payload.len() > node.limits.answer_bytes {
@@ -117,29 +166,39 @@ impl Staging<'_> {
             return Err(Fault::new(FaultCode::AnswerTooLarge, message));
         }
         gate.admit_published(&event).await?;
-        self.place((line, of), &mut event, &mut writes).await?;
+
+        self.place_in_stream(line, event_type, &mut event, &mut writes).await?;
         writes.events.push(event);
-        writes.events.iter_mut().try_for_each(|event| mark_imported(node, event, at))?;
-        Ok((at, writes))
+        // This includes the events that add new people.
+        for event in &mut writes.events {
+            mark_imported(node, event, at)?;
+        }
+        Ok(StagedLine { at, context: context_of(line), writes })
     }
 
-    /// Makes `event` the next of its stream, unless the aggregate could not fold it there.
-    async fn place(
+    /// Makes `event` the next event of its stream: adds a condition on the stream's version to `writes`, and the line's
+    /// boundary if it has one. Fails if the aggregate could not fold the event at that place.
+    async fn place_in_stream(
         &mut self,
-        (line, of): (&Line, &EventType),
+        line: &Line,
+        event_type: &EventType,
         event: &mut NewEvent,
         writes: &mut Writes,
     ) -> Result<(), Fault> {
         let stream = event.stream.clone();
-        let forget_after = self.types.forget_after(of);
-        let mut head = self.head(&stream, line).await?;
+        let forget_after = self.types.forget_after(event_type);
+        let mut head = self.writable_head(&stream, line).await?;
         let is_first = head.version == 0 || line.boundary == Some(LineBoundary::BeginAgain);
-        head.has_ended = line.boundary == Some(LineBoundary::End);
-        // The export of a forgotten stream has only its end.
-        let may_be_forgotten = head.has_ended && forget_after.is_some();
-        let misplaced = match of.place {
-            None => Some(Fault::not_folded(&stream, of.name)),
-            Some(StreamPlace::First) if !is_first => Some(Fault::stream_exists(&stream, of.name)),
+        let ends_stream = line.boundary == Some(LineBoundary::End);
+
+        // An export has only the last event of a stream that has ended and is forgotten. So such an event may come
+        // without the events before it.
+        let may_be_forgotten = ends_stream && forget_after.is_some();
+        let misplaced = match event_type.place {
+            None => Some(Fault::not_folded(&stream, event_type.name)),
+            Some(StreamPlace::First) if !is_first => {
+                Some(Fault::stream_exists(&stream, event_type.name))
+            }
             Some(StreamPlace::Later) if is_first && !may_be_forgotten => {
                 Some(Fault::stream_absent(&stream))
             }
@@ -148,12 +207,13 @@ impl Staging<'_> {
         if let Some(fault) = misplaced {
             return Err(Fault::invalid(fault.message()));
         }
-        writes
-            .conditions
-            .push(Condition::StreamAt { stream: stream.clone(), version: head.version });
+
+        let unchanged = Condition::StreamAt { stream: stream.clone(), version: head.version };
+        writes.conditions.push(unchanged);
         head.version += 1;
+        head.has_ended = ends_stream;
         if line.boundary.is_some() {
-            let boundary = if head.has_ended { Boundary::End } else { Boundary::BeginAgain };
+            let boundary = if ends_stream { Boundary::End } else { Boundary::BeginAgain };
             event.tags.push(boundary.tag());
             add_boundary(self.commands, (&stream, head.version), (boundary, forget_after), writes);
         }
@@ -161,36 +221,41 @@ impl Staging<'_> {
         Ok(())
     }
 
-    /// Fails if `stream` has ended, or belongs to another tenant than that of `line`.
-    async fn head(&self, stream: &StreamName, line: &Line) -> Result<Head, Fault> {
+    /// Returns the state of `stream` before `line`. Fails if the stream has ended, or if the tenant of the line may not
+    /// use the stream.
+    async fn writable_head(&self, stream: &StreamName, line: &Line) -> Result<StreamHead, Fault> {
         let head = match self.streams.get(stream) {
             Some(head) => head.clone(),
             None => {
                 let last = last_event(&*self.commands.node.journal, stream).await?;
-                let (version, boundary) =
-                    last.map_or((0, None), |it| (it.meta.version, it.boundary()));
-                Head {
-                    version,
-                    has_ended: boundary == Some(Boundary::End),
-                    tenant: line.tenant.clone(),
+                StreamHead {
+                    version: last.as_ref().map_or(0, |event| event.meta.version),
+                    has_ended: last.is_some_and(|event| event.boundary() == Some(Boundary::End)),
+                    first_tenant: line.tenant.clone(),
                 }
             }
         };
+
         let tenant = line.tenant.as_deref();
-        if tenant.is_some_and(|it| it.trim().is_empty()) {
+        if tenant.is_some_and(|tenant| tenant.trim().is_empty()) {
             return Err(Fault::invalid("its tenant is blank"));
         }
+        // `admit` sees only the journal, and returns a condition if the stream has yet to get its owner there. The
+        // owner is then the tenant of the stream's first line in this batch.
         let gets_owner = self.commands.streams.tenants.admit(stream, tenant).await?.is_some();
-        if gets_owner && head.tenant.is_some() && head.tenant != line.tenant {
+        if gets_owner && head.first_tenant.is_some() && head.first_tenant != line.tenant {
             return Err(Fault::denied("an earlier line has begun its stream for another tenant"));
         }
+
         if head.has_ended { Err(Fault::stream_ended(stream)) } else { Ok(head) }
     }
 }
 
+/// The context that the event of `line` is recorded with.
 fn context_of(line: &Line) -> Context {
     let mut context = Context::default();
-    [context.tenant, context.principal, context.correlation] =
-        [&line.tenant, &line.principal, &line.correlation].map(|it| it.as_deref().map(Arc::from));
+    context.tenant = line.tenant.as_deref().map(Arc::from);
+    context.principal = line.principal.as_deref().map(Arc::from);
+    context.correlation = line.correlation.as_deref().map(Arc::from);
     context
 }

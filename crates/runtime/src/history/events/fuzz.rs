@@ -1,3 +1,5 @@
+//! Fuzzes the conversion of any payload to the JSON that readers of the history are shown.
+
 use catga_fuzz::Choices;
 
 use crate::payload_json;

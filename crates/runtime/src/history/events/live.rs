@@ -1,3 +1,9 @@
+//! [`LiveEvents`], which yields the selected events that are already recorded, and then each new one.
+//!
+//! A live reader only reads pages, each from the cursor of the page before, and waits when it has caught up. The
+//! journal pushes no events to it. So there is no gap between the recorded and the new events, and a slow reader needs
+//! no queue.
+
 use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -5,46 +11,50 @@ use std::task::{Context, Poll};
 use catga_core::{Fault, Offset, RecordedEvent};
 use futures_util::stream::{Stream, StreamExt, unfold};
 
-use super::{Events, HistoryCursor};
+use super::Events;
+use crate::HistoryCursor;
 use crate::base::followers::Follower;
 use crate::base::misses::MissCheck;
-use crate::views::projections::{HISTORY_RETRY_WAIT, is_retried_read};
+use crate::history::{HISTORY_RETRY_WAIT, is_retried_read};
 
 /// The number of events per read. A reader buffers no more, however slow it is.
 const PAGE: usize = 256;
 
-/// The maximum number of effects per page checked for forgotten events. A page of one stream may span millions.
+/// The maximum number of effects that are checked for forgotten events after one page. A page of a single stream may
+/// span millions of effects.
 const CHECKED_MAX: u64 = 16_384;
 
 /// Yields the recorded events, and then new events. Returned by [`Events::live`].
 ///
-/// It is a `Stream` of the futures crates, and has a [`next`](Self::next) of its own.
+/// It implements `Stream` of the futures crates. It also has its own [`next`](Self::next), which needs no import.
 pub struct LiveEvents(Pin<Box<dyn Stream<Item = Result<RecordedEvent, Fault>> + Send>>);
 
 /// Buffers one page of events, and reads the next page on demand.
 struct Reader {
+    /// The selection. Its cursor is at the end of the buffered page.
     events: Events,
-    read: std::vec::IntoIter<RecordedEvent>,
-    /// True if the reader has caught up with the journal.
-    is_at_end: bool,
+    /// The events of the last page that the program has not taken yet.
+    buffered: std::vec::IntoIter<RecordedEvent>,
+    /// True if the last page has reached the end of the available events.
+    is_caught_up: bool,
+    /// True if no more events will be read: a read has failed, the journal has closed, or the bound is reached.
     has_ended: bool,
     miss_check: MissCheck,
-    /// The cursor up to which misses are reported.
-    checked: Option<HistoryCursor>,
-    /// Some once the reader of one stream has waited.
+    /// The cursor up to which the history has been checked for forgotten events.
+    checked_upto: Option<HistoryCursor>,
+    /// Wakes a reader of a single stream when that stream changes. It is created by the first wait.
     follower: Option<Follower>,
 }
 
 impl LiveEvents {
     pub(super) fn new(events: Events) -> Self {
-        let read = Vec::new().into_iter();
         let miss_check = events.context().misses.check_of("live", "");
         let reader = Reader {
-            checked: events.after,
+            checked_upto: events.after,
             follower: None,
             events,
-            read,
-            is_at_end: false,
+            buffered: Vec::new().into_iter(),
+            is_caught_up: false,
             has_ended: false,
             miss_check,
         };
@@ -52,10 +62,11 @@ impl LiveEvents {
         Self(Box::pin(unfold(Box::new(reader), next)))
     }
 
-    /// The next event. Waits for it if all are read; none once the journal has closed or there can be no more.
+    /// Returns the next event, and waits for it if all recorded events have been read. Returns `None` once the journal
+    /// has closed, or the read has reached its bound.
     ///
     /// # Errors
-    /// When the history cannot be read. It is the last item then.
+    /// When the history cannot be read. That error is the last item.
     ///
     /// # Cancel safety
     /// Dropping the future loses no event.
@@ -65,51 +76,84 @@ impl LiveEvents {
 }
 
 impl Reader {
-    /// Reports forgotten events up to `next`. A check reads whole effects, so the pages within one share it.
-    async fn check_misses(&mut self, next: HistoryCursor) {
-        let events = &self.events;
-        let is_within = next.index().is_some()
-            && self.checked.is_some_and(|it| it.position() == next.position());
-        if !events.is_back && !is_within {
-            let checked = self.checked.replace(next);
-            let after = checked.map_or(Offset::ZERO, HistoryCursor::offset_after);
-            let journal = &*events.context().journal;
-            let stream = events.selection.stream.as_ref();
-            let range =
-                (after, next.position().offset.min(Offset(after.0.saturating_add(CHECKED_MAX))));
-            self.miss_check
-                .selected_page(journal, range, stream, &|it| events.has(it, checked))
-                .await;
-        }
-    }
-
     async fn next(&mut self) -> Option<Result<RecordedEvent, Fault>> {
         loop {
-            if let Some(event) = self.read.next() {
+            if let Some(event) = self.buffered.next() {
                 return Some(Ok(event));
             }
-            if self.has_ended
-                || self.is_at_end && !self.events.wait_for_more(&mut self.follower).await
-            {
+            if self.has_ended {
+                return None;
+            }
+            if self.is_caught_up && !self.wait_for_more().await {
                 self.has_ended = true;
                 return None;
             }
+
             match self.events.page(PAGE).await {
                 Ok(page) => {
                     self.check_misses(page.next).await;
-                    self.read = page.events.into_iter();
-                    self.is_at_end = !page.has_more;
-                    self.events.go_on(page.next);
+                    self.buffered = page.events.into_iter();
+                    self.is_caught_up = !page.has_more;
+                    self.events.move_to(page.next);
                 }
                 Err(fault) if is_retried_read(&fault) => {
                     self.events.context().host.sleep(HISTORY_RETRY_WAIT).await;
                 }
+                // Any other fault is the last item.
                 Err(fault) => {
                     self.has_ended = true;
                     return Some(Err(fault));
                 }
             }
         }
+    }
+
+    /// Waits until there may be events after the cursor. Returns false if no more events can follow.
+    async fn wait_for_more(&mut self) -> bool {
+        let events = &self.events;
+        if events.is_back {
+            // New events are never older than the events that were read.
+            return false;
+        }
+        let Some(after) = events.after else { return false };
+
+        // This is the cursor's own effect if the cursor points into it. That effect may have more events, or this node
+        // may not have applied it yet.
+        let next = after.offset_after().next();
+        if events.before.is_some_and(|before| before.offset_upto() < next) {
+            return false;
+        }
+
+        // A follower wakes the reader only for its own stream. A reader with a bound cannot use one, since it must also
+        // end when other streams take the journal to that bound.
+        let node = events.context();
+        if let Some(stream) = &events.selection.stream
+            && events.before.is_none()
+        {
+            let follower = self.follower.get_or_insert_with(|| Follower::new(node, stream.clone()));
+            return follower.reach(&*node.journal, next).await;
+        }
+        node.journal.applied().reach(next).await
+    }
+
+    /// Reports a miss if a selected event of the page that ends at `page_end` was forgotten before this reader came to
+    /// it. Only a forward read is checked.
+    async fn check_misses(&mut self, page_end: HistoryCursor) {
+        let events = &self.events;
+        // A check reads whole effects, so the pages that end within one large effect share one check.
+        let is_in_checked_effect = page_end.index().is_some()
+            && self.checked_upto.is_some_and(|checked| checked.position() == page_end.position());
+        if events.is_back || is_in_checked_effect {
+            return;
+        }
+
+        let page_start = self.checked_upto.replace(page_end);
+        let after = page_start.map_or(Offset::ZERO, HistoryCursor::offset_after);
+        let upto = page_end.position().offset.min(Offset(after.0.saturating_add(CHECKED_MAX)));
+        let journal = &*events.context().journal;
+        let stream = events.selection.stream.as_ref();
+        let wants = |event: &RecordedEvent| events.selects(event, page_start);
+        self.miss_check.selected_page(journal, (after, upto), stream, &wants).await;
     }
 }
 

@@ -1,11 +1,16 @@
+//! Computes the state that an aggregate had at some point: at a version, a position or a time.
+//!
+//! For example, `at(At::Version(3))` on the [`StateHistory`] of an account folds the first three events of its stream.
+//! Each call folds from the beginning of the stream, and uses no cached state and no snapshot.
+
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, CallSite, Context, Fault, FaultCode, FoldError, Offset, Position,
-    RecordedEvent, StreamName, Timestamp, panic_message,
+    Aggregate, Boundary, CallSite, Context, EventMeta, Fault, FaultCode, FoldError, Offset,
+    Position, RecordedEvent, StreamName, Timestamp, panic_message,
 };
 use catga_host::BoxFuture;
 
@@ -17,7 +22,8 @@ use crate::command::Running;
 const PAGE: usize = 1000;
 
 tokio::task_local! {
-    /// Is set while a subscriber with a `Tx` runs. Its call site is that of any other attempt.
+    /// Is set while a subscriber with a `Tx` runs. [`CallSite`] does not show that, since it is the same for every
+    /// attempt at a delivery, a send or a step.
     pub(crate) static DELIVERY_WITH_TX: ();
 }
 
@@ -28,11 +34,11 @@ pub struct StateHistory<A> {
     aggregate: PhantomData<fn() -> A>,
 }
 
-/// A [`StateHistory`] without the type of its aggregate, so that it is compiled once.
+/// The part of a [`StateHistory`] that does not depend on the type of the aggregate, so that its code is compiled once.
 struct StreamHistory {
     node: Arc<dyn Running>,
     stream: StreamName,
-    /// The tenant of the call that has asked.
+    /// The tenant of the call that has created the [`StateHistory`]. None reads the streams of all tenants.
     tenant: Option<Arc<str>>,
 }
 
@@ -43,7 +49,7 @@ type Fold<'a> = dyn FnMut(&RecordedEvent) -> Result<(), FoldError> + Send + 'a;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum At {
-    /// After the event with this version, from 1.
+    /// After the event with this version. The first event of a stream has version 1.
     Version(u64),
     /// After everything up to this position of the journal.
     Position(Position),
@@ -59,11 +65,11 @@ pub enum At {
 pub struct PastState<A> {
     /// The state.
     pub state: A,
-    /// The version of the last event in it.
+    /// The version of the last event that was folded into the state.
     pub version: u64,
-    /// The position of that event.
+    /// The position of that last event.
     pub position: Position,
-    /// The time of that event.
+    /// The time of that last event.
     pub at: Timestamp,
 }
 
@@ -95,7 +101,7 @@ pub enum StateError {
         /// The last version.
         last: u64,
     },
-    /// The point is before its first event.
+    /// The point is before the first event of the aggregate.
     #[error("stream `{stream}` begins later: its first event is at {position}, {at}")]
     BeforeFirst {
         /// The stream of the aggregate.
@@ -105,7 +111,8 @@ pub enum StateError {
         /// The time of its first event.
         at: Timestamp,
     },
-    /// The events up to the point are forgotten. A stream that has ended has no state left then.
+    /// Events that the state needs are forgotten. A stream that has ended has no state at any point once its events are
+    /// forgotten.
     #[error("the events of stream `{stream}` before version {kept} are forgotten")]
     Forgotten {
         /// The stream of the aggregate.
@@ -124,13 +131,13 @@ impl<A: Aggregate> StateHistory<A> {
         Self { history, aggregate: PhantomData }
     }
 
-    /// Reads the stream also if it belongs to [another tenant](crate::Builder::separate_tenants).
+    /// Reads the stream even if it belongs to [another tenant](crate::Builder::separate_tenants).
     pub fn all_tenants(mut self) -> Self {
         self.history.tenant = None;
         self
     }
 
-    /// Folds the events up to a point.
+    /// Returns the state at a point, by folding the events of the stream up to that point.
     ///
     /// # Errors
     /// When the aggregate does not exist at this point; when its events are forgotten; when an event cannot be read or
@@ -147,41 +154,48 @@ impl<A: Aggregate> StateHistory<A> {
 }
 
 impl StreamHistory {
+    /// Passes each event up to the point `at` to `fold`. Returns the version, position and time of the last of them.
     fn at<'a>(
         &'a self,
         at: At,
         fold: &'a mut Fold<'a>,
     ) -> BoxFuture<'a, Result<PastState<()>, StateError>> {
         Box::pin(async move {
-            let last = self.admit(at).await?;
-            self.fold_upto(at, last, fold).await
+            let last_version = self.check_read(at).await?;
+            self.fold_upto(at, last_version, fold).await
         })
     }
 
-    /// Checks that the caller may read the stream at this point, and returns its last version.
-    async fn admit(&self, at: At) -> Result<u64, StateError> {
+    /// Checks that the caller may read the stream, and that the point `at` can be read. Returns the last version of the
+    /// stream.
+    async fn check_read(&self, at: At) -> Result<u64, StateError> {
         let stream = &self.stream;
-        let journal = &*self.node.commands().node.journal;
-        self.node.commands().node.copied.check_shard(stream)?;
-        if at == At::Latest && has_tx() {
+        let commands = self.node.commands();
+        let node = &commands.node;
+        let journal = &*node.journal;
+        node.copied.check_shard(stream)?;
+        if at == At::Latest && caller_has_tx() {
             self.report_unguarded();
         }
+
         let applied = journal.applied().get();
         if let At::Position(position) = at {
             check_incarnation(journal, position)?;
             if position.offset > applied {
                 let message = format!(
                     "this node has applied up to {}, and not yet {position}; try again",
-                    self.node.commands().node.position(applied)
+                    node.position(applied)
                 );
                 return Err(Fault::new(FaultCode::PositionNotReached, message).into());
             }
         }
-        let newest = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
-        let Some(newest) = newest.events.into_iter().next() else {
+
+        let last_page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+        let Some(newest) = last_page.events.into_iter().next() else {
             return Err(StateError::NoStream { stream: stream.clone() });
         };
-        self.node.commands().streams.tenants.admit(stream, self.tenant.as_deref()).await?;
+        commands.streams.tenants.admit(stream, self.tenant.as_deref()).await?;
+
         let last = newest.meta.version;
         if let At::Version(version) = at
             && !(1..=last).contains(&version)
@@ -191,49 +205,57 @@ impl StreamHistory {
         Ok(last)
     }
 
+    /// Folds the stream from its beginning, until the point `at` or until a page has reached `last_version`. That
+    /// second limit ends the read even if the stream keeps growing.
     async fn fold_upto<'a>(
         &self,
         at: At,
-        last: u64,
+        last_version: u64,
         fold: &'a mut Fold<'a>,
     ) -> Result<PastState<()>, StateError> {
         let stream = &self.stream;
         let journal = &*self.node.commands().node.journal;
         let mut folded: Option<PastState<()>> = None;
         let mut after = Offset::ZERO;
-        'pages: while folded.as_ref().is_none_or(|folded| folded.version < last) {
+        'pages: while folded.as_ref().is_none_or(|folded| folded.version < last_version) {
             let page = journal.stream_page(stream, after, PAGE).await?;
             for event in &page.events {
                 let meta = &event.meta;
-                let is_included = match at {
-                    At::Version(version) => meta.version <= version,
-                    At::Position(position) => meta.position.offset <= position.offset,
-                    At::Time(time) => meta.at <= time,
-                    At::Latest => true,
-                };
-                let follows = folded.as_ref().map_or(0, |folded| folded.version) + 1;
+                let is_included = at.includes(meta);
+
+                // A gap in the versions means that events are forgotten. They are not needed only if the stream begins
+                // again right after the gap, at or before the requested point.
+                let expected_version = folded.as_ref().map_or(0, |folded| folded.version) + 1;
                 let begins_again = is_included && event.boundary() == Some(Boundary::BeginAgain);
-                if meta.version > follows && !begins_again {
+                if meta.version > expected_version && !begins_again {
                     return Err(StateError::Forgotten {
                         stream: stream.clone(),
                         kept: meta.version,
                     });
                 }
+
                 if !is_included {
                     if folded.is_none() {
-                        let position = meta.position;
-                        let at = meta.at;
-                        let stream = stream.clone();
-                        return Err(StateError::BeforeFirst { stream, position, at });
+                        return Err(StateError::BeforeFirst {
+                            stream: stream.clone(),
+                            position: meta.position,
+                            at: meta.at,
+                        });
                     }
+                    // The previous event was the last one before the requested point.
                     break 'pages;
                 }
+
                 fold_one(fold, event)?;
-                let version = meta.version;
-                let position = meta.position;
-                let at = meta.at;
-                folded = Some(PastState { state: (), version, position, at });
+                folded = Some(PastState {
+                    state: (),
+                    version: meta.version,
+                    position: meta.position,
+                    at: meta.at,
+                });
             }
+
+            // The stream has more events, so a page without progress would make this loop endless.
             if page.upto <= after {
                 let message = format!("the history of stream `{stream}` has a gap after {after}");
                 return Err(Fault::new(FaultCode::Unreadable, message).into());
@@ -244,8 +266,10 @@ impl StreamHistory {
         folded.ok_or_else(|| StateError::NoStream { stream: stream.clone() })
     }
 
-    /// A condition in its place would make handlers conflict that have never done so, or that change the stream by a
-    /// nested command.
+    /// Warns that code with a `Tx` has read the latest state, although no condition guards a decision based on it.
+    ///
+    /// The read cannot simply add such a condition. That would cause conflicts in handlers that have never had any, and
+    /// in handlers that change the same stream through a nested command.
     fn report_unguarded(&self) {
         let category = self.stream.category();
         let message = format!(
@@ -258,11 +282,24 @@ impl StreamHistory {
     }
 }
 
-fn has_tx() -> bool {
+impl At {
+    /// True if `event` is at or before this point.
+    fn includes(self, event: &EventMeta) -> bool {
+        match self {
+            Self::Version(version) => event.version <= version,
+            Self::Position(position) => event.position.offset <= position.offset,
+            Self::Time(time) => event.at <= time,
+            Self::Latest => true,
+        }
+    }
+}
+
+/// True if the current code is a handler or a subscriber that has a `Tx`.
+fn caller_has_tx() -> bool {
     CallSite::current() == CallSite::Transaction || DELIVERY_WITH_TX.try_with(|()| ()).is_ok()
 }
 
-/// Folds one event. Catches a panic of the aggregate's method.
+/// Folds one event. A panic in the aggregate's method becomes a fault.
 fn fold_one(fold: &mut Fold<'_>, event: &RecordedEvent) -> Result<(), Fault> {
     match catch_unwind(AssertUnwindSafe(|| fold(event))) {
         Ok(folded) => folded.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string())),

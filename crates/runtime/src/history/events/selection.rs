@@ -1,9 +1,14 @@
+//! The filters with which a program selects events: a stream, kinds of events, tags, a correlation id and a time.
+//!
+//! The journal can apply only some of them, to read less. So a reader still tests each event with
+//! [`Selection::matches`].
+
 use std::sync::Arc;
 
 use catga_core::{Event, EventShape, RecordedEvent, StreamName, Tag, Timestamp};
 use catga_journal::{Filter, Search};
 
-/// The filters of an event reader.
+/// The filters of a read. An event must match all of them, and a filter that is empty or `None` matches every event.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Selection {
     pub(super) stream: Option<StreamName>,
@@ -12,19 +17,23 @@ pub(super) struct Selection {
     /// An event must have all of these tags.
     pub(super) tags: Vec<Tag>,
     pub(super) correlation: Option<Arc<str>>,
+    /// An event must have this time or a later one.
     pub(super) since: Option<Timestamp>,
 }
 
-/// A kind of event.
+/// A kind of event that a read selects.
 #[derive(Clone, Debug)]
 pub(super) enum EventKind {
-    /// A type, under its present and past names.
+    /// A Rust type of event, including its past names and schemas.
     Type {
+        /// The present and past names of the type.
         names: &'static [&'static str],
+        /// True if a recorded event is of this type.
         is: fn(&RecordedEvent) -> bool,
+        /// Describes the type, for the check of tags that an earlier release did not record.
         shape: fn() -> EventShape,
     },
-    /// A stored name.
+    /// The name under which events were recorded.
     Name(Arc<str>),
 }
 
@@ -33,7 +42,7 @@ impl EventKind {
         Self::Type { names: E::NAMES, is: RecordedEvent::is::<E>, shape: EventShape::of::<E> }
     }
 
-    fn has(&self, event: &RecordedEvent) -> bool {
+    fn matches(&self, event: &RecordedEvent) -> bool {
         match self {
             Self::Type { is, .. } => is(event),
             Self::Name(name) => event.name == *name,
@@ -42,7 +51,8 @@ impl EventKind {
 }
 
 impl Selection {
-    /// The part of the selection that the journal can evaluate.
+    /// The part of the selection that the journal applies while it scans. A filter has one static list of names, so it
+    /// can express only a single type.
     pub(super) fn filter(&self) -> Filter {
         match &*self.kinds {
             [EventKind::Type { names, .. }] => Filter::Names(names),
@@ -50,7 +60,7 @@ impl Selection {
         }
     }
 
-    /// The part of the selection that can be checked against the history's summaries.
+    /// The part of the selection that the journal compares with its summaries, to skip parts of the history.
     pub(super) fn search(&self) -> Search {
         let mut search = Search::default();
         for kind in &self.kinds {
@@ -61,12 +71,13 @@ impl Selection {
                 EventKind::Name(name) => search.names.push(Arc::clone(name)),
             }
         }
-        (search.tags, search.correlation) = (self.tags.clone(), self.correlation.clone());
+        search.tags = self.tags.clone();
+        search.correlation = self.correlation.clone();
         search.since = self.since;
         search
     }
 
-    /// The selected types.
+    /// The shapes of the selected types. A kind that is only a name has no shape.
     pub(super) fn shapes(&self) -> Vec<EventShape> {
         let shape_of = |kind: &EventKind| match kind {
             EventKind::Type { shape, .. } => Some(shape()),
@@ -75,14 +86,15 @@ impl Selection {
         self.kinds.iter().filter_map(shape_of).collect()
     }
 
-    pub(super) fn has(&self, event: &RecordedEvent) -> bool {
-        self.tags.iter().all(|tag| event.tags.contains(tag)) && self.has_apart_from_tags(event)
+    pub(super) fn matches(&self, event: &RecordedEvent) -> bool {
+        self.tags.iter().all(|tag| event.tags.contains(tag)) && self.matches_apart_from_tags(event)
     }
 
-    pub(super) fn has_apart_from_tags(&self, event: &RecordedEvent) -> bool {
+    /// True if `event` would match if it had all selected tags.
+    pub(super) fn matches_apart_from_tags(&self, event: &RecordedEvent) -> bool {
         let Self { stream, kinds, tags: _, correlation, since } = self;
         stream.as_ref().is_none_or(|stream| event.meta.stream == *stream)
-            && (kinds.is_empty() || kinds.iter().any(|kind| kind.has(event)))
+            && (kinds.is_empty() || kinds.iter().any(|kind| kind.matches(event)))
             && (correlation.is_none() || event.meta.correlation == *correlation)
             && since.is_none_or(|since| event.meta.at >= since)
     }

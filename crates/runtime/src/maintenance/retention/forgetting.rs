@@ -17,7 +17,7 @@ use crate::command::commit::Writes;
 use crate::command::stored::unreadable;
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::sagas::records::event::ANSWERED;
-use crate::sagas::{receipts_before, saga_needing};
+use crate::sagas::{SagaRuntime, receipts_before, saga_needing};
 use crate::scheduler::Scheduler;
 use crate::scheduler::held_time::HeldTime;
 use crate::scheduler::listing::RecordScan;
@@ -75,7 +75,7 @@ impl Retention {
         let mut example = None;
         while let Some(entry) = entries.next().await? {
             let why = match holds.of(&entry, now_ms) {
-                None => held_by_saga(&self.scheduler, &entry).await?,
+                None => held_by_saga(&self.sagas, &entry).await?,
                 why => why,
             };
             // Last, since it asks for a checkpoint of what all other readers have released.
@@ -248,14 +248,14 @@ fn removal_of(keys: &[StreamName]) -> Writes {
 
 /// Why `entry` must wait for a saga; none if it need not.
 async fn held_by_saga(
-    scheduler: &Scheduler,
+    sagas: &SagaRuntime,
     entry: &RetentionEntry,
 ) -> Result<Option<String>, Fault> {
     if entry.queue != RetentionQueue::Streams {
         return Ok(None);
     }
     let kept = KeptFrom { version: entry.version, offset: entry.offset };
-    let saga = saga_needing(scheduler, &entry.stream, kept).await?;
+    let saga = saga_needing(sagas, &entry.stream, kept).await?;
     Ok(saga.map(|saga| {
         format!("saga {saga} waits for an event that it may have; let the saga go on or cancel it")
     }))

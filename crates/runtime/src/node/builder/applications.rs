@@ -12,8 +12,8 @@ use crate::applications::{
     Callee, CheckedImport, ImportDispatch, ImportOptions, bad_import, is_command, start_tasks,
 };
 use crate::base::metrics::Metrics;
+use crate::calls::Calls;
 use crate::calls::description::MessageDescription;
-use crate::scheduler::Scheduler;
 use crate::{Backend, Export, Import, StartFault};
 
 /// Stands for the service of an imported message.
@@ -74,8 +74,13 @@ impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
         let edge = edge.clone();
         match &options.shards {
             Some(shards) => assembly.add_sharded::<M, E>(shards, None, edge),
-            None => assembly.sagas.push(Box::new(move |registry, scheduler, metrics| {
-                registry.insert::<M>(dispatch_to::<M, E>(&application, &edge, scheduler, metrics));
+            None => assembly.sagas.push(Box::new(move |registry, jobs, metrics| {
+                registry.insert::<M>(dispatch_to::<M, E>(
+                    &application,
+                    &edge,
+                    &jobs.calls,
+                    metrics,
+                ));
             })),
         }
     }
@@ -84,12 +89,12 @@ impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
 pub(super) fn dispatch_to<M: Request, E>(
     application: &str,
     edge: &Arc<E>,
-    scheduler: &Arc<Scheduler>,
+    calls: &Arc<Calls>,
     metrics: &Metrics,
 ) -> ImportDispatch<E> {
-    let link = scheduler.links.get(application).expect("each import has a link").clone();
+    let link = calls.links.get(application).expect("each import has a link").clone();
     ImportDispatch {
-        callee: Callee { scheduler: scheduler.clone(), link },
+        callee: Callee { calls: calls.clone(), link },
         edge: edge.clone(),
         metrics: is_command::<M>().then(|| metrics.handler(M::NAME)),
     }

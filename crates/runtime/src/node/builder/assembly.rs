@@ -1,20 +1,17 @@
-//! Collects the parts of a node, and launches it once its journal is open.
+//! Collects the services, handlers and subscribers of a node before its journal is open.
 
 mod registrar;
 mod timed_dispatch;
 
 use std::any::{TypeId, type_name};
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use catga_config::Settings;
 use catga_core::sorted::sort;
 use catga_core::{
-    Each, Event, Layer, Message, Offset, PersonCipher, Registry, Request, Scope, Service, Stack,
-    Subscriber,
+    Each, Event, Layer, Message, PersonCipher, Registry, Request, Scope, Service, Stack, Subscriber,
 };
-use catga_host::Task;
-use parking_lot::Mutex;
 
 use self::registrar::ServiceRegistrar;
 use crate::applications::Applications;
@@ -24,80 +21,63 @@ use crate::base::context::NodeContext;
 use crate::base::copied_streams::CopiedStreams;
 use crate::base::metrics::Metrics;
 use crate::base::telemetry::Profiler;
+use crate::command::Commands;
 use crate::command::balance::Announcement;
 use crate::command::catalog::{Catalog, Handler, JoinedHandlers};
 use crate::command::durable::CommandVersions;
 use crate::command::forward::RemoteHandlers;
-use crate::command::peer_effects::PeerEffects;
 use crate::command::releases::Release;
 use crate::command::views::Views;
-use crate::command::{Commands, Running};
 use crate::history::event_lines::PortableEvents;
-use crate::leases::Leases;
 use crate::leases::singleton::Singleton;
-use crate::maintenance::backups::BackupMaker;
-use crate::maintenance::retention::compaction::Compactions;
-use crate::maintenance::upgrades::engine_upgrade::EngineUpgrade;
-use crate::maintenance::upgrades::single_node_upgrade::SingleNodeUpgrade;
-use crate::node::NodeInner;
-use crate::node::causation::history_readers;
 use crate::node::health::checks::Checks;
-use crate::node::metrics::Gauges;
+use crate::node::jobs::Jobs;
 use crate::node::modules::ModuleParts;
-use crate::node::peer_requests::PeerRequestHandler;
-use crate::node::questions::ResponderSlot;
 use crate::node::remote_dispatch::RemoteDispatch;
-use crate::node::route_keys::RouteRecords;
-use crate::scheduler::Scheduler;
 use crate::sends::schedules::CheckedSchedule;
 use crate::subscribers::{Subscription, Subscriptions, TimeLimited};
-use crate::views::copies::ViewCopies;
-use crate::views::projections::Projections;
-use crate::views::tables::watch::TableWatch;
-use crate::views::tables::{TableProjector, Tables};
-use crate::{Node, OpenListener, SagaHook, StartFault, Wiring};
-
-const LOG_TARGET: &str = "catga_runtime::node::builder::assembly";
+use crate::views::tables::TableProjector;
+use crate::{SagaHook, StartFault, Wiring};
 
 /// Boxed, so that the registration is compiled for each service, and not for each closure that makes it.
 pub(super) type MakeService<S> = Box<dyn FnOnce(&mut Wiring) -> Result<Arc<S>, String> + Send>;
 
 /// The parts of a node before its journal is open.
 #[derive(Default)]
-pub(super) struct Assembly {
-    pub(super) wiring: Wiring,
+pub(crate) struct Assembly {
+    pub(crate) wiring: Wiring,
     /// The service that handles each message type.
     pub(super) handled: HashMap<TypeId, &'static str>,
     /// The views that the service of each message type reads.
-    views: HashMap<TypeId, Views>,
-    pub(super) modules: Vec<ModuleParts>,
-    pub(super) settings: Option<Arc<Settings>>,
+    pub(crate) views: HashMap<TypeId, Views>,
+    pub(crate) modules: Vec<ModuleParts>,
+    pub(crate) settings: Option<Arc<Settings>>,
     pub(super) subscribers: HashSet<&'static str>,
-    pub(super) subscriptions: Subscriptions,
+    pub(crate) subscriptions: Subscriptions,
     /// The crates that declare the subscribers with `each = "cluster"`.
     subscriber_crates: Vec<&'static str>,
-    registry: Registry,
+    pub(crate) registry: Registry,
     /// Handlers that are registered once the journal is open.
-    durable: Vec<RegisterDurable>,
-    pub(super) sagas: Vec<RegisterSaga>,
-    outlines: Vec<crate::SagaOutline>,
-    ephemeral: Vec<RegisterEphemeral>,
+    pub(crate) durable: Vec<RegisterDurable>,
+    pub(crate) sagas: Vec<RegisterSaga>,
+    pub(crate) outlines: Vec<crate::SagaOutline>,
+    pub(crate) ephemeral: Vec<RegisterEphemeral>,
     /// The commands whose handlers are on other nodes.
-    pub(super) remote: Vec<&'static str>,
-    pub(super) catalog: Catalog,
-    pub(super) schedules: Vec<CheckedSchedule>,
-    pub(super) singletons: Vec<Singleton>,
-    pub(super) saga_hook: Option<Arc<dyn SagaHook>>,
+    pub(crate) remote: Vec<&'static str>,
+    pub(crate) catalog: Catalog,
+    pub(crate) schedules: Vec<CheckedSchedule>,
+    pub(crate) singletons: Vec<Singleton>,
+    pub(crate) saga_hook: Option<Arc<dyn SagaHook>>,
     /// Set once the databases of the tables are open.
-    pub(super) table_projectors: Vec<TableProjector>,
-    pub(super) person_cipher: Option<Arc<dyn PersonCipher>>,
-    pub(super) person_ids_are_global: bool,
-    pub(super) checks: Checks,
-    pub(super) applications: Applications,
-    pub(super) shard: Option<Arc<dyn ShardStart>>,
-    pub(super) copied: CopiedStreams,
-    pub(super) portable: Option<PortableEvents>,
-    pub(super) profiler: Arc<Profiler>,
+    pub(crate) table_projectors: Vec<TableProjector>,
+    pub(crate) person_cipher: Option<Arc<dyn PersonCipher>>,
+    pub(crate) person_ids_are_global: bool,
+    pub(crate) checks: Checks,
+    pub(crate) applications: Applications,
+    pub(crate) shard: Option<Arc<dyn ShardStart>>,
+    pub(crate) copied: CopiedStreams,
+    pub(crate) portable: Option<PortableEvents>,
+    pub(crate) profiler: Arc<Profiler>,
 }
 
 /// Registers a durable handler.
@@ -107,7 +87,7 @@ type RegisterDurable = Box<
 >;
 
 /// Registers a saga, a remote command or an imported message. All need the scheduler.
-type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Arc<Scheduler>, &Metrics) + Send>;
+type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Jobs, &Metrics) + Send>;
 
 /// Registers a subscriber of ephemeral events.
 type RegisterEphemeral = Box<dyn FnOnce(&mut Registry, &NodeContext) + Send>;
@@ -228,16 +208,16 @@ impl Assembly {
         self.remote.push(M::NAME);
         self.wiring.inventory.add_request::<M>("remote", None);
         let views = self.wiring.all_views();
-        self.sagas.push(Box::new(move |registry, scheduler, metrics| {
-            let scheduler = scheduler.clone();
+        self.sagas.push(Box::new(move |registry, jobs, metrics| {
+            let sagas = jobs.sagas.clone();
             let metrics = metrics.handler(M::NAME);
             let versions = CommandVersions::of::<M>();
-            registry.insert::<M>(RemoteDispatch { scheduler, edge, views, versions, metrics });
+            registry.insert::<M>(RemoteDispatch { sagas, edge, views, versions, metrics });
         }));
     }
 
     /// Lists the commands, schedules and subscribers that the node can run.
-    pub(super) fn announcement(&self, build: Option<u64>) -> Announcement {
+    pub(crate) fn announcement(&self, build: Option<u64>) -> Announcement {
         let mut own = Announcement::default();
         for (name, handler) in self.catalog.handlers() {
             let names = match handler {
@@ -256,121 +236,7 @@ impl Assembly {
     }
 
     /// The event types of the node.
-    pub(super) fn release(&self) -> Release {
+    pub(crate) fn release(&self) -> Release {
         self.wiring.schemas.release(self.announcement(None).durable)
-    }
-
-    /// Starts the node, once the journal is open at `now`.
-    pub(super) fn launch(
-        self,
-        now: Offset,
-        commands: Arc<Commands>,
-        view_copies: Arc<ViewCopies>,
-        deadlines: Task,
-        listener: Option<Arc<dyn OpenListener>>,
-    ) -> Node {
-        let context = commands.node.clone();
-        let NodeContext { name, host, journal, .. } = &*context;
-        commands.streams.tenants.rules.get_or_init(|| self.wiring.tenants);
-        commands.releases.start(self.wiring.name_collisions, now);
-        self.wiring.views.link(&self.views);
-        let metrics = Arc::new(Metrics::new(
-            commands.node.tracer.clone(),
-            commands.node.error_texts.in_logs(),
-        ));
-        metrics.register(|registry| commands.node.misses.register(registry));
-        self.wiring.dependencies.start(&context, &metrics);
-        let mut registry = self.registry;
-        for register in self.ephemeral {
-            register(&mut registry, &context);
-        }
-        let mut remote_handlers = RemoteHandlers::new();
-        let mut joined = JoinedHandlers::new();
-        for register in self.durable {
-            register(&mut registry, &mut remote_handlers, &mut joined, &commands, &metrics);
-        }
-        let scheduler = Scheduler::new(
-            commands.clone(),
-            self.catalog,
-            joined,
-            (self.schedules, self.applications.links()),
-            self.saga_hook,
-            &metrics,
-        );
-        commands.catalog.get_or_init(|| Arc::downgrade(&scheduler.catalog));
-        for register in self.sagas {
-            register(&mut registry, &scheduler, &metrics);
-        }
-        let session = host.spawn("session", Box::pin(commands.ids.clone().keep_session_open()));
-        let compactions = Compactions(commands.clone()).run(history_readers());
-        let compaction = host.spawn("compaction", Box::pin(compactions));
-        let mut tasks = vec![deadlines, session, compaction];
-        if commands.node.peers.is_some() {
-            let upgrade = EngineUpgrade(commands.clone()).run();
-            tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade)));
-            tasks.push(host.spawn("releases", Box::pin(commands.gate.clone().compare_releases())));
-        }
-        if commands.balancer.balance.is_some() {
-            tasks.push(
-                host.spawn("directory", Box::pin(commands.balancer.clone().keep_directory())),
-            );
-        }
-        if let Some(upgrade) = SingleNodeUpgrade::of(&commands) {
-            tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade.run())));
-        }
-        for projector in self.wiring.projectors.clone() {
-            tasks.push(projector.spawn(&commands, self.wiring.projectors.len()));
-        }
-        let gates = self.wiring.tables.iter().map(|table| table.gate.clone());
-        commands.admission.throttle.set_gates(gates.collect());
-        for projector in self.table_projectors {
-            tasks.push(host.spawn_thread("table", Box::pin(projector.run(commands.clone()))));
-        }
-        let table_watch = TableWatch::new(commands.clone(), self.wiring.tables.clone());
-        tasks.extend(table_watch.spawn());
-        tasks.extend(self.subscriptions.start(&commands, now));
-        let leases = Leases::new(scheduler.clone());
-        tasks.push(host.spawn("leases", Box::pin(leases.clone().run())));
-        tracing::info!(target: LOG_TARGET, node = %name, log = journal.guarantees().log, "started");
-        let node = Arc::new(NodeInner {
-            context,
-            backups: BackupMaker::new(commands.clone(), metrics.clone(), view_copies.clone()),
-            view_copies,
-            peer_effects: PeerEffects::new(commands.clone()),
-            gauges: Gauges::new(&metrics),
-            registry,
-            remote_handlers,
-            remote_commands: self.remote,
-            views: self.views,
-            commands,
-            projections: Projections(self.wiring.projectors),
-            tables: Tables(self.wiring.tables),
-            table_watch,
-            dependencies: self.wiring.dependencies,
-            inventory: self.wiring.inventory,
-            portable: self.portable,
-            modules: self.modules,
-            outlines: self.outlines,
-            settings: self.settings,
-            subscriptions: self.subscriptions,
-            leases,
-            scheduler,
-            applications: self.applications,
-            metrics,
-            checks: self.checks,
-            responder: ResponderSlot::default(),
-            tasks: Mutex::new(tasks),
-            endpoint: OnceLock::new(),
-            data_dir: OnceLock::new(),
-            listener,
-            routes: RouteRecords::default(),
-            signals: Mutex::default(),
-        });
-        self.wiring.node.set(&node);
-        self.wiring.running.set(&(node.clone() as Arc<dyn Running>));
-        if let Some(peers) = &node.commands.node.peers {
-            peers.serve(Arc::new(PeerRequestHandler(Arc::downgrade(&node))));
-        }
-        Node(node)
     }
 }

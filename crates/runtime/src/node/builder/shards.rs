@@ -41,9 +41,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             assembly.applications.shard = Some(own.clone());
             assembly.shard = Some(own.clone());
             let shard = own.clone();
-            assembly.sagas.push(Box::new(move |_, scheduler, _| {
-                let people = ShardPeople(shard, Late::of(scheduler));
-                scheduler.commands.people.shards.get_or_init(|| Box::new(people));
+            assembly.sagas.push(Box::new(move |_, jobs, _| {
+                let people = ShardPeople(shard, Late::of(&jobs.calls));
+                jobs.scheduler.commands.people.shards.get_or_init(|| Box::new(people));
             }));
             assembly.copied.of_shard = Some(Box::new(move |stream| own.check_stream(stream)));
         }));
@@ -108,16 +108,18 @@ impl Assembly {
             }));
         }
         let shards = shards.clone();
-        self.sagas.push(Box::new(move |registry, scheduler, metrics| {
+        self.sagas.push(Box::new(move |registry, jobs, metrics| {
             let handler_of = |(number, application): (_, &String)| -> Box<dyn Dispatch<M>> {
                 match Some(number) == own {
                     true => registry.remove::<M>().expect("an exported message has a handler"),
-                    false => Box::new(dispatch_to::<M, E>(application, &edge, scheduler, metrics)),
+                    false => {
+                        Box::new(dispatch_to::<M, E>(application, &edge, &jobs.calls, metrics))
+                    }
                 }
             };
             let handlers = shards.applications().iter().enumerate().map(handler_of).collect();
-            let incarnation = scheduler.journal().incarnation();
-            let links = shards.applications().iter().filter_map(|it| scheduler.links.get(it).ok());
+            let incarnation = jobs.scheduler.journal().incarnation();
+            let links = shards.applications().iter().filter_map(|it| jobs.calls.links.get(it).ok());
             let witnesses = links.take(own.map_or(0, |_| NEXT_ASKED)).cloned().collect();
             registry.insert::<M>(ShardDispatch { shards, handlers, witnesses, incarnation });
         }));

@@ -20,7 +20,8 @@ pub(super) fn is_limited(context: &Context) -> bool {
 
 /// True if `node` has a handler without a `Tx` for `command`.
 pub(super) fn is_plain(node: &NodeInner, command: &str) -> bool {
-    node.scheduler
+    node.jobs
+        .scheduler
         .catalog
         .get(command)
         .is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)))

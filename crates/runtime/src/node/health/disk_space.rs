@@ -1,6 +1,6 @@
 //! The free space on the disk of a node's data directory.
 
-use crate::Node;
+use crate::{Finding, FindingCode, Node};
 
 /// Health is degraded below this much free space. A busy node writes this much within a minute.
 const LOW_BYTES: u64 = 256 << 20;
@@ -10,7 +10,13 @@ pub(crate) fn free_disk_bytes(node: &Node) -> Option<u64> {
     node.0.context.host.files().space(node.data_dir()?).ok()
 }
 
-pub(crate) fn disk_space_warning(node: &Node) -> Option<String> {
+pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {
+    if let Some(why) = disk_space_warning(node) {
+        found.push(FindingCode::DiskSpaceLow.finding(why));
+    }
+}
+
+fn disk_space_warning(node: &Node) -> Option<String> {
     let free = free_disk_bytes(node).filter(|free| *free < LOW_BYTES)?;
     Some(format!(
         "low disk space: {} MiB are left at {}; on a full disk the node rejects commands. Free some space, or \

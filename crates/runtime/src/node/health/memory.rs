@@ -44,8 +44,8 @@ impl Memory {
     }
 }
 
-pub(super) fn findings(node: &Node) -> Vec<Finding> {
-    let mut found = Vec::from_iter(Memory::of(node).and_then(Memory::finding));
+pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {
+    found.extend(Memory::of(node).and_then(Memory::finding));
     for (name, bytes) in node.0.projections.sizes().filter(|it| it.1 >= PROJECTION_BYTES) {
         let message = format!(
             "projection `{name}` has {} MiB; each start reads all of it, and a checkpoint needs its memory twice: keep \
@@ -54,7 +54,6 @@ pub(super) fn findings(node: &Node) -> Vec<Finding> {
         );
         found.push(FindingCode::ProjectionLarge.finding(message).with("projection", name));
     }
-    found
 }
 
 /// The value of a line such as `VmRSS: 2048 kB`.

@@ -10,14 +10,14 @@ use crate::{Finding, FindingCode, Node};
 const WARN_PERCENT: usize = 80;
 
 /// Warns of each table that is nearly full and says what to do.
-pub(crate) fn findings(node: &Node) -> Vec<Finding> {
+pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {
     let keys = keys_warning(node.0.context.journal.keys(), node.0.context.limits.keys);
     let held = node.held().into_iter().map(|held| (held.what, warning(&held)));
     let finding = |(what, warning): (_, Option<String>)| {
         Some(FindingCode::NearlyFull.finding(warning?).with("what", what))
     };
     let others = [("keys", keys), ("dead letters", dead_letters_warning(node))];
-    others.into_iter().chain(held).filter_map(finding).collect()
+    found.extend(others.into_iter().chain(held).filter_map(finding));
 }
 
 /// The dead letters of one caller can fill the queue that all callers share.

@@ -29,7 +29,7 @@ struct Expected {
 
 impl Unstarted {
     pub(super) fn of(node: &Node) -> Self {
-        let schedules = node.0.scheduler.schedules.iter();
+        let schedules = node.0.jobs.sends.schedules.iter();
         let schedules =
             schedules.map(|it| (WorkKind::Schedule, &*it.name, schedules::key(&it.name)));
         let works = node.0.subscriptions.cursor_keys().chain(schedules);

@@ -43,14 +43,14 @@ impl Attempt {
     }
 
     /// The error at its time limit. Lagging views are an outage, for which no step is given up.
-    pub(super) fn why_late(&self, scheduler: &Scheduler) -> String {
+    pub(super) fn why_late(&self, scheduler: &Scheduler) -> JobError {
         match self.views {
             Some(_) => {
                 let why =
                     "the step waits for a projection or a table of its service; see `/health`";
-                Fault::new(FaultCode::PositionNotReached, why).to_string()
+                JobError::transient(Fault::new(FaultCode::PositionNotReached, why))
             }
-            None => Interrupted::TimedOut(scheduler.node.limits.attempt_timeout).to_string(),
+            None => Interrupted::TimedOut(scheduler.node.limits.attempt_timeout).into(),
         }
     }
 

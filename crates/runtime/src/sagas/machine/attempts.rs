@@ -3,13 +3,13 @@
 use std::collections::VecDeque;
 use std::task::{Context, Poll};
 
-use catga_core::saga::AttemptError;
 use catga_core::sorted::VecMap;
 
 use super::attempt::{Attempt, lagging_views};
 use super::injection::injected;
 use super::open_steps::awaited_in;
 use super::run::Run;
+use crate::base::job_error::JobError;
 use crate::base::supervisor::Work;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::sends::CurrentJob;
@@ -91,7 +91,7 @@ impl Attempts {
             let scheduler = &*run.scheduler;
             let command = run.command_of(step, function.as_deref());
             let inject = |hook| injected((scheduler, hook), (&run.saga, step), command.as_ref());
-            let injected = scheduler.hook.as_deref().and_then(inject);
+            let injected = run.sagas.hook.as_deref().and_then(inject);
             let journal = scheduler.journal();
             let mut views = None;
             let handler = match command {
@@ -192,9 +192,9 @@ impl Attempts {
         mut function: Option<&mut Function>,
     ) -> Option<(u32, AttemptResult)> {
         if let Some(function) = &mut function
-            && let Some((id, attempted)) = function.driver.take_ended_call()
+            && let Some((id, attempted)) = function.driver.take_ended_call_with_fault()
         {
-            return Some((function.numbers[&id], attempted));
+            return Some((function.numbers[&id], attempted.map_err(JobError::from)));
         }
         if let Some((step, result)) = run.next_deferred(function.as_deref()) {
             return Some((step, run.recorded(step, result)));
@@ -204,7 +204,7 @@ impl Attempts {
                 |step: &u32| self.running[step].timeout.is_some_and(|at| run.now.has_reached(at));
             let step = self.awaited(function.as_deref()).find(is_late)?;
             let why = self.running[&step].why_late(&run.scheduler);
-            Some((step, Err(AttemptError::Transient(why))))
+            Some((step, Err(why)))
         })
     }
 }

@@ -10,15 +10,14 @@ use super::attempts::Attempts;
 use super::open_steps::OpenSteps;
 use super::run::Run;
 use super::signals::Signals;
-use crate::base::error_marks::cancel_reason;
 use crate::base::error_texts::{ErrorWatch, shortened};
+use crate::base::stored_texts::cancel_reason;
 use crate::sagas::SagaId;
 use crate::sagas::records::event::{RunStart, SagaChange, StepKind, StoredResult};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunOutcome;
 use crate::sagas::replay::function::Function;
 use crate::sagas::waits::cursors::CursorRecords;
-use crate::sends::SendRecord;
 
 /// The delay before the compensation of an external step that did not succeed is sent once more.
 const REPEAT_AFTER: Duration = Duration::from_hours(24);
@@ -78,7 +77,7 @@ impl Run {
             let checked = self.scheduler.catalog.check_compensation(command);
             checked.map_err(|why| Blocker::by_code(why).at(step))?;
             let is_bound =
-                self.scheduler.links.0.is_empty() || history.step(step).has_remote_compensation();
+                self.sagas.calls.links.0.is_empty() || history.step(step).has_remote_compensation();
             return Ok(!is_bound && self.bind_if_imported(step, command.clone(), false));
         }
         if !history.children.is_empty() || !history.unsettled.is_empty() {
@@ -116,7 +115,7 @@ impl Run {
     /// the first. A compensation with a `Tx` is not repeated, since it takes effect exactly once. Neither is another
     /// command that an operator has put in its place: only the program's own is written to be repeated.
     pub(super) fn repeat_compensation_later(&mut self, step: u32) {
-        let commands = &self.scheduler.commands;
+        let sends = &self.sagas.sends;
         let history = &self.saga.history;
         let origin = self.saga.origin(step, history.step(step).identity);
         let step = history.step(step);
@@ -124,9 +123,8 @@ impl Run {
             && step.plan.kind() == StepKind::Command
             && let Some(command) = step.plan.compensation.clone()
         {
-            let send = SendRecord::new(commands, &origin, command, history.began.context.clone());
-            let name = send.id.clone();
-            send.write(commands, &name, Some(self.now.ready()), &mut self.saga.pending);
+            let context = history.began.context.clone();
+            sends.send(&origin, command, context, self.now.ready(), &mut self.saga.pending);
         }
 
         let remote = step.remote.as_deref();
@@ -137,10 +135,9 @@ impl Run {
             && (self.scheduler.catalog.is_plain(&command.name)
                 || remote.is_some_and(|it| it.is_undo_external))
         {
-            let send =
-                SendRecord::new(commands, &origin, command.clone(), history.began.context.clone());
-            let name = send.id.clone();
-            send.write(commands, &name, Some(self.now.after(REPEAT_AFTER)), &mut self.saga.pending);
+            let context = history.began.context.clone();
+            let due = self.now.after(REPEAT_AFTER);
+            sends.send(&origin, command.clone(), context, due, &mut self.saga.pending);
         }
     }
 }

@@ -9,8 +9,9 @@ use catga_journal::failpoints::Failpoint;
 use super::remote_calls::{Attempted, Purpose};
 use super::retry_policy::is_timeout;
 use super::{Machine, retry_policy, streaks};
-use crate::base::error_marks::{self, Reason};
 use crate::base::job_error::{JobError, JobErrorKind};
+use crate::base::retry_hints::Reason;
+use crate::base::stored_texts;
 use crate::calls::{JobAnswer, RemoteJob, pause_before_timeout};
 use crate::command::catalog::AttemptResult;
 use crate::sagas::records::event::SagaChange;
@@ -27,7 +28,7 @@ impl Machine {
             Ok(StepResult::Fault(fault)) if self.attempts.get(step).is_some() => {
                 Ok(StepResult::Fault(texts.clean_fault(watch, fault)))
             }
-            attempted => attempted.map_err(|error| JobError::from(error).cleaned(texts, watch)),
+            attempted => attempted.map_err(|error| error.cleaned(texts, watch)),
         };
         if let Some(attempt) = self.attempts.get(step) {
             attempt.export(&self.run.scheduler, (&self.run.saga, step), &attempted);
@@ -64,7 +65,7 @@ impl Machine {
         run.dequeue(step, function);
         match error.kind {
             // No policy applies to an attempt that only waits for its turn at a guard.
-            JobErrorKind::Postponed(wait) if error.marks.reason == Some(Reason::Queued) => {
+            JobErrorKind::Postponed(wait) if error.hints().reason == Some(Reason::Queued) => {
                 retry_policy::postpone(run, step, error, wait)
             }
             _ if retry_policy::record(run, function, step, error) => {}
@@ -97,7 +98,7 @@ impl Machine {
         if let (Some(block), Some(_)) =
             (&self.run.saga.record.block, &self.run.saga.history.outcome)
         {
-            let error = JobError::new(JobErrorKind::Permanent, block.reason.clone());
+            let error = JobError::permanent_because(block.reason.clone());
             self.run.saga.failures.change(step, |it| it.add(&error, &self.run.scheduler.commands));
         }
     }
@@ -132,10 +133,10 @@ impl Machine {
             }
             Ok(JobAnswer::Withdrawn(got)) => (None, settlement(false).with(got)),
             Ok(JobAnswer::Running { state, wait }) => {
-                let why = JobError::new(JobErrorKind::Postponed(wait), state.to_string());
+                let why = JobError::new(JobErrorKind::Postponed(wait), state.clone().into());
                 self.postpone_call(step, purpose, &why, wait);
                 // Such a saga waits for the operator of the callee, so this side reports it too.
-                match error_marks::is_saga_blocked(state.message()) {
+                match stored_texts::is_saga_blocked(state.message()) {
                     true => streaks::note_failure(&self.run, step, Some(wait)),
                     false => streaks::note_result(&self.run, step, &StepResult::Fault(state)),
                 }
@@ -152,7 +153,7 @@ impl Machine {
                     ..Blocker::by_step(step, &reason)
                 });
             }
-            Err(error) => return self.fail_call(step, purpose, &error.into()),
+            Err(error) => return self.fail_call(step, purpose, &error),
         };
         if purpose.is_compensation {
             self.settle_compensation(step, purpose, result, settlement);
@@ -229,7 +230,7 @@ impl Machine {
                 self.run.now.wall_at(due).as_millis().saturating_sub(self.run.now.wall.as_millis());
             wait = pause_before_timeout(wait, Duration::from_millis(left));
         }
-        self.run.scheduler.metrics.count_step("postponed");
+        self.run.sagas.metrics.count_step("postponed");
         self.run
             .saga
             .failures

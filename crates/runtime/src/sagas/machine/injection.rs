@@ -3,7 +3,10 @@
 use std::future::poll_fn;
 use std::task::Poll;
 
-use crate::command::catalog::Handler;
+use catga_host::BoxFuture;
+use futures_util::TryFutureExt;
+
+use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::sends::CurrentJob;
 use crate::command::stored::StoredCommand;
 use crate::sagas::records::instance::Instance;
@@ -17,7 +20,7 @@ pub(super) fn injected(
     (scheduler, hook): (&Scheduler, &dyn SagaHook),
     (saga, step): (&Instance, u32),
     command: Option<&StoredCommand>,
-) -> Option<AttemptFuture> {
+) -> Option<BoxFuture<'static, AttemptResult>> {
     let history = &saga.history;
     let plan = &saga.history.step(step).plan;
     let handler = command.and_then(|it| scheduler.catalog.handler(&it.name));
@@ -31,16 +34,18 @@ pub(super) fn injected(
         has_compensation: plan.compensation.is_some(),
         has_time_limit: plan.due.is_some(),
     };
-    hook.attempt(&attempt, &|| match (command, handler) {
+    let injected = hook.attempt(&attempt, &|| match (command, handler) {
         (None, _) => detached_call(scheduler, saga, step),
         (Some(command), Some(Handler::Plain(run))) => {
             let journal = scheduler.journal();
             let job = CurrentJob::of_handler(journal, saga.cause_of_step(step));
             let context = history.began.context.to_context();
-            Some(run(command.payload.clone(), context, journal.applied().get(), job))
+            let attempt = run(command.payload.clone(), context, journal.applied().get(), job);
+            Some(Box::pin(attempt.err_into()))
         }
         _ => None,
-    })
+    })?;
+    Some(Box::pin(injected.err_into()))
 }
 
 /// Runs a call in another replay of the function, as a deposed leader does.

@@ -6,7 +6,7 @@ use catga_journal::failpoints::Failpoint;
 
 use super::attempts::{Attempts, PARALLEL_MAX};
 use super::run::Run;
-use crate::base::error_marks::cancel_reason;
+use crate::base::stored_texts::cancel_reason;
 use crate::calls::RemoteJob;
 use crate::command::catalog::Handler;
 use crate::command::stored::StoredCommand;
@@ -17,8 +17,8 @@ use crate::sagas::records::record::Blocker;
 use crate::sagas::replay::function::Function;
 use crate::sagas::replay::unclaimed::kind_of;
 use crate::sagas::waits::event_waits::{wait_key, wait_value};
+use crate::scheduler::stored_command::{check_size, to_stored};
 use crate::scheduler::time::{Clock, Time};
-use crate::sends::{check_size, to_stored};
 
 /// The maximum size of a command that its plan keeps for operators.
 const INPUT_BYTES_MAX: usize = 512;
@@ -240,7 +240,7 @@ impl Run {
     fn bind_step(&mut self, step: u32, request: &StepRequest) {
         let recorded = self.saga.history.step(step);
         if let Action::Command(command) = &request.action
-            && !self.scheduler.links.0.is_empty()
+            && !self.sagas.calls.links.0.is_empty()
             && recorded.plan.kind() != StepKind::Child
             && recorded.deferred.is_none()
             && !recorded.is_remote()
@@ -277,10 +277,8 @@ impl Run {
         let saga = &mut self.saga;
         match &request.action {
             Action::Event(matcher) => {
-                saga.pending.put(
-                    wait_key(&plan.target, step, &saga.id),
-                    wait_value(&self.scheduler, matcher),
-                );
+                saga.pending
+                    .put(wait_key(&plan.target, step, &saga.id), wait_value(&self.sagas, matcher));
                 self.signals.is_unread = true;
             }
             Action::Command(input) if plan.kind() == StepKind::Child && plan.target.is_empty() => {

@@ -9,19 +9,20 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use catga_core::Position;
-use catga_core::saga::{AttemptError, StepResult};
+use catga_core::saga::StepResult;
 use catga_core::sorted::{VecMap, VecSet};
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
 use super::attempts::PARALLEL_MAX;
 use super::run::Run;
+use crate::base::job_error::JobError;
 use crate::calls::{JobAnswer, JobCall, RemoteJob};
 use crate::command::sends::GotEvents;
 use crate::command::stored::StoredCommand;
 use crate::sagas::replay::function::Function;
 
-pub(super) type Attempted = Result<JobAnswer, AttemptError>;
+pub(super) type Attempted = Result<JobAnswer, JobError>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Purpose {
@@ -146,7 +147,7 @@ fn attempt_at(
     purpose: Purpose,
 ) -> Option<BoxFuture<'static, Attempted>> {
     let Purpose { is_compensation, is_withdrawal } = purpose;
-    let scheduler = Arc::clone(&run.scheduler);
+    let calls = Arc::clone(&run.sagas.calls);
     if is_withdrawal && is_compensation && Failpoint::ReplacedWithoutWithdrawal.is_active() {
         return Some(Box::pin(ready(Ok(JobAnswer::Withdrawn(GotEvents::default())))));
     }
@@ -162,7 +163,7 @@ fn attempt_at(
     let job = purpose.job(run, step)?.clone();
     let command = match is_withdrawal {
         true => {
-            let schema = scheduler.catalog.get(&job.command).map_or(1, |it| it.schemas.version);
+            let schema = calls.catalog.get(&job.command).map_or(1, |it| it.schemas.version);
             StoredCommand { schema, ..StoredCommand::default() }
         }
         false => run.command_of(step, function)?,
@@ -178,5 +179,5 @@ fn attempt_at(
         waits_for_saga: true,
         saga_key: None,
     };
-    Some(Box::pin(async move { call.attempt(&scheduler).await }))
+    Some(Box::pin(async move { call.attempt(&calls).await }))
 }

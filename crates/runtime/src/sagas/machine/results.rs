@@ -1,14 +1,14 @@
 //! Records the result or the failure of a step.
 
-use catga_core::saga::{AttemptError, StepResult};
+use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode};
 
 use super::attempts::Attempts;
 use super::run::Run;
 use super::streaks;
-use crate::base::error_marks::{COMPENSATION, QUOTE};
 use crate::base::error_texts::shortened;
 use crate::base::job_error::JobError;
+use crate::base::stored_texts::{COMPENSATION, QUOTE};
 use crate::command::catalog::AttemptResult;
 use crate::sagas::StepState;
 use crate::sagas::records::event::{SagaChange, StoredResult};
@@ -49,7 +49,7 @@ impl Run {
     /// Upcasts the deferred result of `step`.
     pub(super) fn recorded(&self, step: u32, result: &StoredResult) -> AttemptResult {
         current_result(&self.scheduler.catalog, &self.saga.history.step(step).plan, result)
-            .map_err(AttemptError::Permanent)
+            .map_err(JobError::permanent_because)
     }
 
     /// Encodes the result of a `command` or of another step, unless it is too large.
@@ -86,7 +86,7 @@ impl Run {
                 "compensated"
             }
         };
-        self.scheduler.metrics.count_step(outcome);
+        self.sagas.metrics.count_step(outcome);
         let correlation_id = self.context.correlation.as_deref();
         tracing::debug!(target: LOG_TARGET, saga = %self.saga.id, step = self.saga.history.step(step).plan.label(), outcome, correlation_id, "step ended");
         self.push_noted(step, change, note);
@@ -98,7 +98,7 @@ impl Run {
         error: &JobError,
         function: Option<&Function>,
     ) -> Result<(), Blocker> {
-        self.scheduler.metrics.count_step("failed");
+        self.sagas.metrics.count_step("failed");
         let what = self.describe(step);
         let (is_retried, attempts) = self
             .saga
@@ -107,9 +107,8 @@ impl Run {
         streaks::note_failure(self, step, None);
         if !is_retried && !self.has_own_time(step, function) {
             let reason = format!("{what} has failed {attempts} times{QUOTE}{error}");
-            return Err(
-                Blocker::by_step(step, &reason).with_code(error.marks.code.map(FaultCode::as_str))
-            );
+            return Err(Blocker::by_step(step, &reason)
+                .with_code(error.hints().code.map(FaultCode::as_str)));
         }
         let correlation_id = self.context.correlation.as_deref();
         tracing::warn!(target: LOG_TARGET, saga = %self.saga.id, what, attempts, error = error.to_string(), correlation_id, "a step of a saga failed; trying again");

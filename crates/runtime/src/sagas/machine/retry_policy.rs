@@ -11,8 +11,8 @@ use catga_host::Backoff;
 
 use super::run::Run;
 use super::streaks;
-use crate::base::error_marks::Reason;
 use crate::base::job_error::{JobError, JobErrorKind};
+use crate::base::retry_hints::Reason;
 use crate::sagas::records::event::{Plan, SagaChange};
 use crate::sagas::replay::function::Function;
 use crate::scheduler::downtime::record_clocks;
@@ -37,14 +37,14 @@ pub(super) fn record(
     error: &JobError,
 ) -> bool {
     let Some(retry) = policy(run, function, step) else { return false };
-    let postponed = match (error.kind, error.marks.reason) {
+    let postponed = match (error.kind, error.hints().reason) {
         (JobErrorKind::Transient, _) => Duration::ZERO,
         // The step only waits for a slow handler of another application.
         (JobErrorKind::Postponed(_), Some(Reason::CalleeAtWork)) => return false,
         (JobErrorKind::Postponed(wait), _) => wait,
         (JobErrorKind::Permanent, _) => return false,
     };
-    if error.marks.is_awaited() {
+    if error.hints().is_awaited() {
         postpone(run, step, error, postponed.max(OUTAGE_WAIT));
     } else {
         count(run, (step, retry), error, postponed);
@@ -71,7 +71,7 @@ fn policy(run: &Run, function: Option<&Function>, step: u32) -> Option<Retry> {
 /// Records the time of the next attempt, without using one up.
 pub(super) fn postpone(run: &mut Run, step: u32, error: &JobError, wait: Duration) {
     run.saga.failures.change(step, |it| it.postpone(error, wait, &run.scheduler.commands));
-    run.scheduler.metrics.count_step("postponed");
+    run.sagas.metrics.count_step("postponed");
     streaks::note_failure(run, step, Some(wait));
 }
 
@@ -92,7 +92,7 @@ fn count(run: &mut Run, (step, retry): (u32, Retry), error: &JobError, postponed
         it.next_attempt.set_after = delay.and_then(|it| now.time_of(Due::After(it)).set_after);
     });
     record_clocks(now, &mut run.saga.pending);
-    run.scheduler.metrics.count_step("failed");
+    run.sagas.metrics.count_step("failed");
     streaks::note_failure(run, step, None);
     let plan = &run.step(step).plan;
     let saga = &run.saga.id;

@@ -11,6 +11,7 @@ use super::retry_policy;
 use super::signals::Signals;
 use crate::command::catalog::AttemptResult;
 use crate::command::stored::StoredCommand;
+use crate::sagas::SagaRuntime;
 use crate::sagas::records::event::{Plan, SagaChange, StepKind, StoredResult};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::note::Note;
@@ -25,6 +26,7 @@ const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::run";
 /// The current run of a saga. It holds no future, so the next owner can rebuild it from the journal.
 pub(crate) struct Run {
     pub(super) scheduler: Arc<Scheduler>,
+    pub(super) sagas: Arc<SagaRuntime>,
     pub(crate) saga: Instance,
     pub(crate) context: Context,
     pub(super) open: OpenSteps,

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::saga::{Action, AttemptError, EventMatcher, StepResult};
+use catga_core::saga::{Action, EventMatcher, StepResult};
 use catga_core::sorted::{VecMap, sort_by_key};
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp, payload_hash};
 use catga_journal::{Filter, Journal};
 
 use super::event_wait::EventWait;
+use crate::base::job_error::JobError;
 use crate::command::catalog::AttemptResult;
 use crate::command::stored::{encode, read, unreadable};
 use crate::sagas::records::event::{EventCursor, Plan, SagaChange, StepKind};
@@ -19,7 +20,7 @@ use crate::sagas::waits::cursors::CursorRecords;
 use crate::sagas::waits::dropped_children::check_inherited;
 use crate::sagas::waits::early_events;
 use crate::sagas::waits::event_waits::{WaitRecord, build_of_waits, wait_key};
-use crate::sagas::{EventWaits, PREFIX, SagaId, SagaState};
+use crate::sagas::{EventWaits, PREFIX, SagaId, SagaRuntime, SagaState};
 use crate::scheduler::Scheduler;
 use crate::scheduler::time::{Now, Time};
 
@@ -130,14 +131,16 @@ impl Signals {
     /// event wakes the saga.
     pub(super) async fn read(
         &mut self,
-        (scheduler, watcher): (&Scheduler, &EventWaits),
+        sagas: &SagaRuntime,
+        watcher: &EventWaits,
         saga: &mut Instance,
         mut function: Option<&mut Function>,
     ) -> Result<impl Iterator<Item = (u32, AttemptResult)> + use<>, Fault> {
+        let scheduler = &*sagas.scheduler;
         let journal = scheduler.journal();
         let now = scheduler.now();
         let end = journal.applied().get();
-        let has_renewed_waits = renew_waits(scheduler, saga, function.as_deref_mut()).await?;
+        let has_renewed_waits = renew_waits(sagas, saga, function.as_deref_mut()).await?;
         if saga.record.state() == SagaState::Paused {
             // It takes no result now, and reads all waits when it goes on.
             (self.read_upto, self.stale) = (None, BTreeSet::new());
@@ -145,7 +148,7 @@ impl Signals {
             self.note_changes(journal, end).await?;
         }
         let (children, awaited) = self.take_stale(&saga.history, function.as_deref_mut());
-        let waits = self.event_waits(scheduler, saga, awaited).await?;
+        let waits = self.event_waits(sagas, saga, awaited).await?;
         waits.iter().for_each(|(_, stream, ..)| watcher.watch(stream, journal));
         let mut signals = Vec::<Signal>::new();
         let watched_from = journal.applied().get();
@@ -169,7 +172,7 @@ impl Signals {
             } else {
                 let result =
                     current_result(&scheduler.catalog, &saga.history.step(step).plan, answer);
-                signals.push(((offset, 0), step, result.map_err(AttemptError::Permanent)));
+                signals.push(((offset, 0), step, result.map_err(JobError::permanent_because)));
             }
         }
         saga.tidy_cursors(journal).await?;
@@ -281,11 +284,11 @@ impl Signals {
 
     async fn event_waits(
         &mut self,
-        scheduler: &Scheduler,
+        sagas: &SagaRuntime,
         saga: &Instance,
         awaited: Vec<(u32, EventMatcher)>,
     ) -> Result<Vec<Awaited>, Fault> {
-        let commands = &scheduler.commands;
+        let commands = &sagas.scheduler.commands;
         let began = &saga.history.began;
         let journal = &*commands.node.journal;
         let types = commands.releases.name_collisions.get();
@@ -305,7 +308,7 @@ impl Signals {
                 && !began.cursors.contains_key(&plan.cursor_name(&plan.operation))
             {
                 // Damage in other sagas must not stop this one.
-                _ = Box::pin(check_inherited(scheduler, saga, (plan, matcher.names), cursor)).await;
+                _ = Box::pin(check_inherited(sagas, saga, (plan, matcher.names), cursor)).await;
             }
             let stream = StreamName::from_stored(plan.target.as_str());
             let id = (matcher.shape)().id;
@@ -335,7 +338,7 @@ fn matcher_of(function: Option<&Function>, step: u32) -> Option<&EventMatcher> {
 
 /// Rewrites the waits that another build has recorded. Returns true if the function holds one of them.
 async fn renew_waits(
-    scheduler: &Scheduler,
+    sagas: &SagaRuntime,
     saga: &mut Instance,
     function: Option<&mut Function>,
 ) -> Result<bool, Fault> {
@@ -343,7 +346,7 @@ async fn renew_waits(
     if !std::mem::take(has_former_waits) || history.outcome.is_some() {
         return Ok(false);
     }
-    let journal = scheduler.journal();
+    let journal = sagas.scheduler.journal();
     let mut is_held = false;
     for (step, number) in history.steps.iter().zip(0..) {
         if step.plan.kind() != StepKind::Event || !step.is_open() {
@@ -352,7 +355,7 @@ async fn renew_waits(
         let key = wait_key(&step.plan.target, number, id);
         let Some((offset, wait)) = read::<WaitRecord>(journal, &key).await? else { continue };
         let matcher = matcher_of(function.as_deref(), number);
-        if let Some(renewed) = wait.renewed(offset, matcher, build_of_waits(scheduler)) {
+        if let Some(renewed) = wait.renewed(offset, matcher, build_of_waits(sagas)) {
             pending.put(key, encode(&renewed));
             is_held |= matcher.is_some();
         }

@@ -91,7 +91,9 @@ impl Sagas<'_> {
         }
         let note = event.note.as_deref();
         let mut failures = note.and_then(FailedAttempts::of);
-        failures.iter_mut().for_each(|it| self.0.node.error_texts.show(&mut it.last_error));
+        failures
+            .iter_mut()
+            .for_each(|it| self.0.scheduler.node.error_texts.show(&mut it.last_error));
         let shared = json!({
             "step": decoded.step,
             "parent": decoded.parent,
@@ -130,7 +132,7 @@ impl Sagas<'_> {
         event: &RecordedEvent,
         is_wanted: &(dyn Fn(&RecordedEvent) -> Result<bool, Fault> + Sync),
     ) -> Result<Option<RecordedEvent>, Fault> {
-        let journal = self.0.journal();
+        let journal = self.0.scheduler.journal();
         let meta = &event.meta;
         let mut before = meta.position.offset.next();
         let mut read = 0;
@@ -147,13 +149,13 @@ impl Sagas<'_> {
     }
 
     fn fields(self, saga: &str, change: &SagaChange) -> Value {
-        let catalog = &self.0.catalog;
+        let catalog = &self.0.scheduler.catalog;
         let command =
             |it: &StoredCommand| json!({ "command": it.name, "input": catalog.json_of(it) });
         let result = |result: &StoredResult, format: Option<&str>| {
             let mut result = SagaAnswer::of(result, format);
             if let SagaAnswer::Fault(text) = &mut result {
-                self.0.node.error_texts.show(text);
+                self.0.scheduler.node.error_texts.show(text);
             }
             // A reply may be null.
             json!({ "result": result })

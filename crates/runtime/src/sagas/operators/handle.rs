@@ -3,15 +3,14 @@ use catga_host::BoxFuture;
 
 use super::search::ITEMS_MAX;
 use crate::Listing;
-use crate::base::error_marks::cancel_reason;
 use crate::base::error_texts::shortened;
+use crate::base::stored_texts::cancel_reason;
 use crate::command::commit::Writes;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::note::Note;
 use crate::sagas::records::run_details::RunDetails;
 use crate::sagas::start::sent_row::wait_for_sent_row;
-use crate::sagas::{SagaFilter, SagaId, SagaState, SagaStatus, SagaSummary};
-use crate::scheduler::Scheduler;
+use crate::sagas::{SagaFilter, SagaId, SagaRuntime, SagaState, SagaStatus, SagaSummary};
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::time::Now;
 
@@ -25,7 +24,7 @@ use crate::scheduler::time::Now;
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Copy, Debug)]
-pub struct Sagas<'n>(pub(crate) &'n Scheduler);
+pub struct Sagas<'n>(pub(crate) &'n SagaRuntime);
 
 /// One saga, from [`Node::saga`](crate::Node::saga). Its methods fail with `not-found` if the saga does not exist.
 ///
@@ -39,7 +38,7 @@ pub struct Sagas<'n>(pub(crate) &'n Scheduler);
 /// ```
 #[derive(Clone, Debug)]
 pub struct SagaHandle<'n> {
-    pub(crate) scheduler: &'n Scheduler,
+    pub(super) sagas: &'n SagaRuntime,
     pub(crate) id: SagaId,
     version: Option<u64>,
     operator: String,
@@ -52,23 +51,23 @@ impl<'n> Sagas<'n> {
             Some("") => SagaId::of_empty_principal(command, key),
             _ => SagaId::new(command, key, principal),
         };
-        SagaHandle { scheduler: self.0, id, version: None, operator: String::new() }
+        SagaHandle { sagas: self.0, id, version: None, operator: String::new() }
     }
 
     /// The key of the saga that a call without a key has begun, by the id in its [report](crate::Sending::reported).
     pub fn key_of_call(self, id: MessageId) -> String {
-        SagaId::key_of_call(self.0.node.journal.incarnation(), id)
+        SagaId::key_of_call(self.0.scheduler.node.journal.incarnation(), id)
     }
 
     /// Makes callers fail with `saga-running` instead of waiting for an answer. A draining server calls this, and so
     /// does [`Node::shutdown`](crate::Node::shutdown). Deliveries, sends and steps keep waiting.
     pub fn release_callers(self) {
-        self.0.release_callers();
+        self.0.scheduler.release_callers();
     }
 
     /// The names of the commands that are sagas on this node.
     pub fn commands(self) -> Vec<&'static str> {
-        self.0.catalog.sagas().collect()
+        self.0.scheduler.catalog.sagas().collect()
     }
 
     /// Lists at most `limit` sagas that have not ended, all or those in `state`. `from` is empty, or the `next` of the
@@ -93,8 +92,8 @@ impl<'n> Sagas<'n> {
             self.find_open(&filter, from, limit.clamp(1, ITEMS_MAX), &|| false).await?;
         let mut items = Vec::new();
         for (id, record) in &sagas {
-            let is_held = self.0.holds(record.incarnation).await?;
-            items.push(SagaSummary::of(id, record, is_held, &self.0.node.error_texts));
+            let is_held = self.0.scheduler.holds(record.incarnation).await?;
+            items.push(SagaSummary::of(id, record, is_held, &self.0.scheduler.node.error_texts));
         }
         Ok(Listing { items, next: page.next })
     }
@@ -105,7 +104,7 @@ impl SagaHandle<'_> {
     #[must_use]
     pub fn principal(self, principal: &str) -> Self {
         let (command, key, _) = self.id.parts();
-        Self { id: Sagas(self.scheduler).get(&command, &key, Some(principal)).id, ..self }
+        Self { id: Sagas(self.sagas).get(&command, &key, Some(principal)).id, ..self }
     }
 
     /// Selects the saga that this authenticated caller has begun over HTTP, such as the caller of
@@ -114,7 +113,7 @@ impl SagaHandle<'_> {
     pub fn of(self, caller: &Context) -> Self {
         let (command, key, _) = self.id.parts();
         let principal = caller.qualified_principal();
-        Self { id: Sagas(self.scheduler).get(&command, &key, principal.as_deref()).id, ..self }
+        Self { id: Sagas(self.sagas).get(&command, &key, principal.as_deref()).id, ..self }
     }
 
     /// Makes a repair or a cancel fail with `wrong-state` unless the saga still has this
@@ -135,7 +134,7 @@ impl SagaHandle<'_> {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn exists(&self) -> Result<bool, Fault> {
-        let journal = self.scheduler.node.current_journal().await?;
+        let journal = self.sagas.scheduler.node.current_journal().await?;
         let id = self.id.clone().stored(journal).await?;
         Ok(!journal.stream_page_before(id.stream(), Offset(u64::MAX), 1).await?.events.is_empty())
     }
@@ -147,8 +146,9 @@ impl SagaHandle<'_> {
     pub async fn status(&self) -> Result<SagaStatus, Fault> {
         let mut details = RunDetails::default();
         let saga = self.load_into(Some(&mut details)).await?;
-        let is_held = !saga.has_ended() && self.scheduler.holds(saga.record.incarnation).await?;
-        Ok(SagaStatus::of(&saga, details, is_held, self.scheduler))
+        let is_held =
+            !saga.has_ended() && self.sagas.scheduler.holds(saga.record.incarnation).await?;
+        Ok(SagaStatus::of(&saga, details, is_held, &self.sagas.scheduler))
     }
 
     /// Requests that the saga stops and compensates its steps. The request is durable when this returns.
@@ -179,7 +179,7 @@ impl SagaHandle<'_> {
                 return Err(self.wrong_state("cancel", "it has answered; see its status"));
             }
             let mut writes = Writes::default();
-            saga.id.cancel(reason, &self.scheduler.commands, &mut writes);
+            saga.id.cancel(reason, &self.sagas.scheduler.commands, &mut writes);
             if self.version.is_some() {
                 saga.require_unchanged(&mut writes);
             }
@@ -187,7 +187,7 @@ impl SagaHandle<'_> {
         };
         let cancelled = self.change("cancel", &mut decide).await;
         let is_missing = matches!(&cancelled, Err(fault) if fault.code() == FaultCode::NotFound);
-        if is_missing && Box::pin(wait_for_sent_row(self.scheduler, &self.id)).await? {
+        if is_missing && Box::pin(wait_for_sent_row(self.sagas, &self.id)).await? {
             return self.change("cancel", &mut decide).await;
         }
         cancelled
@@ -200,7 +200,7 @@ impl SagaHandle<'_> {
         decide: &'a mut (dyn FnMut(&mut Instance) -> Result<Writes, Fault> + Send),
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            let commands = &self.scheduler.commands;
+            let commands = &self.sagas.scheduler.commands;
             let mut conflicts = Conflicts::default();
             loop {
                 let mut saga = self.load().await?;
@@ -223,7 +223,7 @@ impl SagaHandle<'_> {
 
     /// The note of a repair, with the failures of `step`, which the repair removes.
     pub(crate) fn note(&self, saga: &Instance, step: Option<u32>, now: Now) -> Box<Note> {
-        let texts = &self.scheduler.node.error_texts;
+        let texts = &self.sagas.scheduler.node.error_texts;
         let mut note =
             step.and_then(|step| Note::of_step(saga, step, texts, now)).unwrap_or_default();
         (note.operator, note.retried_ms) = (Some(self.operator.clone()), now.wall.as_millis());
@@ -239,7 +239,7 @@ impl SagaHandle<'_> {
         mut details: Option<&'a mut RunDetails>,
     ) -> BoxFuture<'a, Result<Instance, Fault>> {
         Box::pin(async move {
-            let journal = self.scheduler.node.current_journal().await?;
+            let journal = self.sagas.scheduler.node.current_journal().await?;
             let own = Instance::load_into(journal, &self.id, true, details.as_deref_mut()).await?;
             let saga = match (own, self.id.former()) {
                 (None, Some(former)) => {

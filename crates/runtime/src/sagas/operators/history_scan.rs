@@ -33,7 +33,7 @@ impl Sagas<'_> {
         is_spent: IsSpent<'_>,
         mut visit: Option<Visit<'_>>,
     ) -> Result<FoundSagas, Fault> {
-        let journal = self.0.journal();
+        let journal = self.0.scheduler.journal();
         let names = filter.event_names();
         let start = match from {
             "" => journal.applied().get().next(),
@@ -59,7 +59,7 @@ impl Sagas<'_> {
                 if filter.since.is_some_and(|it| meta.at.as_millis() + SKEW_MS < it.as_millis()) {
                     return Ok(FoundSagas { complete: true, ..found });
                 }
-                if let Some(matched) = filter.match_in(event, &self.0.catalog) {
+                if let Some(matched) = filter.match_in(event, &self.0.scheduler.catalog) {
                     let matched = filter.text.is_some().then_some(matched);
                     let saga = self.found_by(filter, event).await?;
                     found.items.extend(saga.map(|it| FoundSaga { matched, ..it }));
@@ -82,13 +82,14 @@ impl Sagas<'_> {
         filter: &SagaFilter,
         event: &RecordedEvent,
     ) -> Result<Option<FoundSaga>, Fault> {
-        let journal = self.0.journal();
+        let journal = self.0.scheduler.journal();
         let stream = &event.meta.stream;
         let Some(id) = stream.as_str().strip_prefix(PREFIX).map(SagaId::of_job) else {
             return Ok(None);
         };
         let (command, key, _) = id.parts();
-        let is_wanted = |it: &RecordedEvent| Ok(filter.match_in(it, &self.0.catalog).is_some());
+        let is_wanted =
+            |it: &RecordedEvent| Ok(filter.match_in(it, &self.0.scheduler.catalog).is_some());
         if filter.command.as_ref().is_some_and(|it| *it != command)
             || !key.starts_with(&filter.key)
             || filter.cause.is_some()
@@ -110,7 +111,7 @@ impl Sagas<'_> {
         let SagaEvent { at_ms, summary, .. } = SagaEvent::of(&end)?;
         let began_ms = summary.map_or(at_ms, |it| it.began_ms);
         let record = SagaRecord { version: end.meta.version, began_ms, ..SagaRecord::default() };
-        let summary = SagaSummary::of(&id, &record, false, &self.0.node.error_texts);
+        let summary = SagaSummary::of(&id, &record, false, &self.0.scheduler.node.error_texts);
         // Only compensations are between the answer and the end.
         let answered = self.last_before(&end, &|event| Ok(&*event.name == ANSWERED)).await?;
         let answer =
@@ -125,7 +126,8 @@ impl Sagas<'_> {
             summary: SagaSummary { state: SagaState::Ended, actions: Vec::new(), ..summary },
             ended: Some(Timestamp::from_millis(at_ms)),
             outcome,
-            answer_code: answer.and_then(|it| code_of(&self.0.catalog, Some(&command), &it)),
+            answer_code: answer
+                .and_then(|it| code_of(&self.0.scheduler.catalog, Some(&command), &it)),
             awaits: Vec::new(),
             matched: None,
         }))

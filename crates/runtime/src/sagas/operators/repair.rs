@@ -9,9 +9,9 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::{PREFIX, SagaHandle, SagaId, SagaRecord};
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
+use crate::scheduler::stored_command::to_stored;
 use crate::scheduler::time::Now;
 use crate::scheduler::{Scheduler, Tasks};
-use crate::sends::to_stored;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::repair";
 
@@ -69,13 +69,13 @@ impl SagaHandle<'_> {
     /// # Errors
     /// The same as for `replace`.
     pub async fn replace_json(&self, command: &str, json: &str) -> Result<(), Fault> {
-        let entry = self.scheduler.catalog.get(command).map_err(Fault::invalid)?;
+        let entry = self.sagas.scheduler.catalog.get(command).map_err(Fault::invalid)?;
         self.replace_by((entry.from_json)(json)).await
     }
 
     async fn replace_by(&self, command: Result<EncodedCommand, Fault>) -> Result<(), Fault> {
         let command = command.map_err(|fault| Fault::invalid(fault.message()))?;
-        let scheduler = self.scheduler;
+        let scheduler = &*self.sagas.scheduler;
         let command = to_stored(&scheduler.commands, &command).map_err(Fault::invalid)?;
         scheduler.catalog.check_compensation(&command).map_err(Fault::invalid)?;
         let change = |_: &Blocker, is_stuck: bool| {
@@ -91,7 +91,7 @@ impl SagaHandle<'_> {
         request: &str,
         change: &(dyn Fn(&Blocker, bool) -> Result<SagaChange, &'static str> + Sync),
     ) -> Result<(), Fault> {
-        let commands = &self.scheduler.commands;
+        let commands = &self.sagas.scheduler.commands;
         let mut meant = None;
         let mut decide = |saga: &mut Instance| {
             let version = saga.record.version_for_repairs();

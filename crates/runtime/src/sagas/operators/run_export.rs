@@ -9,7 +9,7 @@ use crate::command::catalog::Catalog;
 use crate::command::stored::decode;
 use crate::sagas::records::event::{SagaChange, SagaEvent};
 use crate::sagas::records::instance::Instance;
-use crate::sagas::replay::rehearsal::check;
+use crate::sagas::replay::check::check;
 use crate::sagas::{PREFIX, SagaHandle, SagaId};
 
 impl SagaHandle<'_> {
@@ -19,7 +19,7 @@ impl SagaHandle<'_> {
     /// `forgotten` if retention has removed its steps.
     #[doc(hidden)]
     pub async fn export(&self) -> Result<IncidentRun, Fault> {
-        let node = &self.scheduler.node;
+        let node = &self.sagas.scheduler.node;
         let saga = self.load().await?;
         let stream = saga.id.stream();
         let record = &saga.record;

@@ -125,7 +125,7 @@ impl<'a> Sagas<'a> {
     /// # Errors
     /// When no leader confirms that.
     pub async fn catch_up(self) -> Result<(), Fault> {
-        self.0.node.current_journal().await.map(drop)
+        self.0.scheduler.node.current_journal().await.map(drop)
     }
 
     /// Reads a page of at most `limit` sagas as this node has them, until `is_spent` returns true. `from` is empty, or
@@ -165,7 +165,7 @@ impl<'a> Sagas<'a> {
         is_spent: IsSpent<'_>,
     ) -> Result<(Vec<(SagaId, SagaRecord)>, FoundSagas), Fault> {
         let mut sagas = Vec::new();
-        let texts = &self.0.node.error_texts;
+        let texts = &self.0.scheduler.node.error_texts;
         let mut visit = |job: &str, record: &SagaRecord| {
             let cause = || SagaSummary::of(&SagaId::of_job(job), record, false, texts).cause;
             if filter.cause.is_none() || (record.has_trouble() && filter.cause == cause()) {
@@ -189,15 +189,15 @@ impl<'a> Sagas<'a> {
         record: &SagaRecord,
     ) -> Result<Option<String>, Fault> {
         let Some(_) = filter.text else { return Ok(None) };
-        let run = self.0.journal().stream_after(id.stream(), record.run_start).await?;
-        Ok(run.events.iter().find_map(|it| filter.match_in(it, &self.0.catalog)))
+        let run = self.0.scheduler.journal().stream_after(id.stream(), record.run_start).await?;
+        Ok(run.events.iter().find_map(|it| filter.match_in(it, &self.0.scheduler.catalog)))
     }
 
     /// An open saga as an item of a page.
     pub(crate) async fn listed(self, id: &SagaId, record: &SagaRecord) -> Result<FoundSaga, Fault> {
-        let is_held = self.0.holds(record.incarnation).await?;
-        let summary = SagaSummary::of(id, record, is_held, &self.0.node.error_texts);
-        let awaits = awaited(self.0.journal(), id, record).await?;
+        let is_held = self.0.scheduler.holds(record.incarnation).await?;
+        let summary = SagaSummary::of(id, record, is_held, &self.0.scheduler.node.error_texts);
+        let awaits = awaited(self.0.scheduler.journal(), id, record).await?;
         Ok(FoundSaga {
             summary,
             ended: None,
@@ -217,8 +217,8 @@ impl<'a> Sagas<'a> {
         filter: &SagaFilter,
         is_spent: IsSpent<'_>,
     ) -> Result<SagaGroups, Fault> {
-        let texts = &self.0.node.error_texts;
-        let seen = SagasSeen::now(&self.0.commands);
+        let texts = &self.0.scheduler.node.error_texts;
+        let seen = SagasSeen::now(&self.0.scheduler.commands);
         let mut counts = Vec::<SagaCount>::new();
         let mut is_cut = false;
         let mut groups = Groups::new();
@@ -258,7 +258,7 @@ impl<'a> Sagas<'a> {
         visit: &'a mut (dyn FnMut(&str, &SagaRecord) -> bool + Send),
     ) -> BoxFuture<'a, Result<(Option<String>, u64), Fault>> {
         Box::pin(async move {
-            let journal = self.0.journal();
+            let journal = self.0.scheduler.journal();
             filter.seen.map_or(Ok(()), |seen| seen.check(journal))?;
             let escaped = |command: &str| {
                 saga_stream(command, &filter.key, None).as_str()[PREFIX.len()..].to_owned()

@@ -45,7 +45,7 @@ impl SagaHandle<'_> {
         step: usize,
         reply: Option<&str>,
     ) -> Result<Writes, Fault> {
-        let scheduler = self.scheduler;
+        let scheduler = &*self.sagas.scheduler;
         let now = scheduler.now();
         let history = &saga.history;
         let recorded = history.steps.get(step).filter(|_| !saga.has_ended());

@@ -5,8 +5,8 @@ use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::base::error_cause::cause;
-use crate::base::error_marks;
 use crate::base::error_texts::ErrorTexts;
+use crate::base::stored_texts;
 use crate::command::sends::ids::saga_parts;
 use crate::sagas::{FailedAttempts, PREFIX, SagaId, SagaRecord, SagaState};
 
@@ -89,7 +89,7 @@ impl SagaSummary {
             version: record.version_for_repairs(),
             actions: actions(record, record.is_compensating),
             code: match failures {
-                Some(failures) => failures.marks().code.map(|code| code.as_str().to_owned()),
+                Some(failures) => failures.hints().code.map(|code| code.as_str().to_owned()),
                 None => origin.and_then(|it| it.code.clone()),
             },
             blocked: origin.map(|it| Timestamp::from_millis(it.at_ms)),
@@ -126,7 +126,7 @@ impl SagaSummary {
 /// The cause of `reason`, with the name of the compensation or the step at its beginning: one repair must not skip
 /// different ones. The name of a step loses its key and its numbers.
 fn cause_of_blocker(reason: &str) -> String {
-    let Some(([before, name, after], is_compensation)) = error_marks::split_name(reason) else {
+    let Some(([before, name, after], is_compensation)) = stored_texts::split_name(reason) else {
         return cause(reason);
     };
     // By its parts, since `charge.v2` and `refund.v2` are no ids.

@@ -131,7 +131,7 @@ impl StepFailures {
         self.0.as_ref().is_some_and(|table| !table.changed.is_empty())
     }
 
-    /// Writes the changes. Of separate failures, the saga's `record` gets the most frequent one, for the census.
+    /// Writes the changes. Of separate failures, the saga's `record` gets the most frequent one, for the job counts.
     pub(crate) fn write(&mut self, id: &SagaId, record: &mut SagaRecord, writes: &mut Writes) {
         let Some(table) = self.0.as_deref_mut().filter(|it| !it.changed.is_empty()) else { return };
         let is_separate = table.by_step.len() > INLINE_MAX;

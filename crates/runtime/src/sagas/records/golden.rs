@@ -1,9 +1,13 @@
 //! Stored bytes of the fields that no directory in `tests/golden` has. They are never changed.
 
+use std::time::Duration;
+
+use catga_core::FaultCode;
 use prost::Message;
 
 use super::event::{Plan, RunStart, SagaEvent};
 use super::record::{Blocker, SagaRecord};
+use crate::base::retry_hints::{Reason, RetryHints};
 use crate::command::sends::Cause;
 use crate::sagas::waits::receipts::Receipt;
 use crate::scheduler::failures::Failures;
@@ -35,4 +39,19 @@ fn fields_of_earlier_releases_keep_their_meaning() {
     assert_eq!(note.operator.as_deref(), Some("ann"));
     let linked = read::<Cause>(b"\x2a\x10\x0a\x0cpaid order/1\x10\x07");
     assert_eq!(linked.version_in("order/1", &["paid order/1".to_owned()]), 7);
+}
+
+#[test]
+fn failures_have_their_hints_in_a_field_or_else_in_their_text() {
+    let with_field = b"\x1a\x02no\x22\x00\x32\x10\x0a\x0aoverloaded\x10\x07\x18\x02";
+    let of_earlier_build =
+        b"\x1a\x38overloaded: its rate limit is reached (retry after 7 ms)\x22\x00";
+    for stored in [&with_field[..], of_earlier_build] {
+        let hints = read::<Failures>(stored).hints();
+        assert_eq!(hints.code, Some(FaultCode::Overloaded));
+        assert_eq!(hints.wait(), Duration::from_millis(7));
+        assert_eq!(hints.reason, Some(Reason::Queued));
+    }
+    let with_empty_field = read::<Failures>(b"\x1a\x0cstarting: no\x22\x00\x32\x00");
+    assert_eq!(with_empty_field.hints(), RetryHints::default(), "its text is not read");
 }

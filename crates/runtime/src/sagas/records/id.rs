@@ -10,7 +10,7 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::ids::{saga_parts, saga_stream};
 use crate::command::stored::derived_key;
-use crate::scheduler::pointer::JobKind;
+use crate::sagas::job::QUEUE;
 use crate::scheduler::time::{Now, Time};
 
 pub(crate) const PREFIX: &str = "catga.saga/";
@@ -105,11 +105,10 @@ impl SagaId {
     /// Adds a pointer that is due at once. Its key is unique, so that removing one wake-up never removes another.
     pub(crate) fn wake(&self, commands: &Commands, writes: &mut Writes) {
         if Failpoint::WakeUpsMerged.is_active() {
-            return writes.put(JobKind::Saga.pointer(Time::default(), 1, self.job()), Bytes::new());
+            return writes.put(QUEUE.pointer(Time::default(), 1, self.job()), Bytes::new());
         }
         let nonce = commands.node.host.random().max(1);
-        writes
-            .put(JobKind::Saga.pointer(Now::of(commands).ready(), nonce, self.job()), Bytes::new());
+        writes.put(QUEUE.pointer(Now::of(commands).ready(), nonce, self.job()), Bytes::new());
     }
 
     pub(crate) fn cancel(&self, reason: &str, commands: &Commands, writes: &mut Writes) {

@@ -13,10 +13,11 @@ use crate::command::Commands;
 use crate::command::commit::{Writes, changed_meanwhile};
 use crate::command::stored::{StoredCommand, encode, read, unreadable};
 use crate::command::streams::retention_queue::RetentionQueue;
+use crate::sagas::job::QUEUE;
 use crate::sagas::waits::cursors::CursorRecords;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::downtime::Downtimes;
-use crate::scheduler::pointer::{JobKind, PointerValue};
+use crate::scheduler::pointer::PointerValue;
 use crate::scheduler::time::{Clock, Now, Time};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::instance";
@@ -281,7 +282,7 @@ impl Instance {
         if removed.is_empty() && *former == self.record.alarms {
             return writes;
         }
-        let pointer = |alarm: &Time| JobKind::Saga.pointer(*alarm, 0, self.id.job());
+        let pointer = |alarm: &Time| QUEUE.pointer(*alarm, 0, self.id.job());
         for alarm in &self.record.alarms {
             let key = pointer(alarm);
             // Rewrites a timer that the scanner has passed but that is not due, as after a clock is set back.

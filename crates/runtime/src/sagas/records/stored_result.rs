@@ -9,7 +9,7 @@ use catga_core::{
 use prost::{Enumeration, Message};
 
 use super::event::EventCursor;
-use crate::base::error_marks::cancel_reason;
+use crate::base::stored_texts::cancel_reason;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(crate) enum ResultKind {

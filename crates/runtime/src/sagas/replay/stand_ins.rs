@@ -11,7 +11,7 @@ use catga_core::saga::{Action, StepRequest};
 use catga_core::sorted::VecMap;
 
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_input};
-use crate::base::error_marks::QUOTE;
+use crate::base::stored_texts::QUOTE;
 use crate::payload_json;
 use crate::sagas::records::event::{Plan, StepKind};
 use crate::sagas::records::record::Blocker;

@@ -34,15 +34,14 @@ use crate::sagas::machine::Machine;
 use crate::sagas::records::event::{RunStart, StoredResult};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::upcast::decode_answer;
-use crate::sagas::{SagaId, SagaRecord};
-use crate::scheduler::Scheduler;
+use crate::sagas::{SagaId, SagaRecord, SagaRuntime};
 use crate::scheduler::time::Now;
 
 /// The maximum combined size of a saga's key and principal. Each of its events contains both.
-pub(super) const KEY_BYTES_MAX: usize = 512;
+pub(crate) const KEY_BYTES_MAX: usize = 512;
 
 pub(crate) struct SagaDispatch<L> {
-    pub(crate) scheduler: Arc<Scheduler>,
+    pub(crate) sagas: Arc<SagaRuntime>,
     /// The edge layers and the handler layers. Both wrap the call, since the function itself is replayed.
     pub(crate) layers: Arc<L>,
     pub(crate) views: Views,
@@ -58,12 +57,12 @@ impl<M: Request, L: Layer> Dispatch<M> for SagaDispatch<L> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         slot.start(cx, || async move {
-            let node = &*self.scheduler.node;
+            let node = &*self.sagas.scheduler.node;
             let observed = ObservedCall::begin(&self.metrics, node, &mut envelope);
             observed.stopwatch.iter().for_each(|stopwatch| stopwatch.set_saga());
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
             let mut report = None;
-            let caller = Caller::new::<M>(&self.scheduler, &self.views, context, &mut report);
+            let caller = Caller::new::<M>(&self.sagas, &self.views, context, &mut report);
             let call = SagaCall { caller, message };
             let answer = CatchPanic::new(within_layers(&*self.layers, call)).await;
             let answer =
@@ -102,19 +101,17 @@ impl<M: Request> Call for SagaCall<'_, M> {
 
 /// Begins or joins a saga whose function is on other nodes.
 pub(crate) async fn call_saga<M: Request>(
-    scheduler: &Arc<Scheduler>,
+    sagas: &Arc<SagaRuntime>,
     views: &Views,
     message: M,
     context: &Context,
     report: &mut Option<Report>,
 ) -> Answer<M::Reply, M::Error> {
-    SagaCall { caller: Caller::new::<M>(scheduler, views, context, report), message }
-        .proceed()
-        .await
+    SagaCall { caller: Caller::new::<M>(sagas, views, context, report), message }.proceed().await
 }
 
 struct Caller<'a> {
-    scheduler: &'a Arc<Scheduler>,
+    sagas: &'a Arc<SagaRuntime>,
     views: &'a Views,
     context: &'a Context,
     report: &'a mut Option<Report>,
@@ -139,23 +136,23 @@ enum Progress {
 
 impl<'a> Caller<'a> {
     fn new<M: Request>(
-        scheduler: &'a Arc<Scheduler>,
+        sagas: &'a Arc<SagaRuntime>,
         views: &'a Views,
         context: &'a Context,
         report: &'a mut Option<Report>,
     ) -> Self {
-        Self { scheduler, views, context, report, schemas: CommandSchemas::of::<M>() }
+        Self { sagas, views, context, report, schemas: CommandSchemas::of::<M>() }
     }
 
     /// Boxed, so that it is compiled once in this crate and not in each program.
     fn call(self, input: EncodedCommand, order: u64) -> BoxFuture<'a, Result<StoredResult, Fault>> {
         Box::pin(async move {
-            let commands = &self.scheduler.commands;
+            let commands = &self.sagas.scheduler.commands;
             let context = self.context;
             let digest = (self.schemas.digest)(&input.payload);
             let asked = Input { payload: &input.payload, digest, order };
             self.check_context()?;
-            let _awaited = self.scheduler.admit_caller()?;
+            let _awaited = self.sagas.scheduler.admit_caller()?;
             // The saga's stream deduplicates by key and digest, so the engine does not.
             let hashes = PayloadHashes::default();
             if let Some(overload) =
@@ -214,7 +211,7 @@ impl<'a> Caller<'a> {
     }
 
     async fn saga_id(&self, name: &str, call: MessageId) -> Result<SagaId, Fault> {
-        let journal = self.scheduler.journal();
+        let journal = self.sagas.scheduler.journal();
         let context = self.context;
         let generated = || SagaId::key_of_call(journal.incarnation(), call).into();
         let key = context.key.clone().unwrap_or_else(generated);
@@ -225,11 +222,11 @@ impl<'a> Caller<'a> {
     }
 
     async fn check_tenant(&self, id: &SagaId) -> Result<(), Fault> {
-        let saga = Instance::load(self.scheduler.journal(), id).await;
+        let saga = Instance::load(self.sagas.scheduler.journal(), id).await;
         let saga = saga.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
         let Some(saga) = saga else { return Ok(()) };
         let tenant = saga.history.began.context.tenant.as_deref();
-        check_tenant(&self.scheduler.node, &id.parts().0, self.context, tenant)
+        check_tenant(&self.sagas.scheduler.node, &id.parts().0, self.context, tenant)
     }
 
     /// True unless the call repeats a saga that runs or has finished.
@@ -251,7 +248,7 @@ impl<'a> Caller<'a> {
                 "the key and the principal of a saga have {bytes} bytes, and the limit is {KEY_BYTES_MAX}"
             )));
         }
-        after.map_or(Ok(()), |seen| check_incarnation(self.scheduler.journal(), seen))
+        after.map_or(Ok(()), |seen| check_incarnation(self.sagas.scheduler.journal(), seen))
     }
 
     async fn begin<'i>(
@@ -261,7 +258,7 @@ impl<'a> Caller<'a> {
         cause: Option<Cause>,
         call: &mut AdmittedCommand<'_>,
     ) -> Result<Option<Offer<'i>>, Fault> {
-        let commands = &self.scheduler.commands;
+        let commands = &self.sagas.scheduler.commands;
         commands.node.wait_for(Feature::Jobs, call.until).await;
         commands.node.check_jobs()?;
         let of_key = match key {
@@ -295,26 +292,26 @@ impl<'a> Caller<'a> {
         began: RunStart,
         call: MessageId,
     ) -> (Writes, Option<Offer<'i>>) {
-        let scheduler = self.scheduler;
-        let commands = &self.scheduler.commands;
+        let scheduler = &*self.sagas.scheduler;
+        let commands = &scheduler.commands;
         let has_function = scheduler.catalog.get(&began.input.name).is_ok();
         let mut saga = Instance::begin(commands, id.clone(), began);
         // Planning the first steps here saves an effect. Only the leader has the journal time for their timers.
         if !(commands.node.runs_here() && has_function) {
             return (saga.take_writes(), None);
         }
-        let mut machine = Machine::new(scheduler, saga);
+        let mut machine = Machine::new(self.sagas, saga);
         machine.advance();
         if machine.run.saga.record.block.is_some() {
             // The worker runs into the same blocker and reports it.
             machine.run.saga.unblock(Now::of(commands));
         }
         let writes = machine.run.saga.take_writes();
-        // A retry is not handed over: the former call may have committed the effect and started a worker.
+        // A retry is not offered: the former call may have committed the effect and started a worker.
         let is_offered = self.context.message_id.is_none()
             && machine.function.is_some()
             && machine.run.saga.record.is_running();
-        (writes, is_offered.then(|| scheduler.handovers.offer(id, call, machine)).flatten())
+        (writes, is_offered.then(|| self.sagas.local_starts.offer(id, call, machine)).flatten())
     }
 
     async fn answer(
@@ -324,11 +321,11 @@ impl<'a> Caller<'a> {
         until: Duration,
         offer: Option<Offer<'_>>,
     ) -> Result<AnswerWithOffset, Fault> {
-        let commands = &self.scheduler.commands;
+        let commands = &self.sagas.scheduler.commands;
         let answered = async {
             if let Some(mut offer) = offer
                 && let Some(Some(answer)) =
-                    unless(self.scheduler.callers_released(), offer.answer()).await
+                    unless(self.sagas.scheduler.callers_released(), offer.answer()).await
             {
                 return Ok(Some(answer));
             }
@@ -338,7 +335,8 @@ impl<'a> Caller<'a> {
                     Progress::Answered(answer) => return Ok(Some(answer)),
                     Progress::Absent | Progress::Open => {}
                 }
-                if unless(self.scheduler.callers_released(), watch.changed()).await.is_none() {
+                if unless(self.sagas.scheduler.callers_released(), watch.changed()).await.is_none()
+                {
                     return Ok(None);
                 }
             }
@@ -356,7 +354,7 @@ impl<'a> Caller<'a> {
     }
 
     async fn progress(&self, id: &SagaId, input: Input<'_>) -> Result<Progress, Fault> {
-        let journal = self.scheduler.journal();
+        let journal = self.sagas.scheduler.journal();
         let unknown = |fault: Fault| fault.with_outcome(Outcome::Unknown);
         let record = read::<SagaRecord>(journal, id.stream()).await.map_err(unknown)?;
         // Earlier builds have recorded the order of tuples alone.

@@ -18,37 +18,40 @@ pub(crate) type AnswerWithOffset = (StoredResult, Offset);
 
 /// The new sagas that wait for their workers. None unless this node owns the sagas.
 #[derive(Default)]
-pub(crate) struct Handovers(Mutex<Option<OfferTable>>);
+pub(crate) struct LocalStarts(Mutex<Option<OfferTable>>);
 
 struct OfferTable {
-    by_job: BTreeMap<String, Handover>,
+    by_job: BTreeMap<String, LocalStart>,
     limit: usize,
 }
 
 /// A saga in its state after the first effect.
-pub(crate) struct Handover {
+pub(crate) struct LocalStart {
     /// The id of that effect.
     call: MessageId,
     pub(crate) machine: Box<Machine>,
     pub(crate) answer: oneshot::Sender<AnswerWithOffset>,
 }
 
-/// The caller's end of a handover. Dropping it withdraws the saga, unless a worker has taken it.
+/// The caller's end of a local start. Dropping it withdraws the saga, unless a worker has taken it.
 pub(super) struct Offer<'a> {
-    handovers: &'a Handovers,
+    starts: &'a LocalStarts,
     id: &'a SagaId,
     call: MessageId,
     answer: oneshot::Receiver<AnswerWithOffset>,
 }
 
-/// A guard that closes the handovers and drops all offers when it is dropped.
-pub(crate) struct OpenHandovers<'a>(&'a Handovers);
-
-impl Handovers {
+impl LocalStarts {
     /// Accepts up to `limit` offers at a time.
-    pub(crate) fn open(&self, limit: usize) -> OpenHandovers<'_> {
+    pub(crate) fn open(&self, limit: usize) {
         *self.0.lock() = Some(OfferTable { by_job: BTreeMap::new(), limit });
-        OpenHandovers(self)
+    }
+
+    /// Accepts no more offers, and drops those that wait. Their callers then watch the records of their sagas.
+    pub(crate) fn close(&self) {
+        // The functions of the sagas are dropped outside of the lock.
+        let offered = self.0.lock().take();
+        drop(offered);
     }
 
     /// Offers a saga before the effect `call` begins it. That effect must have a ready pointer, which starts a worker.
@@ -59,14 +62,14 @@ impl Handovers {
         machine: Box<Machine>,
     ) -> Option<Offer<'a>> {
         let (sender, answer) = oneshot::channel();
-        let handover = Handover { call, machine, answer: sender };
+        let start = LocalStart { call, machine, answer: sender };
         let mut offered = self.0.lock();
         let OfferTable { by_job, limit } = offered.as_mut()?;
         if by_job.len() >= *limit || by_job.contains_key(id.job()) {
             return None;
         }
-        by_job.insert(id.job().to_owned(), handover);
-        Some(Offer { handovers: self, id, call, answer })
+        by_job.insert(id.job().to_owned(), start);
+        Some(Offer { starts: self, id, call, answer })
     }
 
     /// Takes the offer of a saga. Returns it only if its effect is the saga's latest committed effect.
@@ -74,18 +77,18 @@ impl Handovers {
         &self,
         id: &SagaId,
         journal: &dyn Journal,
-    ) -> Result<Option<Handover>, Fault> {
-        let Some(mut handover) = self.remove(id, None) else { return Ok(None) };
+    ) -> Result<Option<LocalStart>, Fault> {
+        let Some(mut start) = self.remove(id, None) else { return Ok(None) };
         let Some(record) = journal.record(id.stream()).await? else { return Ok(None) };
-        if journal.message_id(record.offset).await? != handover.call {
+        if journal.message_id(record.offset).await? != start.call {
             return Ok(None);
         }
-        handover.machine.run.saga.begun(record.offset);
-        Ok(Some(handover))
+        start.machine.run.saga.begun(record.offset);
+        Ok(Some(start))
     }
 
     /// Removes the offer of any call, or only that of `call`. The caller drops its function outside of the lock.
-    fn remove(&self, id: &SagaId, call: Option<MessageId>) -> Option<Handover> {
+    fn remove(&self, id: &SagaId, call: Option<MessageId>) -> Option<LocalStart> {
         let mut offered = self.0.lock();
         let by_job = &mut offered.as_mut()?.by_job;
         let found = by_job.get(id.job())?.call;
@@ -102,13 +105,6 @@ impl Offer<'_> {
 
 impl Drop for Offer<'_> {
     fn drop(&mut self) {
-        self.handovers.remove(self.id, Some(self.call));
-    }
-}
-
-impl Drop for OpenHandovers<'_> {
-    fn drop(&mut self) {
-        let offered = self.0.0.lock().take();
-        drop(offered);
+        self.starts.remove(self.id, Some(self.call));
     }
 }

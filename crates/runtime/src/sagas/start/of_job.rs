@@ -5,8 +5,8 @@ use std::time::Duration;
 use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode, Offset, Outcome, StreamName};
 
-use crate::base::error_marks::{cancel_reason, with_saga_state};
 use crate::base::race::unless;
+use crate::base::stored_texts::{cancel_reason, with_saga_state};
 use crate::command::admission::job_keys::OWNER;
 use crate::command::commit::Writes;
 use crate::command::schemas::CommandSchemas;

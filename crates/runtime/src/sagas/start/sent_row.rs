@@ -9,11 +9,7 @@ use catga_broker::Unavailable;
 use catga_core::{Fault, FaultCode};
 use catga_host::{Backoff, timeout};
 
-use crate::sagas::SagaId;
-use crate::scheduler::Scheduler;
-use crate::scheduler::listing::RecordScan;
-use crate::sends;
-use crate::sends::SendRecord;
+use crate::sagas::{SagaId, SagaRuntime};
 
 /// The waits between two searches. The first ones are about a poll of the inbox.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
@@ -22,7 +18,8 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_
 ///
 /// # Errors
 /// A retryable fault if one still can after `limits.deadline`, or the database cannot be asked.
-pub(crate) async fn wait_for_sent_row(scheduler: &Scheduler, id: &SagaId) -> Result<bool, Fault> {
+pub(crate) async fn wait_for_sent_row(sagas: &SagaRuntime, id: &SagaId) -> Result<bool, Fault> {
+    let scheduler = &*sagas.scheduler;
     let (command, key, principal) = id.parts();
     let tables = &scheduler.commands.command_tables;
     // The key of a row belongs to the program, even if the row has a principal.
@@ -38,7 +35,7 @@ pub(crate) async fn wait_for_sent_row(scheduler: &Scheduler, id: &SagaId) -> Res
         let mut repeated = 0;
         // In this order, since the inbox records the send before it removes the row.
         while tables.has_row(&command, &key).await.map_err(cannot_tell)?
-            || has_send(scheduler, &command, &key).await?
+            || sagas.sends.will_begin(&command, &key).await?
         {
             host.sleep(BACKOFF.delay(repeated, host.random())).await;
             repeated += 1;
@@ -51,14 +48,4 @@ pub(crate) async fn wait_for_sent_row(scheduler: &Scheduler, id: &SagaId) -> Res
         );
         Err(Fault::new(FaultCode::DeadlineBeforeStart, message).of_call())
     })
-}
-
-async fn has_send(scheduler: &Scheduler, command: &str, key: &str) -> Result<bool, Fault> {
-    let mut scan = RecordScan::new(scheduler.node.current_journal().await?, sends::PREFIX, "");
-    while let Some(send) = scan.next::<SendRecord>().await? {
-        if send.record.begins_saga(command, key) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }

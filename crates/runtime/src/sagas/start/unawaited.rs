@@ -4,7 +4,7 @@ use catga_core::{Fault, FaultCode, Offset};
 
 use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::error_marks::cancel_reason;
+use crate::base::stored_texts::cancel_reason;
 use crate::command::admission::job_keys;
 use crate::command::catalog::Catalog;
 use crate::command::sends::report_forbidden;

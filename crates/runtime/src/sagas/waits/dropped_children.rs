@@ -14,7 +14,7 @@ use crate::sagas::records::event::{
 };
 use crate::sagas::records::instance::Instance;
 use crate::sagas::replay::function::Function;
-use crate::sagas::{CompensationState, PREFIX, SagaId};
+use crate::sagas::{CompensationState, PREFIX, SagaId, SagaRuntime};
 use crate::scheduler::Scheduler;
 use crate::scheduler::listing::RecordScan;
 
@@ -45,11 +45,12 @@ impl LongChecks {
 
 /// Checks the `event` after which the wait `plan` of the child `saga` begins. It may be stored under any of `names`.
 pub(crate) async fn check_inherited(
-    scheduler: &Scheduler,
+    sagas: &SagaRuntime,
     saga: &Instance,
     (plan, names): (&Plan, &[&str]),
     event: EventCursor,
 ) -> Result<(), Fault> {
+    let scheduler = &*sagas.scheduler;
     let node = &scheduler.node;
     let mut dropped_by = None;
     let journal = &*node.journal;
@@ -58,7 +59,7 @@ pub(crate) async fn check_inherited(
         let mut scan = RecordScan::new(journal, &prefix, "");
         let mut checked = 0;
         while let Some(found) = scan.next::<EventCursor>().await? {
-            if checked == RECHECKED_MAX && !scheduler.long_checks.begin(&prefix) {
+            if checked == RECHECKED_MAX && !sagas.long_checks.begin(&prefix) {
                 return Ok(());
             }
             checked += 1;

@@ -16,9 +16,8 @@ use super::wait_index::WaitIndex;
 use crate::base::race::yield_now;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::sagas::SagaId;
 use crate::sagas::machine::rounds::Claims;
-use crate::scheduler::Scheduler;
+use crate::sagas::{SagaId, SagaRuntime};
 use crate::scheduler::listing::RecordScan;
 
 pub(crate) const WAIT_PREFIX: &str = "catga.wait/";
@@ -88,16 +87,16 @@ pub(crate) fn wait_key(stream: &str, step: u32, saga: &SagaId) -> StreamName {
 }
 
 /// The build in this node's waits. On a host that knows none, each start counts as another build.
-pub(crate) fn build_of_waits(scheduler: &Scheduler) -> u64 {
-    let node = &scheduler.node;
+pub(crate) fn build_of_waits(sagas: &SagaRuntime) -> u64 {
+    let node = &sagas.scheduler.node;
     // With the offset, since a simulated machine may draw the numbers of an earlier one.
     let of_start = || node.host.random() ^ node.journal.applied().get().0;
-    *scheduler.build_of_waits.get_or_init(|| node.host.build_id().unwrap_or_else(of_start))
+    *sagas.build_of_waits.get_or_init(|| node.host.build_id().unwrap_or_else(of_start))
 }
 
-pub(crate) fn wait_value(scheduler: &Scheduler, matcher: &EventMatcher) -> Bytes {
+pub(crate) fn wait_value(sagas: &SagaRuntime, matcher: &EventMatcher) -> Bytes {
     let names = names_of(matcher);
-    let build = Some(build_of_waits(scheduler));
+    let build = Some(build_of_waits(sagas));
     encode(&WaitRecord { names, build, ..WaitRecord::default() })
 }
 
@@ -127,9 +126,9 @@ impl EventWaits {
     }
 
     /// Runs until the journal fails.
-    pub(crate) async fn run(&self, scheduler: &Scheduler) -> Result<(), Fault> {
-        let commands = &*scheduler.commands;
-        let journal = scheduler.journal();
+    pub(crate) async fn run(&self, sagas: &SagaRuntime) -> Result<(), Fault> {
+        let commands = &*sagas.scheduler.commands;
+        let journal = sagas.scheduler.journal();
         let key = StreamName::from_stored(CURSOR);
         let mut recorded = read::<u64>(journal, &key).await?.unwrap_or_default().1;
         let mut cursor = match self.load_categories(journal).await? {
@@ -139,11 +138,11 @@ impl EventWaits {
         let mut index = WaitIndex::default();
         while journal.applied().reach(cursor.next()).await {
             let page = commands.releases.page(journal, cursor, &Filter::All, BATCH).await?;
-            let mut writes = self.wake_ups(scheduler, &mut index, &page.events).await?;
+            let mut writes = self.wake_ups(sagas, &mut index, &page.events).await?;
             cursor = page.upto;
             if !writes.records.is_empty() || cursor.0 > recorded + SKIPPED_MAX {
                 writes.put(key.clone(), encode(&cursor.0));
-                scheduler.commit(writes).await?;
+                sagas.scheduler.commit(writes).await?;
                 recorded = cursor.0;
             }
             yield_now().await;
@@ -154,12 +153,12 @@ impl EventWaits {
     /// Commits the wake-ups for `events` in batches, and returns the last batch.
     async fn wake_ups(
         &self,
-        scheduler: &Scheduler,
+        sagas: &SagaRuntime,
         index: &mut WaitIndex,
         events: &[RecordedEvent],
     ) -> Result<Writes, Fault> {
-        let commands = &*scheduler.commands;
-        let build = build_of_waits(scheduler);
+        let commands = &*sagas.scheduler.commands;
+        let build = build_of_waits(sagas);
         let mut writes = Writes::default();
         let mut woken = BTreeSet::new();
         index.add_planned(events);
@@ -169,7 +168,7 @@ impl EventWaits {
         for saga in woken {
             SagaId::of_job(&saga).wake(commands, &mut writes);
             if writes.records.len() == BATCH {
-                scheduler.commit(std::mem::take(&mut writes)).await?;
+                sagas.scheduler.commit(std::mem::take(&mut writes)).await?;
             }
         }
         Ok(writes)

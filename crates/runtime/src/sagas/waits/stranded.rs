@@ -11,9 +11,9 @@ use crate::command::commit::Writes;
 use crate::sagas::records::event::StepKind;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::replay::function::Function;
-use crate::sagas::replay::guard::ReplayGuard;
 use crate::sagas::{PREFIX, SagaId, SagaRecord, SagaState};
 use crate::scheduler::Scheduler;
+use crate::scheduler::inspection::Inspector;
 use crate::scheduler::listing::RecordScan;
 
 /// The number of sagas between two pauses, and the most wake-ups in one effect.
@@ -43,12 +43,12 @@ pub(crate) async fn wake_stranded(scheduler: &Scheduler) -> Result<(), Fault> {
         let mut writes = Writes::default();
         let batch = RecordScan::new(&*node.journal, PREFIX, &from).list(BATCH, waiting).await?;
         // One for each batch, since the supervisor counts only the first attempts of a work.
-        let guard = ReplayGuard::new(scheduler);
+        let inspector = Inspector::new(scheduler, WorkKind::Saga);
         for name in &batch.items {
             let id = SagaId::of_job(name);
             let wakes = match Instance::load(&*node.journal, &id).await {
                 Ok(saga) => saga.is_some_and(|saga| {
-                    guard.run(WorkKind::Saga, name, || is_stranded(scheduler, &saga)) == Ok(true)
+                    inspector.run(name, || is_stranded(scheduler, &saga)) == Ok(true)
                 }),
                 // Its worker retries the read and reports it, so that the other sagas need not wait.
                 Err(_) => true,

@@ -8,10 +8,9 @@ use catga_journal::{Journal, KeptFrom};
 
 use super::event_waits::{WaitRecord, build_of_waits, waits_of};
 use crate::base::race::yield_now;
-use crate::sagas::SagaId;
 use crate::sagas::records::event::EventCursor;
 use crate::sagas::records::instance::Instance;
-use crate::scheduler::Scheduler;
+use crate::sagas::{SagaId, SagaRuntime};
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 /// The number of events in one read.
@@ -19,11 +18,11 @@ const PAGE: usize = 1000;
 
 /// The name of a saga with a recorded wait that may need an event of `stream` before `kept`.
 pub(crate) async fn saga_needing(
-    scheduler: &Scheduler,
+    sagas: &SagaRuntime,
     stream: &StreamName,
     kept: KeptFrom,
 ) -> Result<Option<String>, Fault> {
-    let journal = scheduler.journal();
+    let journal = sagas.scheduler.journal();
     let prefix = waits_of(stream.as_str());
     let mut waits = RecordScan::new(journal, &prefix, "");
     let mut next = waits.next::<WaitRecord>().await?;
@@ -36,7 +35,7 @@ pub(crate) async fn saga_needing(
     while let Some(ScannedRecord { name, record, .. }) = next {
         let event = newest
             .iter()
-            .filter(|(name, _)| record.may_await(name, build_of_waits(scheduler)))
+            .filter(|(name, _)| record.may_await(name, build_of_waits(sagas)))
             .map(|(_, event)| *event)
             .max_by_key(|event| event.version);
         if let Some(event) = event

@@ -7,15 +7,17 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use super::lanes::{Entry, Lanes};
-use super::{Limit, Place, drive};
+use super::{LimitedSends, Place, drive};
 use crate::base::race::unless;
 use crate::base::supervisor::Work;
 use crate::command::Commands;
 use crate::scheduler::Tasks;
-use crate::scheduler::owner::Owner;
-use crate::scheduler::pointer::{JobKind, nonce_of, parse};
+use crate::scheduler::limiter::Limit;
+use crate::scheduler::pointer::{nonce_of, parse};
+use crate::scheduler::runner::Runner;
 use crate::scheduler::slots::{Slot, Slots};
 use crate::scheduler::time::{Clock, Now, Time};
+use crate::sends::job::QUEUE;
 
 /// The most sends that count against their limits at once. Only open sagas reach it, since they need no slot.
 const RUNNING_MAX: usize = 100_000;
@@ -42,7 +44,7 @@ impl Dispatcher {
         }
     }
 
-    pub(super) fn try_add(&self, (clock, key): (Clock, &StreamName), limit: Limit) -> bool {
+    pub(super) fn try_add(&self, clock: Clock, key: &StreamName, limit: Limit) -> bool {
         let mut lanes = self.lanes.lock();
         if lanes.waiting() >= self.waiting_max {
             return false;
@@ -56,9 +58,9 @@ impl Dispatcher {
     }
 
     /// Runs until the node drains.
-    pub(super) async fn run(&self, owner: &Arc<Owner>) {
-        let scheduler = &owner.scheduler;
-        let slots = owner.workers(JobKind::Send).slots(&self.command);
+    pub(super) async fn run(&self, runner: &Arc<Runner>, limited: &LimitedSends) {
+        let scheduler = &runner.scheduler;
+        let slots = runner.workers.slots(&self.command);
         let work = &slots.work;
         let mut turns = Tasks::new();
         let places =
@@ -66,24 +68,24 @@ impl Dispatcher {
         let Some(places) = places else { return };
         for entry in places {
             self.lanes.lock().start(entry);
-            turns.push(Box::pin(self.turn(owner, work, entry, None)));
+            turns.push(Box::pin(self.turn(runner, work, entry, None)));
         }
         loop {
-            let mut slot = unless(drive(&mut turns), self.next_slot(owner, &slots)).await;
+            let mut slot = unless(drive(&mut turns), self.next_slot(limited, &slots)).await;
             let mut lanes = self.lanes.lock();
             while slot.is_some()
                 && lanes.running() < RUNNING_MAX
                 && let Some(entry) = lanes.start_next()
             {
-                turns.push(Box::pin(self.turn(owner, work, entry, slot)));
+                turns.push(Box::pin(self.turn(runner, work, entry, slot)));
                 slot = slots.try_take();
             }
-            owner.limited.has_room.notify_waiters();
+            limited.has_room.notify_waiters();
         }
     }
 
     /// Waits until a lane can start a send, and for its slot.
-    async fn next_slot(&self, owner: &Owner, slots: &Slots) -> Slot {
+    async fn next_slot(&self, limited: &LimitedSends, slots: &Slots) -> Slot {
         while self.lanes.lock().peek().is_none() {
             self.changed.notified().await;
         }
@@ -93,21 +95,21 @@ impl Dispatcher {
             self.changed.notified().await;
         }
         let slot = slots.take().await;
-        owner.limited.read_until(owner.scheduler.now()).await;
+        limited.read_until(Now::of(&limited.commands)).await;
         slot
     }
 
     /// Counts `entry` during its attempt and its saga. Without a slot, a former owner has made the attempt.
     async fn turn(
         &self,
-        owner: &Arc<Owner>,
+        runner: &Arc<Runner>,
         work: &Work,
         entry: Entry,
         slot: Option<Slot>,
     ) -> Result<(), Fault> {
-        let scheduler = &owner.scheduler;
+        let scheduler = &runner.scheduler;
         if let Some(slot) = slot {
-            self.attempt(owner, work, entry, slot).await;
+            self.attempt(runner, work, entry, slot).await;
         }
         if scheduler.catalog.is_saga(&self.command) {
             scheduler
@@ -122,21 +124,21 @@ impl Dispatcher {
     /// Gives the pointer of `entry` to a worker, unless it is gone, and waits until the worker has handled it.
     async fn attempt(
         &self,
-        owner: &Arc<Owner>,
+        runner: &Arc<Runner>,
         work: &Work,
         entry: Entry,
         slot: Slot,
     ) -> Option<()> {
-        let scheduler = &owner.scheduler;
-        let workers = owner.workers(JobKind::Send);
+        let scheduler = &runner.scheduler;
+        let workers = &runner.workers;
         let time = Time::new(entry.clock, entry.order - self.shift_ms(entry.clock));
-        let prefix = JobKind::Send.pointer(time, entry.nonce, "");
+        let prefix = QUEUE.pointer(time, entry.nonce, "");
         let read = || scheduler.journal().records(prefix.as_str(), prefix.as_str(), 1);
         let (pointer, _) = scheduler.retrying(work, read).await?.records.pop()?;
         let (_, job) = parse(pointer.as_str())?;
         let (turn, handled) = oneshot::channel();
         if let Some(mailbox) = workers.open(job, &pointer, work, slot, Some(turn)) {
-            owner.spawn_worker(JobKind::Send, mailbox);
+            runner.spawn_worker(mailbox);
         }
         handled.await.ok()
     }

@@ -16,9 +16,10 @@ use crate::command::stored::{StoredCommand, StoredContext, read};
 use crate::sagas::SagaId;
 use crate::scheduler::Scheduler;
 use crate::scheduler::restore::RESUMED;
+use crate::scheduler::stored_command::to_stored;
 use crate::scheduler::time::{Clock, Now, Time};
 use crate::sends;
-use crate::sends::{SendRecord, to_stored};
+use crate::sends::{SendRecord, SendRuntime};
 use crate::{FindingCode, Pausable};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::schedule::firing";
@@ -31,13 +32,14 @@ const AHEAD_MAX_MS: u64 = 3_600_000;
 impl CheckedSchedule {
     pub(super) fn run_boxed<'a>(
         &'a self,
-        scheduler: &'a Scheduler,
+        sends: &'a SendRuntime,
     ) -> BoxFuture<'a, Result<(), Fault>> {
-        Box::pin(self.run(scheduler))
+        Box::pin(self.run(sends))
     }
 
     /// Sends the command at each occurrence, until the journal fails. The send and the record are one effect.
-    async fn run(&self, scheduler: &Scheduler) -> Result<(), Fault> {
+    async fn run(&self, sends: &SendRuntime) -> Result<(), Fault> {
+        let scheduler = &*sends.scheduler;
         let commands = &scheduler.commands;
         let journal = scheduler.journal();
         let key = key(&self.name);
@@ -81,7 +83,7 @@ impl CheckedSchedule {
                 (record.edited_ms, record.held_ms) = (edited_ms, held_ms);
             } else {
                 let cron = former.as_ref().unwrap_or(&self.cron);
-                let turn = self.wait_for_turn(scheduler, &work, &record, cron.after(upto));
+                let turn = self.wait_for_turn(sends, &work, &record, cron.after(upto));
                 if unless(changes.changed(), turn).await.transpose()? != Some(true) {
                     continue;
                 }
@@ -96,18 +98,19 @@ impl CheckedSchedule {
             writes.append(record.writes(&key, offset));
             scheduler.commit(writes).await?;
             work.advanced();
-            scheduler.due_schedules.lock().remove(&self.name);
+            sends.due_schedules.lock().remove(&self.name);
         }
     }
 
     /// Waits until an extra occurrence or the `next` one can be sent. False if the time must be checked again.
     async fn wait_for_turn(
         &self,
-        scheduler: &Scheduler,
+        sends: &SendRuntime,
         work: &Work,
         record: &ScheduleRecord,
         next: Option<Timestamp>,
     ) -> Result<bool, Fault> {
+        let scheduler = &*sends.scheduler;
         let commands @ Commands { pauses, .. } = &*scheduler.commands;
         let now = Now::of(commands);
         // The node of the operator may have a faster clock.
@@ -118,8 +121,8 @@ impl CheckedSchedule {
         let is_awaited = now.has_reached(next) && !pauses.is_paused(Pausable::Sends, self.command);
         work.set_waiting(is_awaited);
         match is_awaited {
-            true => scheduler.due_schedules.lock().insert(self.name.clone(), next.ms),
-            false => scheduler.due_schedules.lock().remove(&self.name),
+            true => sends.due_schedules.lock().insert(self.name.clone(), next.ms),
+            false => sends.due_schedules.lock().remove(&self.name),
         };
         if !now.has_reached(next) {
             next.wait(commands).await;

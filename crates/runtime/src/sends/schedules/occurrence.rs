@@ -7,6 +7,7 @@ use crate::Pausable;
 use crate::base::supervisor::WorkKind;
 use crate::command::stored::read;
 use crate::scheduler::Scheduler;
+use crate::sends::SendRuntime;
 
 /// A send or a saga of a schedule.
 pub(crate) struct Occurrence<'a> {
@@ -18,11 +19,12 @@ pub(crate) struct Occurrence<'a> {
 impl<'a> Occurrence<'a> {
     /// Finds the occurrence by the name of its send or the key of its saga, which must not have ended.
     pub(crate) async fn find(
-        scheduler: &'a Scheduler,
+        sends: &'a SendRuntime,
         command: &str,
         id: &str,
     ) -> Result<Option<Self>, Fault> {
-        for it in scheduler.schedules.iter().filter(|it| it.command == command) {
+        let scheduler = &*sends.scheduler;
+        for it in sends.schedules.iter().filter(|it| it.command == command) {
             let record = read::<ScheduleRecord>(scheduler.journal(), &key(&it.name)).await?;
             if let Some((_, record)) = record.filter(|(_, record)| record.send == id) {
                 return Ok(Some(Self { scheduler, schedule: it, id: record.send }));
@@ -33,15 +35,15 @@ impl<'a> Occurrence<'a> {
 
     /// Since when the send `id` waits for a pause of its command or of its schedule.
     pub(crate) async fn paused_since_ms(
-        scheduler: &'a Scheduler,
+        sends: &'a SendRuntime,
         command: &str,
         id: &str,
     ) -> Result<Option<u64>, Fault> {
-        let pauses = &scheduler.commands.pauses;
+        let pauses = &sends.scheduler.commands.pauses;
         if !pauses.has_any() {
             return Ok(None);
         }
-        let found = Self::find(scheduler, command, id).await?;
+        let found = Self::find(sends, command, id).await?;
         let record = &pauses.record.lock().1;
         let of_schedule = found.and_then(|it| record.since_ms(Pausable::Schedule, it.schedule()));
         Ok(of_schedule.into_iter().chain(record.since_ms(Pausable::Sends, command)).min())

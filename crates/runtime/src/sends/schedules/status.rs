@@ -7,6 +7,7 @@ use crate::command::commit::Writes;
 use crate::scheduler::Scheduler;
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
+use crate::sends::SendRuntime;
 
 /// A schedule that a leader has recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -23,18 +24,19 @@ pub struct ScheduleStatus {
 }
 
 /// The recorded schedules, for operators.
-pub(crate) struct Schedules<'a>(pub(crate) &'a Scheduler);
+pub(crate) struct Schedules<'a>(pub(crate) &'a SendRuntime);
 
 impl Schedules<'_> {
     pub(crate) async fn list(&self) -> Result<Vec<ScheduleStatus>, Fault> {
-        let mut scan = RecordScan::new(self.0.node.current_journal().await?, PREFIX, "");
+        let mut scan = RecordScan::new(self.0.scheduler.node.current_journal().await?, PREFIX, "");
         let mut all = Vec::new();
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
             let own = self.0.schedules.iter().find(|schedule| schedule.name == name);
-            let pauses = &self.0.commands.pauses;
+            let pauses = &self.0.scheduler.commands.pauses;
             let is_paused = pauses.is_paused(Pausable::Schedule, &name)
                 || pauses.is_paused(Pausable::Sends, &record.command);
-            let from_ms = if is_paused { self.0.node.host.wall_ms() } else { record.upto_ms };
+            let from_ms =
+                if is_paused { self.0.scheduler.node.host.wall_ms() } else { record.upto_ms };
             let next = own.and_then(|own| own.cron.after(Timestamp::from_millis(from_ms)));
             let last = record.last_ms.map(Timestamp::from_millis);
             all.push(ScheduleStatus { name, cron: record.cron, last, next });
@@ -43,7 +45,7 @@ impl Schedules<'_> {
     }
 
     pub(crate) async fn request_extra(&self, name: &str) -> Result<(), Fault> {
-        let Scheduler { node, commands, .. } = self.0;
+        let Scheduler { node, commands, .. } = &*self.0.scheduler;
         let mut conflicts = Conflicts::default();
         loop {
             let journal = node.current_journal().await?;
@@ -65,13 +67,13 @@ impl Schedules<'_> {
                 format!("cannot remove schedule {name}: remove it from the program first");
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
-        if self.0.node.current_journal().await?.record(&key(name)).await?.is_none() {
+        if self.0.scheduler.node.current_journal().await?.record(&key(name)).await?.is_none() {
             return Err(
                 Fault::new(FaultCode::NotFound, format!("there is no schedule {name}")).of_call()
             );
         }
         let mut writes = Writes::default();
         writes.delete(key(name));
-        self.0.commands.request_writes(writes).await
+        self.0.scheduler.commands.request_writes(writes).await
     }
 }

@@ -1,24 +1,32 @@
-//! The attributes of CloudEvents 1.0 (<https://github.com/cloudevents/spec/blob/main/cloudevents/spec.md>).
+//! Writes the CloudEvents attributes of the messages that an outbox publishes, and reads those that an inbox needs.
+//!
+//! The attributes follow CloudEvents 1.0: <https://github.com/cloudevents/spec/blob/main/cloudevents/spec.md>.
 
 use catga_broker::BrokerMessage;
 use catga_core::{Context, RecordedEvent, TraceContext};
 use xxhash_rust::xxh3::Xxh3;
 
-/// The most bytes of a correlation id that a command takes from a message. Each of its effects stores it.
+/// The longest correlation id that a command takes from a message, in bytes. There is a limit because each effect of
+/// the command stores the id.
 const CORRELATION_BYTES_MAX: usize = 256;
 
-/// The message of `event` without its body. `name` is the event's current name.
+/// Builds the message for `event`, with all attributes and no body. `name` is the current name of the event's type,
+/// which may differ from the name under which the event was recorded.
+///
+/// For an event of the stream `order/7` in the application `shop`, the `source` is `/shop/order`. The `subject` and the
+/// key of the message are `7`.
 pub(super) fn envelope(app: &str, name: &str, event: &RecordedEvent) -> BrokerMessage {
     let meta = &event.meta;
-    let (category, key) =
-        meta.stream.as_str().split_once('/').unwrap_or((meta.stream.as_str(), ""));
+    let stream = meta.stream.as_str();
+    let (category, key) = stream.split_once('/').unwrap_or((stream, ""));
     let id = event_id(event);
-    let trace = meta.trace.map(TraceContext::to_traceparent);
+    let traceparent = meta.trace.map(TraceContext::to_traceparent);
+
     let mut message = BrokerMessage::default();
-    let mut set = |name: &str, value: &str| {
+    let mut set = |attribute: &str, value: &str| {
         // The specification forbids empty attributes.
         if !value.is_empty() {
-            message.attributes.insert(name.to_owned(), value.to_owned());
+            message.attributes.insert(attribute.to_owned(), value.to_owned());
         }
     };
     set("specversion", "1.0");
@@ -30,24 +38,31 @@ pub(super) fn envelope(app: &str, name: &str, event: &RecordedEvent) -> BrokerMe
     set("streamversion", &meta.version.to_string());
     set("causationid", &meta.message_id.to_string());
     set("correlationid", meta.correlation.as_deref().unwrap_or_default());
-    set("traceparent", trace.as_deref().unwrap_or_default());
-    // OpenTelemetry reads the trace from this header.
-    message.headers.extend(trace.map(|trace| ("traceparent".to_owned(), trace)));
-    (message.id, message.key, message.route) = (Some(id), Some(key.into()), Some(name.into()));
+    set("traceparent", traceparent.as_deref().unwrap_or_default());
+
+    // OpenTelemetry reads the trace from a plain header, and not from the attribute.
+    if let Some(traceparent) = traceparent {
+        message.headers.insert("traceparent".to_owned(), traceparent);
+    }
+    message.id = Some(id);
+    message.key = Some(key.into());
+    message.route = Some(name.into());
     message
 }
 
-/// Derives a UUID from the stored fields of the event. It must never change between releases.
+/// Derives the id of an event's message, a UUID, from the stored fields of the event. Receivers recognize a repeated
+/// message by this id, so the derivation must never change between releases.
 ///
-/// It excludes the incarnation, so that a restore changes no id. The offset alone is not unique, since a restored
-/// journal reuses the offsets of lost events.
+/// The journal's incarnation is left out, so that a restore changes no id. The offset alone would not be unique, since
+/// a restored journal reuses the offsets of lost events.
 fn event_id(event: &RecordedEvent) -> String {
     let meta = &event.meta;
-    let mut hash = Xxh3::new();
     let offset = meta.position.offset.0;
-    let command = meta.message_id;
+    let command_id = meta.message_id;
     let numbers =
-        [offset, meta.index.into(), meta.at.as_millis(), command.session.0, command.sequence];
+        [offset, meta.index.into(), meta.at.as_millis(), command_id.session.0, command_id.sequence];
+
+    let mut hash = Xxh3::new();
     for number in numbers {
         hash.update(&number.to_le_bytes());
     }
@@ -58,27 +73,32 @@ fn event_id(event: &RecordedEvent) -> String {
     uuid::Builder::from_custom_bytes(hash.digest128().to_be_bytes()).into_uuid().to_string()
 }
 
-/// The type of a received message.
+/// The type of a received message: its attribute `type`, or else its header `type`. A blank type counts as none.
 pub(super) fn type_of(message: &BrokerMessage) -> Option<&str> {
     let name = message.attribute("type").or_else(|| message.header("type"));
     name.map(str::trim).filter(|name| !name.is_empty())
 }
 
-/// True if an outbox has published the message, so that its id is derived from its event.
+/// True if the attributes show that an outbox has published the message. The id of such a message is an [`event_id`].
 pub(super) fn is_from_outbox(message: &BrokerMessage) -> bool {
-    message.attribute("streamversion").and(message.attribute("causationid")).is_some()
+    message.attribute("streamversion").is_some() && message.attribute("causationid").is_some()
 }
 
-/// The trace and the correlation of a received message.
+/// Builds a context with the trace and the correlation id of a received message. An invalid value is left out.
 pub(super) fn context_of(message: &BrokerMessage) -> Context {
-    let parse = |text: Option<&str>| TraceContext::parse(text?.trim());
+    let mut context = Context::default();
+
+    let parse_trace = |text: Option<&str>| TraceContext::parse(text?.trim());
+    let trace_of_header = parse_trace(message.header("traceparent"));
+    let trace_of_attribute = parse_trace(message.attribute("traceparent"));
+    context.trace = trace_of_header.or(trace_of_attribute);
+    if context.trace.is_some() {
+        let state = message.header("tracestate").or_else(|| message.attribute("tracestate"));
+        context.trace_state = state.and_then(TraceContext::parse_state);
+    }
+
     let correlation =
         message.attribute("correlationid").or_else(|| message.header("correlation-id"));
-    let mut context = Context::default();
-    context.trace =
-        parse(message.header("traceparent")).or(parse(message.attribute("traceparent")));
-    let state = message.header("tracestate").or_else(|| message.attribute("tracestate"));
-    context.trace_state = context.trace.and(state).and_then(TraceContext::parse_state);
     context.correlation = correlation
         .map(str::trim)
         .filter(|text| (1..=CORRELATION_BYTES_MAX).contains(&text.len()))

@@ -1,10 +1,11 @@
+//! Fuzzes the stored form of an inbox's failed messages, and the context that is read from a message.
+
 use catga_broker::BrokerMessage;
 use catga_core::StreamName;
 use catga_fuzz::Choices;
 
-use super::FailedMessage;
 use super::cloud_event::context_of;
-use super::inbox::failed_message::PartitionNotice;
+use super::inbox::failed_message::{FailedMessage, PartitionNotice};
 
 #[test]
 fn failed_messages_round_trip_or_are_rejected() {
@@ -35,6 +36,7 @@ fn failed_messages_round_trip_or_are_rejected() {
         let event = failed.clone().into_event(StreamName::new("catga.inbox", "a"));
         assert_eq!(FailedMessage::decode(event.schema, &event.payload), Ok(failed));
         assert!(FailedMessage::decode(event.schema + 1, &event.payload).is_err());
+
         let mut changed = event.payload.to_vec();
         choices.change(&mut changed);
         if let Ok(read) = FailedMessage::decode(event.schema, &changed) {

@@ -1,56 +1,70 @@
-pub(crate) mod attempt_limit;
-pub(crate) mod execution;
-pub(crate) mod failed_message;
-pub(crate) mod former_bookmarks;
-pub(crate) mod identity;
-pub(crate) mod intake;
-pub(crate) mod offsets;
-pub(crate) mod partition;
-pub(crate) mod partition_record;
-pub(crate) mod queue_intake;
-pub(crate) mod rerun;
-pub(crate) mod restore_hold;
+//! An inbox turns the messages of a broker into commands. This file has [`Inbox`], with which a program declares the
+//! source of the messages and the commands to run.
+//!
+//! A broker may deliver a message twice, but its command must take effect once. So the effect of the command also
+//! records that the message is done. For a topic it stores the next offset of the partition. For a queue or a table it
+//! stores the id of the message as an idempotency key, and the message is acknowledged only afterwards.
+//!
+//! The path of one message:
+//! - [`intake`] runs on the node that owns the inbox, and starts the reader for the kind of source.
+//! - [`attempts`] takes a message from a reader, and retries it until its command or its failure is recorded.
+//! - [`mapping`] turns the message into a command.
+//! - [`message_key`] recognizes a message that is delivered again.
+//! - [`message_effect`] runs the command, and commits the effect.
+//!
+//! The readers of the three kinds of source, which all connect and reconnect through [`connection`]:
+//! - [`queue_intake`] reads a queue, one message at a time.
+//! - [`topic_intake`] finds the partitions of a topic, and [`partition`] reads one of them. [`partition_record`] is the
+//!   stored position in a partition, and [`former_bookmarks`] are positions that the inbox had to leave.
+//!   [`offsets_ahead`] carries the positions over to a renamed inbox.
+//! - [`table_intake`] reads the table of commands in the program's own database, and [`attempt_limit`] bounds how many
+//!   rows run at once. [`restore_hold`] stops the inbox after that database was restored, and [`waiting_rows`] reports
+//!   rows that this release cannot read.
+//!
+//! A message that cannot be run:
+//! - [`failed_message`] is the event that keeps such a message in the journal.
+//! - [`subscriber`] makes a dead letter of that event, and serves an operator's retry or discard.
+//! - [`rerun`] runs the message of a dead letter again.
+
+mod attempt_limit;
+mod attempts;
+mod connection;
+pub(super) mod failed_message;
+mod former_bookmarks;
+pub(super) mod intake;
+mod mapping;
+mod message_effect;
+mod message_key;
+pub(super) mod offsets_ahead;
+mod partition;
+mod partition_record;
+mod queue_intake;
+mod rerun;
+mod restore_hold;
 pub(crate) mod subscriber;
-pub(crate) mod table_intake;
-pub(crate) mod topic_intake;
-pub(crate) mod waiting_rows;
+pub(super) mod table_intake;
+mod topic_intake;
+mod waiting_rows;
 
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_broker::{BrokerMessage, CommandRow, Consumer, Source};
-use catga_core::secret_fields::with_blank_passwords;
-use catga_core::{
-    Command, Context, Decryption, EncodedCommand, StreamName, encoded, next_past, panic_message,
-};
+use catga_broker::{BrokerMessage, Consumer, Source};
+use catga_core::{Command, StreamName};
 
-use self::identity::MessageKey;
 use self::intake::RunIntake;
+use self::mapping::{CommandMapping, PersonalTrust};
 use super::MapError;
-use super::cloud_event::{context_of, type_of};
-use crate::base::context::NodeContext;
+use crate::StartFault;
 use crate::base::message_type::MessageType;
 use crate::command::admission::check_key_retention;
 use crate::command::catalog::Catalog;
 use crate::command::command_tables::CommandTables;
-use crate::{FindingCode, StartFault};
 
-/// The reserved category of the offsets of inboxes, and of the streams of their failed messages.
+/// The category that is reserved for inboxes. The stream `catga.inbox/NAME` has the failed messages of an inbox, and
+/// the record `catga.inbox/NAME/PARTITION` has its position in a partition.
 const CATEGORY: &str = "catga.inbox";
-
-const NO_BODY: &str = "it has no type and no body, like a tombstone; take it with `Inbox::map`, or skip \
-                       it with `Inbox::ignore_others`";
-
-/// The error of a message that stays at its source, since a dead letter would store its body.
-pub(super) const HAS_PASSWORD: &str = "the command of the next message has a `Password`, which an inbox cannot keep off the \
-                                       disk; the producer of the message must send a hash of the password";
-
-/// The error of a mapping that becomes [`HAS_PASSWORD`].
-#[derive(Debug, thiserror::Error)]
-#[error("{HAS_PASSWORD}")]
-struct HasPassword;
 
 /// Turns the messages of a queue or a topic into commands, each of which takes effect once.
 ///
@@ -67,54 +81,48 @@ struct HasPassword;
 #[must_use = "an inbox takes messages once it is passed to `Builder::take`"]
 pub struct Inbox {
     pub(crate) name: &'static str,
-    pub(super) source: Source,
+    source: Source,
+    /// The mappings are tried in this order, and the first one that returns a command wins.
     mappings: Vec<CommandMapping>,
+    /// True if a message without a command is skipped, instead of becoming a dead letter.
     ignores_others: bool,
-    /// None unless the program has decided.
-    trusts_personal: Option<bool>,
-    /// True if ids are idempotency keys.
-    pub(super) deduplicates: bool,
-    pub(super) allows_missing_ids: bool,
+    personal_trust: PersonalTrust,
+    /// True if the id of each message is recorded as an idempotency key.
+    deduplicates: bool,
+    allows_missing_ids: bool,
+    /// How long the journal remembers the id of a message; none for the default.
     key_retention: Option<Duration>,
+    /// The principal of the inbox's commands.
     principal: Option<Arc<str>>,
-    /// True if the source is the program's own database, so that its messages are trusted.
+    /// True if the source is the program's own database. The inbox then trusts the principal that a row names.
     is_own_database: bool,
+    /// True if the key of a message becomes the key of the saga that its command begins.
     has_saga_keys: bool,
-    /// Set by the builder.
+    /// Takes the messages. None until the inbox is passed to `Builder::take`.
     pub(crate) run: Option<RunIntake>,
 }
 
-/// Turns some messages into commands of one type.
-struct CommandMapping {
-    command: &'static str,
-    version: u32,
-    message: MessageType,
-    /// True if it applies only to messages whose type is the name of the command.
-    is_by_type: bool,
-    map: Box<Map>,
-}
-
-/// Deserializes within [`Inbox::read`], and encodes the command.
-type Map = dyn Fn(&Inbox, &NodeContext, &BrokerMessage) -> Result<Option<EncodedCommand>, MapError>
-    + Send
-    + Sync;
-
 impl Inbox {
-    /// An inbox without commands. The journal stores its offsets and dead letters under `name`, which no subscriber
-    /// may have.
+    /// Creates an inbox that has no commands yet. The journal stores its offsets and dead letters under `name`, so no
+    /// subscriber may have the same name.
     pub fn new(name: &'static str, source: impl Into<Source>) -> Self {
         let source = match source.into() {
+            // Some adapters need the name of the inbox, and return another topic that has it.
             Source::Topic(topic) => Source::Topic(topic.for_inbox(name).unwrap_or(topic)),
             queue => queue,
         };
-        let is_own_database = matches!(&source, Source::Queue(it) if it.command_table().is_some());
+        let is_queue = matches!(source, Source::Queue(_));
+        let is_own_database =
+            matches!(&source, Source::Queue(queue) if queue.command_table().is_some());
+
         Self {
             name,
-            deduplicates: matches!(source, Source::Queue(_)),
             source,
             mappings: Vec::new(),
             ignores_others: false,
-            trusts_personal: None,
+            personal_trust: PersonalTrust::Undecided,
+            // A queue has no offsets, so only the id shows that a message is delivered again.
+            deduplicates: is_queue,
             allows_missing_ids: false,
             key_retention: None,
             principal: None,
@@ -126,21 +134,27 @@ impl Inbox {
 
     /// Decodes the JSON body of each message whose type is the name of `C`. If the inbox has no other command, it
     /// also decodes messages without a type, unless they are empty, as the tombstones of Kafka are.
-    pub fn command<C: Command>(self) -> Self {
-        self.add::<C>(true, |message| decode(message).map(Some))
+    pub fn command<C: Command>(mut self) -> Self {
+        self.mappings.push(CommandMapping::by_type::<C>());
+        self
     }
 
-    /// Sends the command that `map` returns. A message for which it returns none goes to the next
-    /// [`command`](Self::command) or `map`. After an error the message is a dead letter.
+    /// Sends the command that `map` returns for a message.
+    ///
+    /// If `map` returns none, the message goes to the next [`command`](Self::command) or `map` of this inbox. If `map`
+    /// fails, the message becomes a dead letter.
     pub fn map<C: Command>(
-        self,
+        mut self,
         map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
     ) -> Self {
-        self.add(false, map)
+        self.mappings.push(CommandMapping::custom(map));
+        self
     }
 
-    /// Skips the messages for which it has no command. By default they are dead letters, and the rows of the program's
-    /// own database wait for a release that has their command.
+    /// Skips the messages for which the inbox has no command.
+    ///
+    /// By default such a message becomes a dead letter. A row of the program's own database instead waits for a release
+    /// that has its command.
     pub fn ignore_others(self) -> Self {
         Self { ignores_others: true, ..self }
     }
@@ -158,243 +172,115 @@ impl Inbox {
     }
 
     /// Makes the [key](BrokerMessage::key) of each message the key of its saga, as an inbox of the program's own
-    /// database always does. A used key joins its saga, so it must name one piece of work, such as an order. The saga
-    /// of a message without a key gets a generated one.
+    /// database always does.
+    ///
+    /// A message whose key a saga already has joins that saga. So a key must name one piece of work, such as an order.
+    /// If a message has no key, its saga gets a generated key.
     pub fn keyed_sagas(self) -> Self {
         Self { has_saga_keys: true, ..self }
     }
 
     /// Accepts messages without an id. Such a message takes effect again if it is redelivered. By default, an inbox
-    /// that deduplicates makes it a dead letter.
+    /// that deduplicates makes such a message a dead letter.
     pub fn allow_missing_ids(self) -> Self {
         Self { allows_missing_ids: true, ..self }
     }
 
-    /// Makes a dead letter of each message with an encrypted [`Personal`](catga_core::Personal). Use it unless only an
-    /// outbox of this cluster writes to the source: a producer could send the data of any person, and a response would
-    /// decrypt it.
+    /// Makes a dead letter of each message with an encrypted [`Personal`](catga_core::Personal).
+    ///
+    /// Use this if anything other than an outbox of this cluster writes to the source. Such a producer could send the
+    /// encrypted data of any person, and a response would decrypt it.
     pub fn refuse_personal(self) -> Self {
-        Self { trusts_personal: Some(false), ..self }
+        Self { personal_trust: PersonalTrust::Refused, ..self }
     }
 
     /// Declares that only an outbox of this cluster writes to the source, so that its messages may have an encrypted
-    /// [`Personal`](catga_core::Personal). By default the inbox accepts such a message, and the health has the finding
-    /// `personal-unverified`.
+    /// [`Personal`](catga_core::Personal). By default the inbox accepts such a message too, but the node's health then
+    /// has the finding `personal-unverified`.
     pub fn trust_personal(self) -> Self {
-        Self { trusts_personal: Some(true), ..self }
+        Self { personal_trust: PersonalTrust::Trusted, ..self }
     }
 
-    /// Sets the principal of its commands. By default they have none, since message headers are not trusted. A row
-    /// of the program's own database may name another.
+    /// Sets the principal of the inbox's commands. By default they have none, since message headers are not trusted. A
+    /// row of the program's own database may name another principal.
     pub fn principal(self, principal: impl Into<Arc<str>>) -> Self {
         Self { principal: Some(principal.into()), ..self }
     }
 
-    fn add<C: Command>(
-        mut self,
-        is_by_type: bool,
-        map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
-    ) -> Self {
-        let map = Box::new(move |inbox: &Self, node: &NodeContext, message: &BrokerMessage| {
-            let command = inbox.read(node, || map(message));
-            command?.as_ref().map(encode).transpose()
-        });
-        let message = MessageType::of::<C>();
-        self.mappings.push(CommandMapping {
-            command: C::NAME,
-            version: C::VERSION,
-            message,
-            is_by_type,
-            map,
-        });
-        self
-    }
-
-    /// The types of its messages.
+    /// The types of the inbox's commands.
     pub(crate) fn messages(&self) -> impl Iterator<Item = MessageType> {
-        self.mappings.iter().map(|mapping| mapping.message)
+        self.mappings.iter().map(|mapping| mapping.command_type)
     }
 
-    pub(super) fn commands(&self) -> impl Iterator<Item = &'static str> {
-        self.mappings.iter().map(|mapping| mapping.command)
+    fn command_names(&self) -> impl Iterator<Item = &'static str> {
+        self.mappings.iter().map(|mapping| mapping.command_name)
     }
 
-    /// This inbox for the table of the program's own database, without its journal.
-    pub(super) fn consumer(&self) -> Consumer {
+    /// True if the program has called [`map`](Self::map), whose function may read any message and any part of it.
+    fn has_custom_mapping(&self) -> bool {
+        self.mappings.iter().any(CommandMapping::is_custom)
+    }
+
+    /// Describes this inbox to a table of commands: its name, and the rows that it can read. The fields about the
+    /// journal are left empty.
+    fn consumer(&self) -> Consumer {
         let mut consumer = Consumer::default();
         consumer.inbox = self.name;
-        // A `map` may read any row, so none waits.
-        if self.mappings.iter().all(|mapping| mapping.is_by_type) {
-            let version = |mapping: &CommandMapping| (mapping.command, mapping.version);
-            consumer.versions = self.mappings.iter().map(version).collect();
+        // A custom mapping may be able to read any row, so with one the table holds back no row.
+        if !self.has_custom_mapping() {
+            let versions =
+                self.mappings.iter().map(|mapping| (mapping.command_name, mapping.version));
+            consumer.versions = versions.collect();
             consumer.waits_for_others = !self.ignores_others;
         }
         consumer
     }
 
-    /// Adds its source to `tables`, if that is the program's own database.
-    pub(crate) fn add_table_to(&self, tables: &CommandTables) {
+    /// Adds the source to `tables` if it is the program's own database. The node can then find a saga whose row is
+    /// committed but not taken yet.
+    pub(super) fn add_table_to(&self, tables: &CommandTables) {
         if let Source::Queue(queue) = &self.source
             && self.is_own_database
         {
-            tables.add(Arc::clone(queue), self.consumer(), self.commands().collect());
+            tables.add(Arc::clone(queue), self.consumer(), self.command_names().collect());
         }
     }
 
     /// Adds the configuration errors to `faults`.
     pub(crate) fn check(&self, faults: &mut Vec<StartFault>, catalog: &Catalog) {
         let mut reasons = Vec::from_iter(self.source.check().err());
-        reasons.extend(self.key_retention.and_then(|time| check_key_retention(time).err()));
+        if let Some(retention) = self.key_retention {
+            reasons.extend(check_key_retention(retention).err());
+        }
         if self.mappings.is_empty() {
             reasons.push("it has no commands: add some with `.command::<C>()`".to_owned());
         }
-        for mapping in &self.mappings {
-            reasons.extend(catalog.check_source_of(mapping.command).err());
+        for command_name in self.command_names() {
+            reasons.extend(catalog.check_source_of(command_name).err());
         }
+
         let name = self.name;
         faults.extend(reasons.into_iter().map(|reason| StartFault::Bridge { name, reason }));
     }
 
-    /// The command of `message`; none if the message is ignored.
-    pub(crate) fn command_of(
-        &self,
-        node: &NodeContext,
-        message: &BrokerMessage,
-    ) -> Result<Option<EncodedCommand>, String> {
-        // Fails even with `ignore_others`, since the type of the message is unknown.
-        if message.is_structured() {
-            return Err(
-                "it is a structured CloudEvent, but not a single valid one in JSON".to_owned()
-            );
-        }
-        // Otherwise the envelope of an event of any type could be decoded as the only command.
-        let event = type_of(message).is_none().then(|| message.to_binary_mode_by_body()).flatten();
-        let typed = event.as_ref().unwrap_or(message);
-        let name = type_of(typed);
-        let takes_untyped = self.mappings.len() == 1 && !message.body.is_empty();
-        for CommandMapping { command, is_by_type, map, .. } in &self.mappings {
-            let has_type = name.map_or(takes_untyped, |name| name == *command);
-            if *is_by_type && !has_type {
-                continue;
-            }
-            let message = if *is_by_type { typed } else { message };
-            let mapped = catch_unwind(AssertUnwindSafe(|| map(self, node, message)))
-                .unwrap_or_else(
-                    |panic| Err(format!("panicked: {}", panic_message(&*panic)).into()),
-                );
-            match mapped {
-                Ok(None) => {}
-                Ok(command) => return Ok(command),
-                Err(error) if error.is::<HasPassword>() => return Err(error.to_string()),
-                Err(error) => return Err(format!("cannot read it as `{command}`: {error}")),
-            }
-        }
-        match name {
-            _ if self.ignores_others => Ok(None),
-            Some(name) => Err(format!("the inbox has no command for the type `{name}`")),
-            None if message.body.is_empty() => Err(NO_BODY.to_owned()),
-            None => {
-                Err("it has no type, and the inbox has no command for such messages".to_owned())
-            }
-        }
-    }
-
-    /// Calls `map`, and refuses or reports the personal data that it deserializes.
-    fn read<R>(&self, node: &NodeContext, map: impl FnOnce() -> R) -> R {
-        if self.trusts_personal == Some(false) {
-            return Decryption::refuse_in(map);
-        }
-        let (mapped, has_personal) = Decryption::watch_in(map);
-        if has_personal && self.trusts_personal.is_none() {
-            let message = format!(
-                "inbox `{}` has accepted an encrypted `Personal`, and a producer could send the data of any person; \
-                 call `Inbox::trust_personal` if only your own outbox writes to its source, and else \
-                 `Inbox::refuse_personal`",
-                self.name
-            );
-            let finding = FindingCode::PersonalUnverified.finding(message);
-            node.findings.warn(finding.with("inbox", self.name));
-        }
-        mapped
-    }
-
-    /// The idempotency key of `message`; none if it has no id, or the inbox does not deduplicate.
-    pub(super) fn key_of(
-        &self,
-        message: &BrokerMessage,
-        command: Option<&EncodedCommand>,
-        catalog: &Catalog,
-    ) -> Option<MessageKey> {
-        if !self.deduplicates {
-            return None;
-        }
-        let has_map = self.mappings.iter().any(|mapping| !mapping.is_by_type);
-        let command = command.map(|EncodedCommand { name, payload, .. }| {
-            let hash = catalog.get(name).ok().filter(|_| has_map).map_or(0, |entry| {
-                let order = (entry.schemas.order)(payload).map_or(0, |order| order.lists);
-                (entry.schemas.digest)(payload) ^ order
-            });
-            (&**name, hash)
-        });
-        MessageKey::of(self.stream().to_string(), message, command, has_map)
-    }
-
-    pub(crate) fn saga_key_of<'m>(&self, message: &'m BrokerMessage) -> Option<&'m str> {
-        message.key.as_deref().filter(|_| self.has_saga_keys)
-    }
-
-    pub(crate) fn context_of(&self, message: &BrokerMessage) -> Context {
-        let mut context = context_of(message);
-        let of_row = message
-            .attribute(CommandRow::PRINCIPAL)
-            .filter(|it| self.is_own_database && !it.is_empty());
-        context.principal = of_row.map(Arc::from).or_else(|| self.principal.clone());
-        context.key_retention = self.key_retention;
-        context
-    }
-
-    /// The stream of its failed messages.
+    /// The stream that keeps the failed messages of this inbox.
     pub(crate) fn stream(&self) -> StreamName {
         Self::stream_of(self.name)
     }
 
-    pub(crate) fn stream_of(name: &str) -> StreamName {
+    /// The stream that keeps the failed messages of the inbox `name`.
+    fn stream_of(name: &str) -> StreamName {
         StreamName::new(CATEGORY, name)
     }
 
-    /// The record of its bookmark in `partition`.
-    pub(super) fn partition_key(&self, partition: &str) -> StreamName {
+    /// The key of the record that has this inbox's position in `partition`.
+    fn partition_key(&self, partition: &str) -> StreamName {
         Self::partition_key_of(self.name, partition)
     }
 
-    pub(super) fn partition_key_of(name: &str, partition: &str) -> StreamName {
+    /// The key of the record that has the position of the inbox `name` in `partition`.
+    fn partition_key_of(name: &str, partition: &str) -> StreamName {
         StreamName::new(CATEGORY, &(name, partition))
-    }
-}
-
-/// Validates and encodes the command of a message.
-fn encode<C: Command>(command: &C) -> Result<EncodedCommand, MapError> {
-    EncodedCommand::of(command).map_err(|fault| {
-        let (_, fields) = with_blank_passwords(|| encoded::<C::Format, _>(command));
-        if fields.has_password { HasPassword.into() } else { fault.message().into() }
-    })
-}
-
-/// Decodes the body, and upcasts it if the message names a past version.
-fn decode<C: Command>(message: &BrokerMessage) -> Result<C, MapError> {
-    let version = message.attribute(CommandRow::VERSION).map_or(Ok(C::VERSION), str::parse).ok();
-    let Some(version) = version.filter(|it| *it <= C::VERSION) else {
-        return Err(format!(
-            "its version is unknown: this release supports versions up to {}",
-            C::VERSION
-        )
-        .into());
-    };
-    match next_past(version, C::VERSION, C::past_command) {
-        Some(upcast) => {
-            Ok(upcast(&encoded::<C::Format, _>(&message.json::<serde_json::Value>()?)?)?)
-        }
-        None => Ok(message.json()?),
     }
 }
 

@@ -1,3 +1,7 @@
+//! Tracks the outages and the backlog of a bridge, for its [`SubscriberStatus`].
+//!
+//! It also carries an operator's `subscribers skip NAME` to the messages or events that the bridge is retrying.
+
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
@@ -7,76 +11,93 @@ use parking_lot::Mutex;
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 use crate::{SubscriberState, SubscriberStatus};
 
-/// The supervised work of a bridge on its owner, for its [`SubscriberStatus`].
+/// The state of one bridge as operators see it. It has lanes only while this node owns the bridge.
 #[derive(Debug, Default)]
 pub(crate) struct BridgeMonitor {
+    /// The lanes, by the name under which each is supervised.
     lanes: Mutex<VecMap<String, Lane>>,
-    /// Shared by the items that are retried and not skipped yet.
-    skip: Mutex<Weak<AtomicBool>>,
+    /// The flag that the next skip sets. Each [`RetriedItem`] that is not skipped yet shares it, so the pointer is dead
+    /// if there is nothing to skip.
+    skip_flag: Mutex<Weak<AtomicBool>>,
 }
 
-/// A message or an event that is retried while later ones wait, so that an operator can skip it.
-pub(crate) struct Retried(Arc<AtomicBool>);
-
-impl Retried {
-    pub(crate) fn is_skipped(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
-}
-
-/// A part of a bridge that advances on its own: an outbox, a queue or a partition.
+/// A part of a bridge that advances and fails independently, such as an outbox, a queue or one partition of a topic.
 #[derive(Clone, Debug)]
-pub(crate) struct Lane {
-    pub(crate) work: Work,
+pub(super) struct Lane {
+    pub(super) work: Work,
+    /// The number of messages that are known to wait. Clones share it.
     behind: Arc<AtomicU64>,
 }
 
+/// Marks a message or an event that is being retried while later ones wait. An operator can skip the item as long as
+/// this value lives.
+pub(super) struct RetriedItem {
+    is_skipped: Arc<AtomicBool>,
+}
+
 impl BridgeMonitor {
-    pub(crate) fn lane(&self, supervisor: &Arc<Supervisor>, kind: WorkKind, name: &str) -> Lane {
-        let new = || Lane { work: supervisor.work(kind, name), behind: Arc::default() };
-        self.lanes.lock().entry(name.to_owned()).or_insert_with(new).clone()
+    /// Returns the lane `name`, which is created on first use.
+    pub(super) fn lane(&self, supervisor: &Arc<Supervisor>, kind: WorkKind, name: &str) -> Lane {
+        let new_lane = || Lane { work: supervisor.work(kind, name), behind: Arc::default() };
+        self.lanes.lock().entry(name.to_owned()).or_insert_with(new_lane).clone()
     }
 
-    /// The known number of messages that an inbox has not consumed yet.
+    /// The number of messages that are known to wait for an inbox, in all lanes together.
     pub(crate) fn behind(&self) -> u64 {
         self.lanes.lock().values().map(Lane::behind).fold(0, u64::saturating_add)
     }
 
-    /// Notes that an item is retried, until the result is dropped.
-    pub(crate) fn retried(&self) -> Retried {
-        let mut skip = self.skip.lock();
-        let is_skipped = skip.upgrade().unwrap_or_default();
-        *skip = Arc::downgrade(&is_skipped);
-        Retried(is_skipped)
+    /// Notes that a message or an event is being retried, until the result is dropped.
+    pub(super) fn begin_retries(&self) -> RetriedItem {
+        let mut skip_flag = self.skip_flag.lock();
+        let is_skipped = skip_flag.upgrade().unwrap_or_default();
+        *skip_flag = Arc::downgrade(&is_skipped);
+        RetriedItem { is_skipped }
     }
 
-    /// Makes each item that is retried now a dead letter at its next failure. False if there is none.
+    /// Makes each item that is being retried a dead letter at its next failure. Returns false if there is no such item.
     pub(crate) fn skip_retried(&self) -> bool {
-        let retried = std::mem::take(&mut *self.skip.lock()).upgrade();
-        retried.inspect(|it| it.store(true, Ordering::Relaxed)).is_some()
+        // The flag is taken out, so that an item which first fails after this call gets a new flag and is not skipped.
+        let skip_flag = std::mem::take(&mut *self.skip_flag.lock()).upgrade();
+        let Some(is_skipped) = skip_flag else { return false };
+        is_skipped.store(true, Ordering::Relaxed);
+        true
     }
 
-    /// Called when this node no longer owns the bridge.
+    /// Forgets all lanes. Called when this node no longer owns the bridge.
     pub(crate) fn clear(&self) {
         self.lanes.lock().clear();
     }
 
-    /// Shows the longest outage.
+    /// Changes a `Running` status to `Retrying` if a lane has an outage. Of several outages, the status shows the one
+    /// with the most failures.
     pub(crate) fn add_to(&self, status: &mut SubscriberStatus) {
         let outage = self.lanes.lock().values().filter_map(|lane| lane.work.outage()).max();
-        if let (SubscriberState::Running, Some((attempts, error))) = (&status.state, outage) {
+        if matches!(status.state, SubscriberState::Running)
+            && let Some((attempts, error)) = outage
+        {
             status.state = SubscriberState::Retrying { attempts, error };
         }
     }
 }
 
 impl Lane {
+    /// The number of messages that are known to wait.
     pub(super) fn behind(&self) -> u64 {
         self.behind.load(Ordering::Relaxed)
     }
 
+    /// Sets the number of waiting messages. While it is above zero, the supervisor reports a lane that does not advance
+    /// as stalled.
     pub(super) fn set_behind(&self, behind: u64) {
         self.behind.store(behind, Ordering::Relaxed);
         self.work.set_waiting(behind > 0);
+    }
+}
+
+impl RetriedItem {
+    /// True once an operator has skipped the item.
+    pub(super) fn is_skipped(&self) -> bool {
+        self.is_skipped.load(Ordering::Relaxed)
     }
 }

@@ -1,6 +1,18 @@
-pub(crate) mod event_set;
+//! An outbox publishes recorded events to a broker. This file has [`Outbox`], with which a program declares the events
+//! to publish and their destination.
+//!
+//! At run time an outbox is a cluster-wide subscriber. The node that owns it reads a page of events from the journal,
+//! maps each event to a message, and publishes the messages. The cursor passes a message's event only once the broker
+//! has confirmed the message, or the event is set aside as or behind a dead letter. So a failover may repeat a message,
+//! but loses none.
+//!
+//! - [`target`] maps one event to its message, and makes the calls to the broker.
+//! - [`publishing`] decides which messages may be in flight together, and moves the cursor.
+//! - [`event_set`] lets a program name several event types as a tuple.
+
+pub(super) mod event_set;
 pub(crate) mod publishing;
-pub(crate) mod target;
+pub(super) mod target;
 
 use std::fmt;
 use std::future::ready;
@@ -33,39 +45,47 @@ use crate::{People, StartFault};
 #[must_use = "an outbox publishes once it is passed to `Builder::publish`"]
 pub struct Outbox {
     pub(crate) name: &'static str,
-    pub(crate) from: StartFrom,
-    pub(super) imported_events: bool,
-    pub(super) destination: Box<dyn Destination>,
-    pub(super) app: String,
-    pub(super) mappings: Vec<EventMapping>,
+    /// Where the outbox begins if the journal has no cursor for it yet.
+    pub(super) from: StartFrom,
+    publishes_imported: bool,
+    destination: Box<dyn Destination>,
+    /// The name of the application, for the attribute `source` of each message.
+    app: String,
+    mappings: Vec<EventMapping>,
 }
 
 /// Turns the events of one type into messages.
-pub(super) struct EventMapping {
-    pub(super) name: &'static str,
+struct EventMapping {
+    /// The current name of the event.
+    name: &'static str,
     /// The current and the former names of the event.
     names: &'static [&'static str],
-    message: MessageType,
+    event_type: MessageType,
+    /// Adds the type to the node's list of event types.
     declare: fn(&mut NameCollisions),
-    pub(super) matches: fn(&RecordedEvent) -> bool,
-    pub(super) map: Box<Map>,
+    /// True if a recorded event has this type, or is upcast to it.
+    matches: fn(&RecordedEvent) -> bool,
+    map: Box<MapEvent>,
 }
 
-type Map =
-    dyn Fn(&RecordedEvent, BrokerMessage, &People) -> Result<Mapped, FoldError> + Send + Sync;
-type Mapped = BoxFuture<'static, Result<BrokerMessage, MapError>>;
+/// Decodes a recorded event, and calls the program's function with the event and a message that has no body yet. The
+/// [`FoldError`] means that the event cannot be decoded.
+type MapEvent =
+    dyn Fn(&RecordedEvent, BrokerMessage, &People) -> Result<MapFuture, FoldError> + Send + Sync;
+
+/// The future of the program's function, which completes the message.
+type MapFuture = BoxFuture<'static, Result<BrokerMessage, MapError>>;
 
 impl Outbox {
-    /// An outbox without events. The journal stores its cursor under `name`, which no subscriber may have.
+    /// Creates an outbox that has no events yet. The journal stores its cursor under `name`, so no subscriber may have
+    /// the same name.
     pub fn new(name: &'static str, destination: impl Destination) -> Self {
-        let destination = Box::new(destination);
-        let app = "catga".to_owned();
         Self {
             name,
             from: StartFrom::Now,
-            imported_events: false,
-            destination,
-            app,
+            publishes_imported: false,
+            destination: Box::new(destination),
+            app: "catga".to_owned(),
             mappings: Vec::new(),
         }
     }
@@ -80,8 +100,10 @@ impl Outbox {
         S::add_to(self)
     }
 
-    /// Publishes each `E` as `map` writes it. The message has the attributes of a CloudEvent and no body; `map` may
-    /// change everything except its id. After an error the event is a dead letter.
+    /// Publishes each `E` as the message that `map` writes.
+    ///
+    /// `map` gets a message with the attributes of a CloudEvent and no body, and may change everything except the id.
+    /// If `map` fails, the event becomes a dead letter, unless the error is a retryable fault.
     pub fn map<E: StreamEvent>(
         self,
         map: impl Fn(&E, &mut BrokerMessage) -> Result<(), MapError> + Send + Sync + 'static,
@@ -103,7 +125,7 @@ impl Outbox {
         self.mappings.push(EventMapping {
             name: E::NAME,
             names: E::NAMES,
-            message: MessageType::of::<E>(),
+            event_type: MessageType::of::<E>(),
             declare: NameCollisions::add_with_stream::<E>,
             matches: RecordedEvent::is::<E>,
             map: Box::new(move |event, message, people| {
@@ -120,21 +142,24 @@ impl Outbox {
 
     /// Also publishes [imported](RecordedEvent::is_imported) events.
     pub fn imported_events(self) -> Self {
-        Self { imported_events: true, ..self }
+        Self { publishes_imported: true, ..self }
     }
 
-    /// Sets the application in the attribute `source`, `/APP/CATEGORY`; by default `catga`.
+    /// Sets the `APP` in the attribute `source`, which has the form `/APP/CATEGORY`. The default is `catga`.
     pub fn app(self, app: impl Into<String>) -> Self {
         Self { app: app.into(), ..self }
     }
 
-    /// The types of its messages.
+    /// The types of the events that the outbox publishes.
     pub(crate) fn messages(&self) -> impl Iterator<Item = MessageType> {
-        self.mappings.iter().map(|mapping| mapping.message)
+        self.mappings.iter().map(|mapping| mapping.event_type)
     }
 
+    /// Adds the outbox's event types to the node's list, in which the node looks for colliding names.
     pub(crate) fn declare(&self, name_collisions: &mut NameCollisions) {
-        self.mappings.iter().for_each(|mapping| (mapping.declare)(name_collisions));
+        for mapping in &self.mappings {
+            (mapping.declare)(name_collisions);
+        }
     }
 
     /// Adds the configuration errors to `faults`.
@@ -143,25 +168,31 @@ impl Outbox {
         if self.mappings.is_empty() {
             reasons.push("it has no events: add some with `.event::<E>()`".to_owned());
         }
+
         for (index, mapping) in self.mappings.iter().enumerate() {
             if self.mappings[..index].iter().any(|earlier| earlier.name == mapping.name) {
                 reasons.push(format!("it has the event `{}` twice: keep one", mapping.name));
             }
         }
+
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         if self.app.is_empty() || !self.app.bytes().all(is_plain) {
             reasons
                 .push(format!("its app {:?} must be letters, digits, `-`, `_` and `.`", self.app));
         }
+
         let name = self.name;
         faults.extend(reasons.into_iter().map(|reason| StartFault::Bridge { name, reason }));
     }
 
-    /// The stored names of its events. The slice is leaked once per node start, since journal filters need `'static`
-    /// names.
-    pub(crate) fn event_names(&self) -> &'static [&'static str] {
+    /// All names, current and former, under which the journal may have the outbox's events.
+    ///
+    /// The slice is leaked, since the filters of the journal need `'static` names. That happens once per node start.
+    pub(super) fn event_names(&self) -> &'static [&'static str] {
         let mut names = Vec::new();
-        self.mappings.iter().for_each(|mapping| names.extend_from_slice(mapping.names));
+        for mapping in &self.mappings {
+            names.extend_from_slice(mapping.names);
+        }
         names.leak()
     }
 }

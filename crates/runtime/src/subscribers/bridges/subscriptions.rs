@@ -1,14 +1,18 @@
+//! Wraps an outbox or an inbox in a [`Subscription`], so that the node runs it like a cluster-wide subscriber.
+
 use std::sync::Arc;
 
 use catga_core::{Each, OnFailure};
 
-use super::{FAILED, InboxTarget, OutboxTarget};
+use super::inbox::failed_message::FAILED;
+use super::{InboxTarget, OutboxTarget};
 use crate::command::catalog::Handlers;
 use crate::subscribers::delivery::target::SubscriptionTarget;
 use crate::subscribers::{Subscription, Subscriptions};
 use crate::{Inbox, Outbox, People};
 
 impl Subscription {
+    /// Subscribes an outbox to the events that it publishes.
     pub(crate) fn of_outbox(outbox: Outbox, people: People) -> Self {
         let name = outbox.name;
         let from = outbox.from;
@@ -17,19 +21,21 @@ impl Subscription {
         Self { from, ..Self::of(name, Each::Cluster, events, target) }
     }
 
+    /// Subscribes an inbox to the events that keep failed messages, so that it can make dead letters of them.
     pub(crate) fn of_inbox(inbox: Inbox) -> Self {
         let name = inbox.name;
         let target = SubscriptionTarget::Inbox(Box::new(InboxTarget::new(inbox)));
+        // All failed messages of an inbox are in one stream, and a dead letter must not hold back the later ones.
         Self { on_failure: OnFailure::Pass, ..Self::of(name, Each::Cluster, &[FAILED], target) }
     }
 }
 
 impl Subscriptions {
-    /// Lets the inboxes run commands, once the node has started.
+    /// Gives the inboxes the node's handlers, once the node has started. No inbox takes a message before this call.
     pub(crate) fn start_inboxes(&self, handlers: &Arc<Handlers>) {
         for subscription in &self.all {
             if let SubscriptionTarget::Inbox(target) = &subscription.target {
-                // A node starts once.
+                // `set` fails only on a second call, and a node starts once.
                 let _ = target.handlers.set(handlers.clone());
                 target.inbox.add_table_to(&handlers.commands.command_tables);
             }

@@ -1,7 +1,10 @@
 //! Records where a new subscriber with `from = "now"` begins, on a node that does not own it.
 //!
-//! In a rolling release that node acknowledges events long before the subscriber has an owner. The record is an ordinary
-//! cursor, so a leader without the subscriber reports it, and forgets no later event.
+//! In a rolling release, a follower may get the new subscriber long before the leader does. The follower acknowledges
+//! commands meanwhile, and the subscriber must get their events. So the follower records the cursor when it starts.
+//!
+//! The record is an ordinary cursor. A leader that lacks the subscriber therefore reports it as ownerless, and forgets
+//! no event after it.
 
 use catga_core::{Fault, NO_CONTEXT, Offset, StartFrom};
 
@@ -11,11 +14,15 @@ use crate::command::admission::PayloadHashes;
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::renames::handover::continues_another;
 
-/// Records a cursor at `now`, unless the subscriber has one or needs none.
-pub(crate) async fn record(owner: &Owner, now: Offset) -> Result<(), Fault> {
+/// Records a cursor at `head_at_start`, the head of the journal when this node started. Does nothing if the subscriber
+/// has a cursor or needs none.
+pub(crate) async fn record(owner: &Owner, head_at_start: Offset) -> Result<(), Fault> {
     let Owner { subscription, commands, .. } = owner;
     let journal = &*commands.node.journal;
     let keys = RecordKeys::of(subscription.name);
+
+    // An inbox has no events before it has an owner, and a node with an outdated release must record nothing. A
+    // subscriber that returns after a rollback will continue at the cursor of its successor.
     if subscription.from != StartFrom::Now
         || subscription.target.inbox().is_some()
         || commands.releases.outdated().is_some()
@@ -24,13 +31,16 @@ pub(crate) async fn record(owner: &Owner, now: Offset) -> Result<(), Fault> {
     {
         return Ok(());
     }
-    let mut writes = SubscriberProgress::beginning(now).take_writes(&keys);
+
+    let mut writes = SubscriberProgress::beginning(head_at_start).take_writes(&keys);
     writes.require(keys.cursor.clone(), None);
     let hashes = PayloadHashes::default();
     let mut call = commands.admission.admit("a cursor", &[], hashes, &NO_CONTEXT).await?;
     let Err(fault) = commands.committer.append_writes(&mut call, writes, &NO_CONTEXT).await else {
         return Ok(());
     };
-    // Another node may have been first.
-    commands.node.current_journal().await?.record(&keys.cursor).await?.map(drop).ok_or(fault)
+
+    // The write fails if another node has recorded a cursor first, and that cursor serves as well.
+    let has_cursor = commands.node.current_journal().await?.record(&keys.cursor).await?.is_some();
+    if has_cursor { Ok(()) } else { Err(fault) }
 }

@@ -1,14 +1,21 @@
+//! The positions that say how far a subscriber has come in the journal.
+//!
+//! One effect can hold several events, so an offset alone is not enough. A subscriber that has processed the first two
+//! events of the effect at offset 7 has the cursor `{ upto: 6, done: 2 }`.
+
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{EventScan, Journal};
 
-/// The position of one event: the offset of its effect and its index within it.
+/// The position of one event in the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EventPosition {
+    /// The offset of the event's effect.
     pub(crate) offset: Offset,
+    /// The index of the event within that effect, from 0.
     pub(crate) index: u32,
 }
 
-/// The last event that a subscriber has processed.
+/// The point in the journal up to which a subscriber has processed all events.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Cursor {
     /// All events of the effects up to this offset are processed.
@@ -17,20 +24,21 @@ pub(crate) struct Cursor {
     pub(crate) done: u32,
 }
 
-/// The events after the offset `after` and up to `end`, which a subscriber has processed.
+/// A range of events that a subscriber has processed: those after the offset `after`, up to the cursor `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ProcessedRange {
     pub(crate) after: Offset,
     pub(crate) end: Cursor,
 }
 
-/// What a subscriber has processed, besides its cursor.
+/// What a cursor alone does not say: where the subscriber began, and what it has processed beyond the cursor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Coverage {
-    /// The offset after which it began; none if an earlier build has written its cursor.
+    /// The offset after which the subscriber began. None if an earlier build of Catga has written the cursor.
     pub(crate) began: Option<Offset>,
-    /// What it has processed after its cursor, in order: beside earlier events, or before a handover moved the cursor
-    /// back. The cursor jumps over these ranges.
+    /// The processed ranges beyond the cursor, in order. The cursor jumps over each range when it gets there.
+    ///
+    /// They arise if events overtake earlier ones because of a `concurrency`, or if a handover moves the cursor back.
     pub(crate) ahead: Vec<ProcessedRange>,
 }
 
@@ -39,16 +47,20 @@ impl EventPosition {
         Self { offset: event.meta.position.offset, index: event.meta.index }
     }
 
-    /// Reads the event; none if it is forgotten.
+    /// Reads the event at this position; none if the journal has forgotten it.
     pub(crate) async fn read(self, journal: &dyn Journal) -> Result<Option<RecordedEvent>, Fault> {
         let mut scan = EventScan::default();
-        (scan.at, scan.index) = (Offset(self.offset.0.saturating_sub(1)), Some(self.index));
-        Ok(journal.scan(&mut scan, 1).await?.into_iter().find(|event| Self::of(event) == self))
+        scan.at = Offset(self.offset.0.saturating_sub(1));
+        scan.index = Some(self.index);
+
+        // If the event is forgotten, the scan may return a later one.
+        let events = journal.scan(&mut scan, 1).await?;
+        Ok(events.into_iter().find(|event| Self::of(event) == self))
     }
 }
 
 impl ProcessedRange {
-    /// `event` and all events before it.
+    /// The range of `event` and all events before it.
     pub(crate) fn through(event: &RecordedEvent) -> Self {
         Self { after: Offset::ZERO, end: Cursor::after(EventPosition::of(event)) }
     }
@@ -59,17 +71,23 @@ impl ProcessedRange {
 }
 
 impl Cursor {
+    /// The cursor after the whole effect at `upto`.
     pub(crate) const fn at(upto: Offset) -> Self {
         Self { upto, done: 0 }
     }
 
-    /// The cursor once the event at `position` is processed.
-    pub(crate) fn after(position: EventPosition) -> Self {
-        // Offsets begin at 1.
-        Self { upto: Offset(position.offset.0.saturating_sub(1)), done: position.index + 1 }
+    /// The cursor just before the event at `position`.
+    pub(crate) fn before(position: EventPosition) -> Self {
+        // Offsets begin at 1, so each effect has an offset before it.
+        Self { upto: Offset(position.offset.0.saturating_sub(1)), done: position.index }
     }
 
-    /// True if the event at `position` is processed.
+    /// The cursor once the event at `position` is processed.
+    pub(crate) fn after(position: EventPosition) -> Self {
+        Self { done: position.index + 1, ..Self::before(position) }
+    }
+
+    /// True if the cursor has passed the event at `position`.
     pub(crate) fn is_past(&self, position: EventPosition) -> bool {
         position.offset <= self.upto
             || (position.offset == self.upto.next() && position.index < self.done)

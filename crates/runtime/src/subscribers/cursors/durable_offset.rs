@@ -1,4 +1,7 @@
 //! Finds the events that subscribers may still need, so that retention keeps them.
+//!
+//! A subscriber needs the events after its stored cursor, since it continues there after a restart or a failover. It
+//! also needs its dead letters and the events that are parked behind them.
 
 use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
@@ -11,30 +14,49 @@ use crate::history::search::read_upto;
 use crate::subscribers::renames::ownerless::runs_on_balanced_node;
 use crate::subscribers::{Subscription, recorded_subscribers};
 
+/// The cursor that is stored under the current name of a subscriber, or under a past name.
+struct NamedCursor {
+    name: &'static str,
+    stored: StoredCursor,
+}
+
 impl Subscription {
-    /// The offset up to which no restart or failover redelivers an event. The search stops once it reaches `needed`.
+    /// The offset up to which no restart or failover delivers an event to this subscriber again.
+    ///
+    /// The result may lie beyond the stored cursor, if the events in between are not for this subscriber. The search
+    /// for the next event that it takes stops at `needed`.
     pub(crate) async fn delivered_upto(
         &self,
         needed: Offset,
         journal: &dyn Journal,
     ) -> Result<Offset, Fault> {
-        let mut stored = Vec::new();
+        let mut cursors = Vec::new();
         for name in self.cursor_names() {
-            stored.extend(self.stored_cursor(name, needed, journal).await?.map(|it| (name, it)));
+            if let Some(stored) = self.stored_cursor(name, needed, journal).await? {
+                cursors.push(NamedCursor { name, stored });
+            }
         }
-        let of = |name| stored.iter().find(|it| it.0 == name).map(|it| &it.1);
-        let Some(own) = of(self.name) else { return Ok(Offset::ZERO) };
-        let is_read = |event: &RecordedEvent| {
+        let cursor_of = |name| {
+            let named = cursors.iter().find(|named| named.name == name)?;
+            Some(&named.stored)
+        };
+        let Some(own) = cursor_of(self.name) else { return Ok(Offset::ZERO) };
+
+        let is_processed = |event: &RecordedEvent| {
             let position = EventPosition::of(event);
+            // If the method for this event has a past name with a cursor, that cursor decides.
             let StoredCursor { cursor, coverage, .. } =
-                self.past_name_of(event).and_then(of).unwrap_or(own);
-            // The jump over these ranges is recorded only with the next event, which may never come.
+                self.past_name_of(event).and_then(cursor_of).unwrap_or(own);
+            // The ranges ahead count too. The cursor's jump over them is recorded only with the next event, which may
+            // never come.
             cursor.is_past(position) || coverage.ahead.iter().any(|range| range.contains(position))
         };
-        let after = stored.iter().map(|it| it.1.cursor.upto).min().unwrap_or_default();
-        read_upto(journal, (after, needed), &Filter::Names(self.events), &is_read).await
+        let earliest = cursors.iter().map(|named| named.stored.cursor.upto).min();
+        let range = (earliest.unwrap_or_default(), needed);
+        read_upto(journal, range, &Filter::Names(self.events), &is_processed).await
     }
 
+    /// The cursor under `name` at which the subscriber would continue; none if it is missing or unusable.
     async fn stored_cursor(
         &self,
         name: &str,
@@ -46,16 +68,20 @@ impl Subscription {
             let record = journal.record(&keys.cursor).await?;
             return Ok(record.and_then(|record| keys.decode_cursor(&record.value).ok()));
         }
+
         let cursor = match self.node_cursor_of(Some(name)) {
-            Some(stored) => stored.synced(needed).await,
+            Some(file) => file.synced(needed).await,
+            // This node stores no cursors, so only the cursor in memory can hold events back.
             None => Some(Cursor::at(self.status.lock().cursor)),
         };
         Ok(cursor.map(|cursor| StoredCursor { cursor, ..StoredCursor::default() }))
     }
 }
 
-/// The cursors in the journal of the subscribers that are not `own`, and that no balanced node runs. A cursor does not
-/// name the events of its subscriber, so a hand-over may need all later ones.
+/// The name and the cursor of each ownerless subscriber: it has a cursor in the journal, but it is not among this
+/// node's `own` subscribers, and no balanced node runs it.
+///
+/// A cursor does not say which events its subscriber takes. So a later handover may need every event after it.
 pub(crate) async fn ownerless_cursors(
     commands: &Commands,
     own: &[String],
@@ -68,6 +94,7 @@ pub(crate) async fn ownerless_cursors(
         }
         let keys = RecordKeys::of(&name);
         if let Some(record) = journal.record(&keys.cursor).await? {
+            // An undecodable cursor counts as offset 0, which keeps all events.
             let stored = keys.decode_cursor(&record.value).unwrap_or_default();
             cursors.push((name, stored.cursor.upto));
         }
@@ -75,7 +102,7 @@ pub(crate) async fn ownerless_cursors(
     Ok(cursors)
 }
 
-/// The streams of which `subscriber` has a dead letter or a parked event.
+/// The streams in which `subscriber` has a failed or a parked event.
 pub(crate) async fn streams_with_dead_letters(
     journal: &dyn Journal,
     subscriber: &str,
@@ -84,12 +111,13 @@ pub(crate) async fn streams_with_dead_letters(
     Ok(queue.entries.iter().map(|entry| entry.stream.clone()).collect())
 }
 
-/// The offset of the oldest event that is a dead letter of any subscriber.
+/// The offset of the oldest event that is a dead letter or a deferred event of any subscriber.
 pub(crate) async fn oldest_dead_letter(journal: &dyn Journal) -> Result<Option<Offset>, Fault> {
     let mut oldest = None;
     for name in recorded_subscribers(journal).await? {
         let queue = read_queue(journal, &name).await?.unwrap_or_default();
-        oldest = queue.failed().map(|it| it.position.offset).chain(oldest).min();
+        let offsets = queue.failed().map(|failed| failed.position.offset);
+        oldest = offsets.chain(oldest).min();
     }
     Ok(oldest)
 }

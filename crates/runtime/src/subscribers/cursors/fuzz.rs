@@ -1,3 +1,5 @@
+//! Fuzzes the records of a subscriber: valid ones round-trip, and damaged ones are rejected or still round-trip.
+
 use catga_core::{Offset, StreamName, Timestamp};
 use catga_fuzz::{Choices, allocated};
 
@@ -5,6 +7,7 @@ use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
 use super::records::{
     RecordKeys, StoredCursor, changes_value, decode_position, encode_position, queue_value,
 };
+use crate::base::retry_hints::RetryHints;
 use crate::subscribers::dead_letters::parked::ParkedRange;
 use crate::subscribers::dead_letters::queue::{
     DeadLetterQueue, FailedEvent, QueueChange, StreamEntry,
@@ -29,12 +32,23 @@ fn entry(choices: &mut Choices<'_>) -> StreamEntry {
             event_name: choices.text(20),
             attempts: choices.number() as u32,
             last_error: choices.text(40),
+            hints: RetryHints::arbitrary(choices),
             at: Timestamp::from_millis(choices.number()),
             attempts_left: choices.number() as u32,
             is_deferred: choices.flip(),
             is_doubtful: choices.flip(),
         }),
         parked: (0..choices.below(5)).map(|_| range(choices)).collect(),
+    }
+}
+
+/// A change that is made from the contents of `entry`. An empty entry gives the removal of the event at `removed`.
+fn change_from(entry: StreamEntry, removed: EventPosition) -> QueueChange {
+    let StreamEntry { stream, parks, dead_letter, parked } = entry;
+    match (dead_letter, parked.front()) {
+        (Some(event), _) => QueueChange::Failed { stream, parks, event },
+        (None, Some(range)) => QueueChange::Parked { stream, range },
+        (None, None) => QueueChange::Removed(removed),
     }
 }
 
@@ -53,24 +67,24 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
             StoredCursor { cursor, requests_upto, coverage, changes: choices.number() as u32 };
         let value = stored.encode();
         assert_eq!(keys.decode_cursor(&value).ok(), Some(stored));
+
         let name = choices.text(12) + ["", "%2F", "/%25"][usize::from(choices.byte() % 3)];
         let named = RecordKeys::of(&name);
         assert_eq!(RecordKeys::subscriber_of(&named.queue), None);
         assert_eq!(RecordKeys::subscriber_of(&named.cursor), Some(name));
+
         let entries = (0..choices.below(4)).map(|_| entry(&mut choices).into()).collect();
         let queue = DeadLetterQueue { entries };
         let with_changes = choices.flip();
         let whole = queue_value(&queue, with_changes);
         assert_eq!(keys.decode_queue(&whole).ok(), Some((queue.clone(), with_changes)));
-        let change = |StreamEntry { stream, parks, dead_letter, parked }| match dead_letter {
-            Some(event) => QueueChange::Failed { stream, parks, event },
-            None => match parked.front() {
-                Some(range) => QueueChange::Parked { stream, range },
-                None => QueueChange::Removed(EventPosition { offset: cursor.upto, index: 0 }),
-            },
-        };
-        let changes: Vec<_> = queue.entries.iter().map(|it| change((**it).clone())).collect();
+
+        let removed = EventPosition { offset: cursor.upto, index: 0 };
+        let changes: Vec<_> =
+            queue.entries.iter().map(|entry| change_from((**entry).clone(), removed)).collect();
         assert_eq!(keys.decode_changes(&changes_value(&changes)).ok().as_ref(), Some(&changes));
+
+        // The rest decodes damaged bytes as each kind of record.
         let mut bytes = match choices.byte() % 5 {
             0 => value.to_vec(),
             1 => encode_position(position(&mut choices)).to_vec(),
@@ -79,6 +93,7 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
             _ => whole.to_vec(),
         };
         choices.change(&mut bytes);
+
         match keys.decode_cursor(&bytes) {
             Ok(stored) => {
                 let next = position(&mut choices);
@@ -87,17 +102,24 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
             }
             Err(why) => assert!(why.to_string().contains(keys.cursor.as_str()), "{why}"),
         }
-        let (read, took) = allocated(|| (keys.decode_queue(&bytes), keys.decode_changes(&bytes)));
+
+        let ((read_queue, read_changes), took) =
+            allocated(|| (keys.decode_queue(&bytes), keys.decode_changes(&bytes)));
         assert!(took.largest <= 256 * bytes.len() + 1024, "{took:?} of {} bytes", bytes.len());
-        match read.0 {
-            Ok(read) => {
-                assert_eq!(keys.decode_queue(&queue_value(&read.0, read.1)).ok(), Some(read))
+        match read_queue {
+            Ok((read, with_changes)) => {
+                let value = queue_value(&read, with_changes);
+                assert_eq!(keys.decode_queue(&value).ok(), Some((read, with_changes)));
             }
             Err(why) => assert!(why.to_string().contains(keys.queue.as_str()), "{why}"),
         }
+
         let mut changed = queue;
-        read.1.into_iter().flatten().for_each(|change| changed.apply(change));
+        for change in read_changes.unwrap_or_default() {
+            changed.apply(change);
+        }
         assert!(changed.dead_letters() <= changed.entries.len());
+
         if let Some(position) = decode_position(&bytes) {
             assert_eq!(decode_position(&encode_position(position)), Some(position));
         }

@@ -1,4 +1,7 @@
-//! What a subscriber has made of an event, as far as its cursor and its dead letters tell.
+//! Tells operators what each subscriber has done with one event: whether it is due, parked, failed or passed.
+//!
+//! Nothing is recorded for a single delivery. So the answer is derived from the subscriber's cursor, its queue of
+//! failed events, and the latest requests to discard a dead letter.
 
 use catga_core::{Each, Fault, Offset, StreamName};
 
@@ -6,51 +9,57 @@ use super::cursor::{Cursor, EventPosition};
 use super::progress::{SubscriberProgress, read_progress};
 use super::records::RecordKeys;
 use crate::base::context::NodeContext;
-use crate::subscribers::Subscriptions;
 use crate::subscribers::dead_letters::requests::latest_discards;
+use crate::subscribers::{Subscription, Subscriptions};
 
-/// A subscriber with its progress at one moment. For `each = "node"`, that is the progress of this node.
+/// A subscriber with its progress at one moment. For `each = "node"`, that is the progress on this node.
 #[derive(Debug)]
 pub struct EventReader {
     /// The name of the subscriber.
     pub name: &'static str,
-    /// The names of its events.
+    /// The names of the events that the subscriber takes.
     pub events: &'static [&'static str],
     progress: SubscriberProgress,
+    /// The dead letters that operators have recently discarded.
     discarded: Vec<EventPosition>,
 }
 
 /// The state of one event at one subscriber.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Delivered {
-    /// The recorded cursor has not passed it.
+    /// The recorded cursor has not passed the event.
     Due,
-    /// It waits behind a failed event of its stream.
+    /// The event waits behind a failed event of its stream.
     Parked,
-    /// It has failed. The error may be encrypted.
+    /// The event has failed.
     Failed {
         /// The number of attempts.
         attempts: u32,
-        /// The last error.
+        /// The last error, which may be encrypted.
         error: String,
-        /// False while it is still retried.
+        /// False while the event is still retried.
         is_dead_letter: bool,
     },
-    /// It was processed or skipped, or discarded so long ago that the request is not read.
+    /// The event was processed or skipped. A discarded event has this state too, once its discard is no longer among
+    /// the latest requests of operators.
     Passed,
-    /// An operator has discarded its dead letter.
+    /// An operator has discarded the dead letter of the event.
     Discarded,
 }
 
 impl EventReader {
-    /// The state of an event that it reads; none if the subscriber began later.
+    /// The state of an event that the subscriber takes; none if the subscriber began after that event.
     pub fn state(&self, stream: &StreamName, offset: Offset, index: u32) -> Option<Delivered> {
         let position = EventPosition { offset, index };
         let progress = &self.progress;
+
+        // The queue is checked first, since the cursor has passed the failed and the parked events too.
         if let Some(failed) = progress.queue().get(position) {
-            let attempts = failed.attempts;
-            let error = failed.last_error.clone();
-            Some(Delivered::Failed { attempts, error, is_dead_letter: !failed.is_deferred })
+            Some(Delivered::Failed {
+                attempts: failed.attempts,
+                error: failed.last_error.clone(),
+                is_dead_letter: !failed.is_deferred,
+            })
         } else if progress.queue().contains(stream, position) {
             Some(Delivered::Parked)
         } else if progress.is_due(position) {
@@ -58,6 +67,7 @@ impl EventReader {
         } else if self.discarded.contains(&position) {
             Some(Delivered::Discarded)
         } else {
+            // If it is unknown where the subscriber began, every event before the cursor counts as passed.
             let has_seen = progress.coverage.began.is_none() || progress.has_processed(position);
             has_seen.then_some(Delivered::Passed)
         }
@@ -65,28 +75,35 @@ impl EventReader {
 }
 
 impl Subscriptions {
+    /// Reads the current progress of each subscriber that takes events.
     pub(crate) async fn readers(&self, node: &NodeContext) -> Result<Vec<EventReader>, Fault> {
         let mut readers = Vec::new();
-        for it in self.all.iter().filter(|it| !it.events.is_empty()) {
-            let recorded = match it.each {
+        for subscription in self.all.iter().filter(|subscription| !subscription.events.is_empty()) {
+            let name = subscription.name;
+            let recorded = match subscription.each {
                 Each::Node => None,
-                _ => read_progress(&*node.journal, it.name).await?,
+                _ => read_progress(&*node.journal, name).await?,
             };
-            let local = || {
-                let mut progress = SubscriberProgress::beginning(Offset::ZERO);
-                progress.cursor = Cursor::at(it.status.lock().cursor);
-                progress.coverage.began = None;
-                progress
+            let progress = match recorded {
+                Some((_, progress)) => progress,
+                None => progress_from_status(subscription),
             };
-            let progress = recorded.map_or_else(local, |(_, progress)| progress);
-            let discarded = latest_discards(&*node.journal, it.name).await?;
-            readers.push(EventReader { name: it.name, events: it.events, progress, discarded });
+            let discarded = latest_discards(&*node.journal, name).await?;
+            readers.push(EventReader { name, events: subscription.events, progress, discarded });
         }
         Ok(readers)
     }
 
-    /// The name of the subscriber, if `key` is that of a cursor.
+    /// The name of the subscriber whose cursor has the key `key`; none for any other key.
     pub(crate) fn of_cursor(key: &StreamName) -> Option<String> {
         RecordKeys::subscriber_of(key)
     }
+}
+
+/// The progress of a subscriber that has no cursor in the journal. The status has a cursor, but not the beginning.
+fn progress_from_status(subscription: &Subscription) -> SubscriberProgress {
+    let mut progress = SubscriberProgress::beginning(Offset::ZERO);
+    progress.cursor = Cursor::at(subscription.status.lock().cursor);
+    progress.coverage.began = None;
+    progress
 }

@@ -1,31 +1,39 @@
-//! The events that wait behind a failed event of their stream.
+//! The *parked* events of one stream, which wait behind a failed event so that the stream keeps its order.
 //!
-//! The first `limits.parked` of a queue are listed one by one, which every build reads. Further ones extend a range.
-//! Its events are read from the history when their turn comes.
+//! The first `limits.parked` events of a queue are listed one by one, in a format that every build of Catga reads.
+//! Further events extend a *range*, which stores only its first and its last position. So any number of events can
+//! wait. The events between the two ends are read from the history when their turn comes.
 
 use std::collections::VecDeque;
+use std::mem;
 use std::sync::Arc;
 
-use catga_core::{Fault, StreamName};
+use catga_core::{Fault, RecordedEvent, StreamName};
 
 use crate::subscribers::PAGE;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::cursors::recording::Recorder;
 
-/// The events of one stream from `first` to `last` that the subscriber takes.
+/// All events of one stream from `first` to `last` that the subscriber takes. A listed event is a range of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ParkedRange {
     pub(crate) first: EventPosition,
     pub(crate) last: EventPosition,
-    /// Only for operators, since a release may change which events the subscriber takes.
+    /// The number of events, as operators see it. Deliveries do not rely on it, since a release may change which events
+    /// the subscriber takes.
     pub(crate) count: u32,
 }
 
-/// Ranges that do not overlap, in order. Each delivery pops from a clone, so that copies no range.
+/// The parked events of one stream, as ranges that are in order and do not overlap.
+///
+/// Each delivery of a released event clones this list and removes the first range. That must not copy the other ranges,
+/// so clones share them, and a removal only counts up `popped`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Parked {
     ranges: Arc<VecDeque<ParkedRange>>,
+    /// The number of ranges at the front of `ranges` that are removed.
     popped: usize,
+    /// The number of events in the remaining ranges.
     count: usize,
 }
 
@@ -38,11 +46,13 @@ impl ParkedRange {
         self.first == self.last
     }
 
+    /// This range with one more event, which is at `last`.
     pub(crate) fn extended(self, last: EventPosition) -> Self {
         Self { last, count: self.count.saturating_add(1), ..self }
     }
 
-    /// Reads the first events, at least one. Returns them and the rest of the range.
+    /// Reads the first events of the range from the history of `stream`. Returns their positions, of which there is at
+    /// least one, and the rest of the range if there is any.
     pub(crate) async fn split(
         self,
         recorder: &Recorder<'_>,
@@ -52,30 +62,39 @@ impl ParkedRange {
             return Ok((vec![self.first], None));
         }
         let owner = recorder.owner;
-        // An earlier build has recorded no names.
-        let first = self.first.read(owner.journal()).await?;
+
+        // An earlier build has not recorded which events the subscriber took. It certainly took the first event of the
+        // range, so other events of that name belong to the range too.
+        let first_event = self.first.read(owner.journal()).await?;
+        let is_taken = |event: &RecordedEvent| {
+            recorder.takes(event)
+                || first_event.as_ref().is_some_and(|first| first.name == event.name)
+        };
+
+        // The search goes on until it has a second event, at which the rest can begin, or has read the whole range.
         let mut found = vec![self.first];
-        let mut after = Cursor::after(self.first).upto;
-        while found.len() == 1 && after < self.last.offset {
-            let page = owner.journal().stream_page(stream, after, PAGE).await?;
-            let taken = page.events.iter().filter(|it| {
-                recorder.takes(it) || first.as_ref().is_some_and(|first| first.name == it.name)
-            });
-            found.extend(
-                taken.map(EventPosition::of).filter(|it| self.first < *it && *it <= self.last),
-            );
-            after = page.upto;
+        let mut read_upto = Cursor::before(self.first).upto;
+        while found.len() == 1 && read_upto < self.last.offset {
+            let page = owner.journal().stream_page(stream, read_upto, PAGE).await?;
+            let taken = page.events.iter().filter(|event| is_taken(event)).map(EventPosition::of);
+            found.extend(taken.filter(|position| self.first < *position && *position <= self.last));
+            read_upto = page.upto;
         }
-        // An outdated release would pass over renamed events.
+
+        // An outdated release would have passed over the events that a newer release has renamed.
         owner.commands.releases.confirm_release().await?;
-        let next = found.pop_if(|_| after < self.last.offset);
+
+        let is_read_in_part = read_upto < self.last.offset;
+        let first_of_rest = if is_read_in_part { found.pop() } else { None };
+        // The count may be too low after a change of release, but the rest has at least its two ends.
         let count = self.count.saturating_sub(found.len() as u32).max(2);
-        Ok((found, next.map(|first| Self { first, count, ..self })))
+        let rest = first_of_rest.map(|first| Self { first, count, ..self });
+        Ok((found, rest))
     }
 }
 
 impl Parked {
-    /// The number of events.
+    /// The number of parked events.
     pub(crate) fn count(&self) -> usize {
         self.count
     }
@@ -90,29 +109,34 @@ impl Parked {
 
     pub(crate) fn pop_front(&mut self) {
         if let Some(range) = self.front() {
-            (self.popped, self.count) = (self.popped + 1, self.count - range.count as usize);
+            self.popped += 1;
+            self.count -= range.count as usize;
         }
     }
 
-    /// The last range that begins at `position` or before it.
+    /// The last range that begins at or before `position`.
     pub(crate) fn at_or_before(&self, position: EventPosition) -> Option<ParkedRange> {
-        let end = self.ranges.partition_point(|it| it.first <= position);
+        let end = self.ranges.partition_point(|range| range.first <= position);
         (end > self.popped).then(|| self.ranges[end - 1])
     }
 
-    /// Adds `range`, in place of one with the same beginning.
+    /// Adds `range`. It replaces a range that begins at the same event.
     pub(crate) fn put(&mut self, range: ParkedRange) {
         let ranges = Arc::make_mut(&mut self.ranges);
-        ranges.drain(..std::mem::take(&mut self.popped));
+        ranges.drain(..mem::take(&mut self.popped));
         self.count += range.count as usize;
-        // After a handover, earlier events may arrive after later ones.
-        match ranges.binary_search_by_key(&range.first, |it| it.first) {
-            Ok(at) => self.count -= std::mem::replace(&mut ranges[at], range).count as usize,
-            Err(at) => ranges.insert(at, range),
+
+        // The range need not be the last one: after a handover, earlier events may arrive after later ones.
+        match ranges.binary_search_by_key(&range.first, |other| other.first) {
+            Ok(index) => {
+                let replaced = mem::replace(&mut ranges[index], range);
+                self.count -= replaced.count as usize;
+            }
+            Err(index) => ranges.insert(index, range),
         }
     }
 
-    /// The events for which `keeps` is true.
+    /// The parked events for which `keeps` is true. The events of ranges are read from the history of `stream`.
     pub(crate) async fn filtered(
         &self,
         recorder: &Recorder<'_>,
@@ -121,15 +145,23 @@ impl Parked {
     ) -> Result<Self, Fault> {
         let mut kept = Self::default();
         for range in self.iter() {
-            let mut rest = Some(range);
-            let mut open = None::<ParkedRange>;
-            while let Some(range) = rest {
-                let found;
-                (found, rest) = range.split(recorder, stream).await?;
-                for at in found {
-                    open = keeps(at)
-                        .then(|| open.map_or(ParkedRange::single(at), |it| it.extended(at)));
-                    open.into_iter().for_each(|range| kept.put(range));
+            // Kept events that follow each other form a range again. An event that is left out ends that range.
+            let mut growing = None::<ParkedRange>;
+            let mut unread = Some(range);
+            while let Some(range) = unread {
+                let (found, rest) = range.split(recorder, stream).await?;
+                unread = rest;
+                for position in found {
+                    if !keeps(position) {
+                        growing = None;
+                        continue;
+                    }
+                    let grown = match growing {
+                        Some(range) => range.extended(position),
+                        None => ParkedRange::single(position),
+                    };
+                    kept.put(grown);
+                    growing = Some(grown);
                 }
             }
         }
@@ -140,11 +172,14 @@ impl Parked {
 impl FromIterator<ParkedRange> for Parked {
     fn from_iter<I: IntoIterator<Item = ParkedRange>>(ranges: I) -> Self {
         let mut parked = Self::default();
-        ranges.into_iter().for_each(|range| parked.put(range));
+        for range in ranges {
+            parked.put(range);
+        }
         parked
     }
 }
 
+/// Compares only the remaining ranges, and not the removed ones that are still stored.
 impl PartialEq for Parked {
     fn eq(&self, other: &Self) -> bool {
         self.iter().eq(other.iter())

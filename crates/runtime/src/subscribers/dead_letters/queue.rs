@@ -1,9 +1,29 @@
-//! The failed events of a subscriber, the events parked behind them, and whether they show an outage.
+//! The queue of one subscriber: its failed events, and the events that are parked behind them.
 //!
-//! A failure may be that of the event, or that of a system which the subscriber calls. Only a success tells them apart.
-//! So an event is *doubtful* from its first failure until any delivery succeeds, and doubtful events of several streams
-//! are an outage. New events are still attempted then, so bad events stop no other stream.
+//! # Entries
+//!
+//! An event that fails gets a [`StreamEntry`]. If that entry parks the later events of its stream, it has these states:
+//!
+//! | state     | what happens                                                | next state |
+//! |-----------|-------------------------------------------------------------|------------|
+//! | failed    | the event fails again, or a later event is parked           | failed     |
+//! | failed    | the event is delivered or discarded, and events are parked  | releasing  |
+//! | failed    | the event is delivered or discarded, and no event is parked | removed    |
+//! | releasing | a released event is delivered, or a new event is parked     | releasing  |
+//! | releasing | a released event fails                                      | failed     |
+//! | releasing | the last released event is delivered                        | removed    |
+//!
+//! # Outages
+//!
+//! An event may fail because it is bad, or because a system that the subscriber calls is down. Only a success of
+//! another delivery tells these cases apart. So an event is *doubtful* from its first failure until any delivery
+//! succeeds, and doubtful events in three streams count as an *outage*.
+//!
+//! During an outage the doubtful events are retried even without attempts left. Only the first three streams get a dead
+//! letter, which alerts operators. Further events stay deferred, for up to `limits.retry_period`. New events are still
+//! attempted, so a few bad events never stop the other streams.
 
+use std::mem;
 use std::sync::Arc;
 
 use catga_core::sorted::VecSet;
@@ -11,66 +31,85 @@ use catga_core::{RecordedEvent, StreamName, Timestamp};
 
 use super::parked::{Parked, ParkedRange};
 use crate::base::error_texts::shortened;
+use crate::base::retry_hints::RetryHints;
+use crate::base::work_error::WorkError;
 use crate::subscribers::cursors::cursor::EventPosition;
 
-/// The number of streams with a doubtful event that are an outage.
+/// Doubtful events in this many streams count as an outage.
 const OUTAGE_STREAMS: usize = 3;
 
-/// The maximum total size of the stream names in a queue, which must fit into one record.
+/// The maximum total size of the stream names in a queue. The whole queue must fit into one record.
 const NAMES_BYTES_MAX: usize = 256 << 10;
 
-/// The dead letters of one subscriber and the events parked behind them.
+/// The failed events of one subscriber, and the events that are parked behind them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DeadLetterQueue {
-    /// In the order in which the events failed. A changed clone shares all other entries.
+    /// In the order in which the events failed. A clone of the queue shares each entry until it changes that entry.
     pub(crate) entries: Vec<Arc<StreamEntry>>,
 }
 
+/// One failed event, and the later events of its stream that wait behind it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StreamEntry {
     pub(crate) stream: StreamName,
-    /// True if later events of the stream are parked behind the dead letter.
+    /// True if later events of the stream are parked here. Each stream has at most one entry that parks.
     pub(crate) parks: bool,
-    /// None once it was retried with success or discarded: the parked events are delivered next.
+    /// The failed event, which may still be deferred. None once it is delivered or discarded: the parked events are
+    /// then *released*, and are delivered next.
     pub(crate) dead_letter: Option<FailedEvent>,
     pub(crate) parked: Parked,
 }
 
+/// A deferred event or a dead letter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FailedEvent {
     pub(crate) position: EventPosition,
     pub(crate) event_name: String,
+    /// The number of attempts so far.
     pub(crate) attempts: u32,
+    /// The text of the last error. It is only shown to operators, and decisions use `hints`.
     pub(crate) last_error: String,
+    /// What the last error says about the next attempt.
+    pub(crate) hints: RetryHints,
     /// The wall time of the last attempt.
     pub(crate) at: Timestamp,
-    /// The attempts that the owner still makes, between the events of other streams.
+    /// The attempts that the owner will still make, between the events of other streams.
     pub(crate) attempts_left: u32,
-    /// True until it has used up its first attempts. Only then is it a dead letter to operators.
+    /// True until the event has used up its first set of attempts. Only then do operators see it as a dead letter.
     pub(crate) is_deferred: bool,
-    /// True if a retry can change its failure, and no delivery has succeeded since its first one.
+    /// True if an outage may be the cause: the error is transient, and no delivery has succeeded since the event first
+    /// failed.
     pub(crate) is_doubtful: bool,
 }
 
-/// A change of a queue. The journal stores changes, so what [`DeadLetterQueue::apply`] makes of one must not change.
+/// A change of a queue.
+///
+/// The journal stores these changes, and later builds apply them again. So the effect that [`DeadLetterQueue::apply`]
+/// gives to a change must stay the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum QueueChange {
-    /// An event has failed, or failed again. If it `parks`, later events of its stream wait behind it.
+    /// An event has failed, or failed again. If `parks` is true, later events of its stream wait behind it.
     Failed { stream: StreamName, parks: bool, event: FailedEvent },
-    /// Replaces a range with the same beginning.
+    /// Parks a range of events. It replaces a range that begins at the same event.
     Parked { stream: StreamName, range: ParkedRange },
     /// A failed or a released event is delivered or discarded.
     Removed(EventPosition),
 }
 
 impl FailedEvent {
-    /// A dead letter without attempts left.
-    pub(crate) fn new(event: &RecordedEvent, attempts: u32, error: &str, at: Timestamp) -> Self {
+    /// Creates a dead letter without attempts left.
+    pub(crate) fn new(
+        event: &RecordedEvent,
+        attempts: u32,
+        error: &WorkError,
+        at: Timestamp,
+    ) -> Self {
         Self {
             position: EventPosition::of(event),
             event_name: event.name.to_string(),
             attempts,
-            last_error: shortened(error),
+            last_error: shortened(&error.text),
+            hints: error.hints,
             at,
             attempts_left: 0,
             is_deferred: false,
@@ -80,19 +119,28 @@ impl FailedEvent {
 }
 
 impl StreamEntry {
-    fn first(&self) -> Option<EventPosition> {
-        self.dead_letter.as_ref().map(|it| it.position).or(self.parked.front().map(|it| it.first))
+    /// The position of the event whose turn is next: the failed one, or else the first parked one.
+    fn first_position(&self) -> Option<EventPosition> {
+        match &self.dead_letter {
+            Some(failed) => Some(failed.position),
+            None => self.parked.front().map(|range| range.first),
+        }
     }
 
-    /// Lets the failed event wait among the parked ones, for new attempts in its turn.
+    /// Turns the failed event into a parked one, which gets new attempts in its turn.
     pub(crate) fn release(&mut self) {
         if let Some(failed) = self.dead_letter.take() {
             self.parked.put(ParkedRange::single(failed.position));
         }
     }
 
+    /// True if the failed event of this entry is at `position`.
     pub(crate) fn has_failed(&self, position: EventPosition) -> bool {
         self.dead_letter.as_ref().is_some_and(|event| event.position == position)
+    }
+
+    fn blocks(&self, stream: &StreamName) -> bool {
+        self.parks && self.stream == *stream
     }
 }
 
@@ -101,50 +149,108 @@ impl DeadLetterQueue {
         self.entries.is_empty()
     }
 
-    pub(crate) fn dead_letters(&self) -> usize {
-        self.failed().filter(|event| !event.is_deferred).count()
-    }
-
     /// The dead letters and the deferred events, oldest first.
     pub(crate) fn failed(&self) -> impl DoubleEndedIterator<Item = &FailedEvent> {
         self.entries.iter().filter_map(|entry| entry.dead_letter.as_ref())
     }
 
+    /// True if there is a dead letter or a deferred event. Released events do not count.
+    pub(crate) fn has_failed_events(&self) -> bool {
+        self.failed().next().is_some()
+    }
+
+    /// The failed event at `position`.
+    pub(crate) fn get(&self, position: EventPosition) -> Option<&FailedEvent> {
+        self.failed().find(|event| event.position == position)
+    }
+
+    /// The number of dead letters. Deferred events do not count.
+    pub(crate) fn dead_letters(&self) -> usize {
+        self.failed().filter(|event| !event.is_deferred).count()
+    }
+
+    /// The number of parked events in all streams.
     pub(crate) fn parked(&self) -> usize {
         self.entries.iter().map(|entry| entry.parked.count()).sum()
     }
 
-    /// True if not each parked event is listed.
+    /// True if some parked events are kept as a range, and not listed one by one.
     pub(crate) fn has_ranges(&self) -> bool {
         self.entries.iter().any(|entry| entry.parked.count() > entry.parked.iter().len())
     }
 
     /// True if there is no room for one more failed event.
     pub(crate) fn is_full(&self, entries_max: usize) -> bool {
-        let names: usize = self.entries.iter().map(|entry| entry.stream.as_str().len()).sum();
-        self.entries.len() >= entries_max || names >= NAMES_BYTES_MAX
+        let name_bytes: usize = self.entries.iter().map(|entry| entry.stream.as_str().len()).sum();
+        self.entries.len() >= entries_max || name_bytes >= NAMES_BYTES_MAX
     }
 
-    /// True if a change is much smaller than the whole queue.
+    /// True if the queue is so long that recording a change is much cheaper than recording the whole queue.
     pub(crate) fn is_long(&self) -> bool {
         self.entries.len() > 4 || self.parked() > 32
     }
 
-    /// True if what the subscriber calls seems to be down. The doubtful events are then retried until one succeeds.
+    /// True if a system that the subscriber calls seems to be down. The doubtful events are then retried until a
+    /// delivery succeeds.
     pub(crate) fn is_outage(&self) -> bool {
-        self.has_several_streams(|event| event.is_doubtful)
+        self.is_true_in_several_streams(|event| event.is_doubtful)
     }
 
-    /// True if an outage has made enough dead letters to alert operators. Further doubtful events stay deferred.
+    /// True if an outage has made enough dead letters to alert operators. Further doubtful events then stay deferred.
     pub(crate) fn withholds_dead_letters(&self) -> bool {
-        self.has_several_streams(|event| event.is_doubtful && !event.is_deferred)
+        self.is_true_in_several_streams(|event| event.is_doubtful && !event.is_deferred)
     }
 
-    fn has_several_streams(&self, counts: fn(&FailedEvent) -> bool) -> bool {
+    /// True if at least [`OUTAGE_STREAMS`] different streams have a failed event that meets `condition`.
+    fn is_true_in_several_streams(&self, condition: fn(&FailedEvent) -> bool) -> bool {
         let mut streams = VecSet::new();
-        let mut entries =
-            self.entries.iter().filter(|it| it.dead_letter.as_ref().is_some_and(counts));
-        entries.any(|entry| streams.insert(&entry.stream) && streams.len() == OUTAGE_STREAMS)
+        for entry in &self.entries {
+            if entry.dead_letter.as_ref().is_some_and(condition) {
+                streams.insert(&entry.stream);
+                if streams.len() == OUTAGE_STREAMS {
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    /// True if new events of `stream` must be parked.
+    pub(crate) fn blocks(&self, stream: &StreamName) -> bool {
+        self.parked_of(stream).is_some()
+    }
+
+    /// The parked events of `stream`; none if the stream is not blocked.
+    pub(crate) fn parked_of(&self, stream: &StreamName) -> Option<&Parked> {
+        self.entries.iter().find(|entry| entry.blocks(stream)).map(|entry| &entry.parked)
+    }
+
+    /// The entry that parks the events of `stream`, for a change. There is at most one.
+    pub(crate) fn blocking(&mut self, stream: &StreamName) -> Option<&mut StreamEntry> {
+        self.entries.iter_mut().find(|entry| entry.blocks(stream)).map(Arc::make_mut)
+    }
+
+    /// True if the event of `stream` at `position` has failed or is parked.
+    pub(crate) fn contains(&self, stream: &StreamName, position: EventPosition) -> bool {
+        let range = self.parked_of(stream).and_then(|parked| parked.at_or_before(position));
+        range.is_some_and(|range| position <= range.last) || self.get(position).is_some()
+    }
+
+    /// The position of the failed event that blocks `stream`, if that event is later than `position`.
+    pub(crate) fn failed_after(
+        &self,
+        stream: &StreamName,
+        position: EventPosition,
+    ) -> Option<EventPosition> {
+        let entry = self.entries.iter().find(|entry| entry.blocks(stream))?;
+        let failed = entry.dead_letter.as_ref()?;
+        (failed.position > position).then_some(failed.position)
+    }
+
+    /// The first range of released events, and its stream. The events stay in the queue until they are delivered.
+    pub(crate) fn next_released(&self) -> Option<(StreamName, ParkedRange)> {
+        let entry = self.entries.iter().find(|entry| entry.dead_letter.is_none())?;
+        Some((entry.stream.clone(), entry.parked.front()?))
     }
 
     pub(crate) fn apply(&mut self, change: QueueChange) {
@@ -155,32 +261,25 @@ impl DeadLetterQueue {
         }
     }
 
-    /// True if events of `stream` must be parked.
-    pub(crate) fn blocks(&self, stream: &StreamName) -> bool {
-        self.parked_of(stream).is_some()
-    }
-
-    /// None unless events of `stream` must be parked.
-    pub(crate) fn parked_of(&self, stream: &StreamName) -> Option<&Parked> {
-        self.entries.iter().find(|it| it.parks && it.stream == *stream).map(|it| &it.parked)
-    }
-
-    fn park(&mut self, stream: &StreamName, range: ParkedRange) {
-        if let Some(entry) = self.blocking(stream) {
-            entry.parked.put(range);
-        }
-    }
-
+    /// Adds the failed `event` to the queue, or updates it there.
     fn fail(&mut self, stream: &StreamName, parks: bool, event: FailedEvent) {
-        match self.entries.iter_mut().find(|entry| entry.has_failed(event.position)) {
-            Some(entry) if parks || !entry.parks => {
-                return Arc::make_mut(entry).dead_letter = Some(event);
-            }
-            _ => self.remove(event.position),
+        // An event that fails again keeps its entry, unless it stops parking. That happens when a deferred event
+        // becomes a dead letter under `on_failure = "pass"`.
+        let existing = self.entries.iter_mut().find(|entry| entry.has_failed(event.position));
+        if let Some(entry) = existing
+            && (parks || !entry.parks)
+        {
+            Arc::make_mut(entry).dead_letter = Some(event);
+            return;
         }
+
+        // The event leaves its former place, if it has one: the entry in which it parked, or the released events.
+        self.remove(event.position);
+
         match self.blocking(stream) {
-            Some(released) if parks && released.dead_letter.is_none() => {
-                released.dead_letter = Some(event)
+            // A released event has failed, so the remaining released events wait behind it.
+            Some(releasing) if parks && releasing.dead_letter.is_none() => {
+                releasing.dead_letter = Some(event);
             }
             _ => self.entries.push(Arc::new(StreamEntry {
                 stream: stream.clone(),
@@ -191,60 +290,14 @@ impl DeadLetterQueue {
         }
     }
 
-    pub(crate) fn get(&self, position: EventPosition) -> Option<&FailedEvent> {
-        self.failed().find(|event| event.position == position)
-    }
-
-    /// True if this event of `stream` has failed or is parked.
-    pub(crate) fn contains(&self, stream: &StreamName, position: EventPosition) -> bool {
-        let range = self.parked_of(stream).and_then(|parked| parked.at_or_before(position));
-        range.is_some_and(|it| position <= it.last) || self.get(position).is_some()
-    }
-
-    /// Adds the events of a predecessor, of which this queue contains none.
-    pub(crate) fn inherit(&mut self, mut inherited: Self) {
-        inherited.remove_empty();
-        for own in std::mem::take(&mut self.entries) {
-            if !own.parks || !inherited.blocks(&own.stream) {
-                inherited.entries.push(own);
-                continue;
-            }
-            // One entry parks a stream, so the later dead letter waits behind the earlier one.
-            let failed = own.dead_letter.as_ref().map(|it| ParkedRange::single(it.position));
-            for range in failed.into_iter().chain(own.parked.iter()) {
-                inherited.park(&own.stream, range);
-            }
-        }
-        *self = inherited;
-    }
-
-    /// Adds the events of a past name. In each stream, the earliest event goes first.
-    pub(crate) fn merge(&mut self, other: Self) {
-        for mut added in other.entries {
-            let Some(own) = self.blocking(&added.stream).filter(|_| added.parks) else {
-                self.entries.push(added);
-                continue;
-            };
-            let later = Arc::make_mut(&mut added);
-            if later.first() < own.first() {
-                std::mem::swap(own, later);
-            }
-            later.release();
-            later.parked.iter().for_each(|range| own.parked.put(range));
+    fn park(&mut self, stream: &StreamName, range: ParkedRange) {
+        if let Some(entry) = self.blocking(stream) {
+            entry.parked.put(range);
         }
     }
 
-    /// The failed event that blocks `stream`, if it is after `position`.
-    pub(crate) fn failed_after(
-        &self,
-        stream: &StreamName,
-        position: EventPosition,
-    ) -> Option<EventPosition> {
-        let entry = self.entries.iter().find(|it| it.parks && it.stream == *stream)?;
-        entry.dead_letter.as_ref().map(|it| it.position).filter(|it| *it > position)
-    }
-
-    /// Removes a released event, or a failed one, which releases the events parked behind it.
+    /// Removes the event at `position`, if it has failed or is the first parked event of its stream. Removing a failed
+    /// event releases the events behind it.
     fn remove(&mut self, position: EventPosition) {
         for entry in &mut self.entries {
             if entry.has_failed(position) {
@@ -257,19 +310,50 @@ impl DeadLetterQueue {
         self.remove_empty();
     }
 
-    /// The next released events, which are still in the queue.
-    pub(crate) fn next_released(&self) -> Option<(StreamName, ParkedRange)> {
-        let entry = self.entries.iter().find(|entry| entry.dead_letter.is_none())?;
-        Some((entry.stream.clone(), entry.parked.front()?))
-    }
-
-    /// The entry that parks the events of `stream`. There is at most one.
-    pub(crate) fn blocking(&mut self, stream: &StreamName) -> Option<&mut StreamEntry> {
-        self.entries.iter_mut().find(|it| it.parks && it.stream == *stream).map(Arc::make_mut)
-    }
-
     fn remove_empty(&mut self) {
         self.entries.retain(|entry| entry.dead_letter.is_some() || entry.parked.count() > 0);
+    }
+
+    /// Adds the queue of a predecessor after a handover. No event may be in both queues.
+    pub(crate) fn inherit(&mut self, mut inherited: Self) {
+        inherited.remove_empty();
+        for own in mem::take(&mut self.entries) {
+            if !own.parks || !inherited.blocks(&own.stream) {
+                inherited.entries.push(own);
+                continue;
+            }
+
+            // Only one entry may park a stream. So the successor's failed event, which is the later one, is parked
+            // behind that of the predecessor.
+            if let Some(failed) = &own.dead_letter {
+                inherited.park(&own.stream, ParkedRange::single(failed.position));
+            }
+            for range in own.parked.iter() {
+                inherited.park(&own.stream, range);
+            }
+        }
+        *self = inherited;
+    }
+
+    /// Adds the queue of a past name. If both queues block a stream, the entry with the earlier event stays, and all
+    /// events of the other entry are parked in it.
+    pub(crate) fn merge(&mut self, other: Self) {
+        for mut added in other.entries {
+            let own = if added.parks { self.blocking(&added.stream) } else { None };
+            let Some(earlier) = own else {
+                self.entries.push(added);
+                continue;
+            };
+
+            let later = Arc::make_mut(&mut added);
+            if later.first_position() < earlier.first_position() {
+                mem::swap(earlier, later);
+            }
+            later.release();
+            for range in later.parked.iter() {
+                earlier.parked.put(range);
+            }
+        }
     }
 }
 
@@ -293,6 +377,7 @@ mod tests {
             event_name: "e".to_owned(),
             attempts: 3,
             last_error: "no".to_owned(),
+            hints: RetryHints::default(),
             at: Timestamp::default(),
             attempts_left: 0,
             is_deferred: false,

@@ -1,5 +1,8 @@
-//! Requests to retry or discard dead letters. Any node records them as events; the owner of the
-//! subscriber handles them in order, so that they survive the failure of any node.
+//! The requests of operators to retry or discard a dead letter, and how the owner of the subscriber carries them out.
+//!
+//! An operator may ask any node, but only the owner can change the queue. So the asked node records the request as an
+//! event, in a stream that belongs to the subscriber. The owner handles these events in order. A recorded request thus
+//! survives the failure of any node.
 
 use std::time::Duration;
 
@@ -12,27 +15,43 @@ use crate::command::commit::Writes;
 use crate::subscribers::PAGE;
 use crate::subscribers::bridges::inbox::subscriber::discard_failed_message;
 use crate::subscribers::cursors::cursor::EventPosition;
+use crate::subscribers::cursors::progress::SubscriberProgress;
 use crate::subscribers::cursors::records::{CATEGORY, decode_position, encode_position};
 use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::ownership_epoch::OwnershipEpoch;
 use crate::subscribers::delivery::target::SubscriptionTarget;
 
+/// The name of the event that requests a retry.
 const RETRY: &str = "catga.dead-letter.retry-requested";
+
+/// The name of the event that requests a discard.
 const DISCARD: &str = "catga.dead-letter.discard-requested";
 
+/// Selects the requests for all subscribers.
 const REQUESTS: Filter = Filter::Names(&[RETRY, DISCARD]);
 
-/// The most requests that are read for an operator.
+/// The most requests that are read to answer a question of an operator.
 const LISTED_MAX: usize = 1000;
 
+/// What an operator wants done with a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DeadLetterRequest {
+    /// Give the event a full set of attempts again.
     Retry,
+    /// Remove the event from the queue without delivering it.
     Discard,
 }
 
+/// A request as it is read from the journal.
+#[derive(PartialEq)]
+pub(super) struct RecordedRequest {
+    pub(super) request: DeadLetterRequest,
+    /// The position of the failed event that the request concerns.
+    pub(super) dead_letter: EventPosition,
+}
+
 impl DeadLetterRequest {
-    /// The event that records the request.
+    /// The event that records this request for the dead letter at `position`.
     pub(crate) fn event(self, subscriber: &str, position: EventPosition) -> NewEvent {
         let name = match self {
             Self::Retry => RETRY,
@@ -40,50 +59,54 @@ impl DeadLetterRequest {
         };
         own_event(StreamName::new(CATEGORY, subscriber), name, encode_position(position))
     }
+}
 
-    fn decode(event: &RecordedEvent) -> Option<(Self, EventPosition)> {
+impl RecordedRequest {
+    /// None if `event` is not a request, or its payload cannot be decoded.
+    fn decode(event: &RecordedEvent) -> Option<Self> {
         let request = match &*event.name {
-            RETRY => Self::Retry,
-            DISCARD => Self::Discard,
+            RETRY => DeadLetterRequest::Retry,
+            DISCARD => DeadLetterRequest::Discard,
             _ => return None,
         };
-        Some((request, decode_position(&event.payload)?))
+        Some(Self { request, dead_letter: decode_position(&event.payload)? })
     }
 }
 
-/// An event of Catga itself, in its first schema.
+/// Creates an event that Catga itself records, with schema version 1 and no tags.
 pub(crate) fn own_event(stream: StreamName, name: &'static str, payload: Bytes) -> NewEvent {
     NewEvent { stream, name: name.into(), schema: 1, tags: Vec::new(), payload }
 }
 
-/// The requests for `subscriber` after the offset `after`, oldest first.
+/// The requests for `subscriber` after the offset `after`, oldest first, up to [`LISTED_MAX`].
 pub(super) async fn requests_after(
     journal: &dyn Journal,
     subscriber: &str,
     after: Offset,
-) -> Result<Vec<(DeadLetterRequest, EventPosition)>, Fault> {
+) -> Result<Vec<RecordedRequest>, Fault> {
     let stream = StreamName::new(CATEGORY, subscriber);
     let page = journal.stream_page(&stream, after, LISTED_MAX).await?;
-    Ok(page.events.iter().filter_map(DeadLetterRequest::decode).collect())
+    Ok(page.events.iter().filter_map(RecordedRequest::decode).collect())
 }
 
-/// The events whose discard is among the latest requests for `subscriber`.
+/// The dead letters that the latest [`LISTED_MAX`] requests for `subscriber` have asked to discard.
 pub(crate) async fn latest_discards(
     journal: &dyn Journal,
     subscriber: &str,
 ) -> Result<Vec<EventPosition>, Fault> {
     let stream = StreamName::new(CATEGORY, subscriber);
     let page = journal.stream_page_before(&stream, Offset(u64::MAX), LISTED_MAX).await?;
-    let requests = page.events.iter().filter_map(DeadLetterRequest::decode);
-    Ok(requests.filter(|it| it.0 == DeadLetterRequest::Discard).map(|it| it.1).collect())
+    let requests = page.events.iter().filter_map(RecordedRequest::decode);
+    let discards = requests.filter(|recorded| recorded.request == DeadLetterRequest::Discard);
+    Ok(discards.map(|recorded| recorded.dead_letter).collect())
 }
 
 impl OwnershipEpoch<'_> {
-    /// Handles the new requests, as long as there are dead letters.
+    /// Handles the requests that were recorded since the last call. Reads none while the queue has no failed event.
     pub(crate) async fn handle_requests(&mut self) -> Result<(), StopReason> {
         let journal = self.owner.journal();
         let name = self.owner.subscription.name;
-        while self.recorder.progress.queue().failed().next().is_some()
+        while self.recorder.progress.queue().has_failed_events()
             && self.recorder.progress.requests_upto < journal.applied().get()
         {
             let stream = StreamName::new(CATEGORY, name);
@@ -97,32 +120,45 @@ impl OwnershipEpoch<'_> {
         Ok(())
     }
 
+    /// Carries out one request. The same effect records that it is handled, so no later owner repeats it.
     async fn handle_request(&mut self, request: &RecordedEvent) -> Result<(), StopReason> {
         let progress = &mut self.recorder.progress;
-        let failed = decode_position(&request.payload).and_then(|at| progress.queue().get(at));
+        let Some(position) = decode_position(&request.payload) else { return Ok(()) };
         // An earlier request may have removed the dead letter.
-        let Some(failed) = failed.cloned() else { return Ok(()) };
-        let position = failed.position;
+        let Some(failed) = progress.queue().get(position).cloned() else { return Ok(()) };
         progress.requests_upto = request.meta.position.offset;
+
         if *request.name == *RETRY {
+            // The main loop makes the attempts, and the first one is due at once.
             let attempts_left = self.owner.commands.node.limits.delivery_attempts;
             progress.update(FailedEvent { attempts_left, ..failed });
             self.retries.postpone(position, Duration::ZERO);
             return self.recorder.record().await;
         }
+
         self.retries.forget(position);
-        let mut next = progress.without(position);
-        // This may end an outage. Its attempts that still run must stay marked, so that they are not taken for idle.
-        for event in progress.queue().failed().filter(|it| self.retries.runs(it.position)) {
-            if event.attempts_left == 0 && !next.queue().is_outage() {
-                next.update(FailedEvent { attempts_left: 1, ..event.clone() });
-            }
-        }
+        let next = self.progress_after_discard(position);
         match self.owner.subscription.target {
             SubscriptionTarget::Inbox(_) => {
                 discard_failed_message(&mut self.recorder, position, next).await
             }
             _ => self.recorder.record_with(Writes::default(), next).await,
         }
+    }
+
+    /// The progress once the dead letter at `position` is discarded.
+    fn progress_after_discard(&self, position: EventPosition) -> SubscriberProgress {
+        let progress = &self.recorder.progress;
+        let mut next = progress.without(position);
+
+        // With one failed event less, the queue may no longer show an outage. An event that is being attempted only
+        // because of that outage would then look idle to operators. So it gets one attempt left, which marks it.
+        for event in progress.queue().failed() {
+            let is_outage_probe = self.retries.has_task(event.position) && event.attempts_left == 0;
+            if is_outage_probe && !next.queue().is_outage() {
+                next.update(FailedEvent { attempts_left: 1, ..event.clone() });
+            }
+        }
+        next
     }
 }

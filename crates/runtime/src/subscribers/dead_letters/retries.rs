@@ -1,20 +1,21 @@
-//! When the events in the queue are attempted again, and the attempts that run beside other deliveries.
+//! Schedules the retries of failed events, and moves slow attempts to tasks so that other streams can continue.
 //!
-//! The owner waits for its attempts, so an attempt that hangs delays all streams until its time limit. That must not repeat
-//! with each further attempt and each further event. So for a while after a slow failure, the owner waits for an attempt
-//! only briefly, and then lets it continue in a task of its own. So does an attempt that keeps conflicting.
+//! The owner normally awaits each attempt itself. So an attempt that hangs delays all streams until its time limit,
+//! which is 5 minutes by default. That must not repeat with each further attempt and each further event.
+//!
+//! After a slow failure the owner is therefore *impatient* for a while. It starts each attempt in a task, waits for it
+//! only briefly, and then goes on with other streams. An attempt that keeps conflicting moves to a task too.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::sorted::VecMap;
 use catga_core::{Fault, RecordedEvent};
-use catga_host::{AbortOnDrop, timeout};
+use catga_host::{AbortOnDrop, Host, timeout};
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, oneshot};
 
 use super::queue::FailedEvent;
-use crate::base::error_marks::Marks;
 use crate::base::supervisor::BACKOFF;
 use crate::command::Commands;
 use crate::subscribers::cursors::cursor::EventPosition;
@@ -23,65 +24,119 @@ use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::delivery::run::{Handled, Rerun, Unhandled, handle};
 
-/// How long all streams wait for one event that fails. So a short failure changes no order.
-pub(crate) const IN_LINE: Duration = Duration::from_secs(3);
+/// How long one failing event may block all streams before it is deferred. So after a short failure, the events are
+/// still delivered in the order of the journal.
+pub(crate) const BLOCKING_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// The retries of one owner. Nothing of this is recorded: a new owner makes each attempt at once.
+/// The times of the next retries, and the attempts that run in tasks.
+///
+/// None of this is recorded. A new owner attempts each event at once, unless the event's last error asked for a wait.
 #[derive(Default)]
 pub(crate) struct Retries {
-    /// An event without a time is due.
-    due: VecMap<EventPosition, Duration>,
-    running: VecMap<EventPosition, (Timed, AbortOnDrop)>,
-    /// Notified when an attempt in a task has ended, also one of the window.
+    /// The time of the next attempt at each failed event. An event without an entry is due at once.
+    due_at: VecMap<EventPosition, Duration>,
+    /// The attempts that continue in tasks, by their event.
+    tasks: VecMap<EventPosition, RunTask>,
+    /// Notified when an attempt in a task has ended. The tasks of the window notify it too.
     pub(crate) finished: Arc<Notify>,
-    /// The result of the next run and how long it took, if the window has made that run.
-    pub(crate) ended: Option<(Handled, Duration)>,
-    /// Until when attempts run in tasks of their own.
+    /// A run that a task of the window has made. The next call of [`run`](Self::run) returns it instead of running the
+    /// subscriber.
+    pub(crate) from_window: Option<FinishedRun>,
+    /// Until this time, each attempt starts in a task.
     impatient_until: Duration,
-    /// The owner waits longer than this, so that a subscriber that is merely slow gets one event at a time.
+    /// The duration of the slowest successful run. An impatient owner waits longer than this for a task, so that a
+    /// subscriber that is merely slow still gets one event at a time.
     slowest_success: Duration,
-    /// The event that has last failed as the probe of a breaker. An operator can skip it.
+    /// The last event whose failure did not count as an attempt, such as the failed probe of a circuit breaker. Such
+    /// an event may never run out of attempts, so an operator can skip it.
     pub(crate) last_probe: Option<EventPosition>,
 }
 
-/// Receives the result of an attempt, and how long it took.
-type Timed = oneshot::Receiver<(Handled, Duration)>;
+/// The result of one run of the subscriber, and how long the run took.
+pub(crate) struct FinishedRun {
+    pub(crate) handled: Handled,
+    pub(crate) took: Duration,
+}
+
+/// The failed event that is attempted next.
+pub(crate) struct NextRetry {
+    pub(crate) due_at: Duration,
+    pub(crate) position: EventPosition,
+}
+
+/// A run of the subscriber in a task of its own. Dropping this aborts the task.
+struct RunTask {
+    result: oneshot::Receiver<FinishedRun>,
+    task: AbortOnDrop,
+}
+
+impl RunTask {
+    fn has_result(&self) -> bool {
+        !self.result.is_empty()
+    }
+}
 
 impl Retries {
-    /// The next event to attempt, and when it is due.
-    pub(crate) fn next(&self, recorder: &Recorder<'_>) -> Option<(Duration, EventPosition)> {
-        let queue = recorder.progress.queue();
-        let is_held = recorder.owner.commands.node.supervisor.is_held();
-        let is_outage = queue.is_outage();
-        let due = |event: &FailedEvent| match self.running.get(&event.position) {
-            Some((result, _)) => (!result.is_empty()).then_some(Duration::ZERO),
-            None => {
-                (event.attempts_left > 0 || event.is_deferred || (event.is_doubtful && is_outage))
-                    .then(|| self.due.get(&event.position).copied().unwrap_or_default())
+    /// The retries of a new owner. Each event waits for the rest of the time that its last error has asked for.
+    pub(crate) fn resume(recorder: &Recorder<'_>) -> Self {
+        let owner = recorder.owner;
+        let mut retries = Self::default();
+        for event in recorder.progress.queue().failed() {
+            // If the clock of the former owner was ahead, the event waits for the whole time again, but no longer.
+            let waited_ms = owner.wall_time().as_millis().saturating_sub(event.at.as_millis());
+            let left = event.hints.wait().saturating_sub(Duration::from_millis(waited_ms));
+            if !left.is_zero() {
+                retries.postpone(event.position, owner.host().now().saturating_add(left));
             }
-        };
-        queue
-            .failed()
-            .filter(|_| !is_held)
-            .filter_map(|event| Some((due(event)?, event.position)))
-            .min()
+        }
+        retries
     }
 
-    /// True if the attempt at this event is in a task.
-    pub(crate) fn runs(&self, position: EventPosition) -> bool {
-        self.running.contains_key(&position)
+    /// The retry that is due first. None if no event is to be retried, or if the jobs of this node are held.
+    pub(crate) fn next(&self, recorder: &Recorder<'_>) -> Option<NextRetry> {
+        if recorder.owner.commands.node.supervisor.is_held() {
+            return None;
+        }
+        let queue = recorder.progress.queue();
+        let is_outage = queue.is_outage();
+        let retries = queue.failed().filter_map(|event| self.retry_of(event, is_outage));
+        retries.min_by_key(|retry| (retry.due_at, retry.position))
     }
 
-    /// Ready when an attempt in a task has ended.
+    /// When the owner must turn to `event` next. None while its task runs, or if the event waits for an operator.
+    fn retry_of(&self, event: &FailedEvent, is_outage: bool) -> Option<NextRetry> {
+        let position = event.position;
+        if let Some(task) = self.tasks.get(&position) {
+            // The result of a task is due at once.
+            return task.has_result().then_some(NextRetry { due_at: Duration::ZERO, position });
+        }
+
+        let is_retried =
+            event.attempts_left > 0 || event.is_deferred || (event.is_doubtful && is_outage);
+        if !is_retried {
+            return None;
+        }
+        let due_at = self.due_at.get(&position).copied().unwrap_or_default();
+        Some(NextRetry { due_at, position })
+    }
+
+    /// True if an attempt at the event at `position` is in a task.
+    pub(super) fn has_task(&self, position: EventPosition) -> bool {
+        self.tasks.contains_key(&position)
+    }
+
+    /// Returns a future that is ready when an attempt in a task has ended.
     pub(crate) fn finished(&self) -> Notified<'_> {
         self.finished.notified()
     }
 
-    /// Waits until an attempt in a task has ended, and begins no more tasks. None if no task is left.
+    /// Waits until an attempt in a task has ended, and returns the position of its event. None if no task is left.
+    ///
+    /// The owner calls this while it drains, so this also ends its impatience, which would start further tasks.
     pub(crate) async fn next_ended(&mut self) -> Option<EventPosition> {
         self.impatient_until = Duration::ZERO;
-        while !self.running.is_empty() {
-            if let Some((position, _)) = self.running.iter().find(|(_, it)| !it.0.is_empty()) {
+        while !self.tasks.is_empty() {
+            if let Some((position, _)) = self.tasks.iter().find(|(_, task)| task.has_result()) {
                 return Some(*position);
             }
             self.finished.notified().await;
@@ -89,79 +144,92 @@ impl Retries {
         None
     }
 
-    /// Continues the backoff of an event that has just failed. Without attempts left it has the longest delay.
+    /// Schedules the next attempt at an event that has just failed. The backoff grows with each used attempt.
     pub(crate) fn schedule(&mut self, event: &FailedEvent, commands: &Commands) {
-        let repeated = match event.attempts_left {
+        let earlier_failures = match event.attempts_left {
+            // Only an outage leads to another attempt, and that waits for the longest delay.
             0 => u32::MAX,
             left => commands.node.limits.delivery_attempts.saturating_sub(left).saturating_sub(1),
         };
-        let wait = BACKOFF.delay(repeated, commands.node.host.random());
-        let wait = wait.max(Marks::of(&event.last_error).wait);
+        let backoff = BACKOFF.delay(earlier_failures, commands.node.host.random());
+        let wait = backoff.max(event.hints.wait());
         self.postpone(event.position, commands.node.host.now().saturating_add(wait));
     }
 
+    /// Sets the time of the next attempt at the event at `position`.
     pub(crate) fn postpone(&mut self, position: EventPosition, until: Duration) {
-        self.due.insert(position, until);
+        self.due_at.insert(position, until);
     }
 
-    /// Makes all events due, in the order of the journal.
+    /// Makes all retries due at once. They are then made in the order of the journal.
     pub(crate) fn hasten_all(&mut self) {
-        self.due.clear();
+        self.due_at.clear();
     }
 
-    /// Forgets an event that has left the queue, and ends its attempt.
+    /// Forgets an event that has left the queue, and aborts its task if it has one.
     pub(crate) fn forget(&mut self, position: EventPosition) {
-        self.due.remove(&position);
-        self.running.remove(&position);
+        self.due_at.remove(&position);
+        self.tasks.remove(&position);
     }
 
-    /// Runs the subscriber for `event`, or takes the result of its task. None if the attempt continues in a task.
+    /// Runs the subscriber for `event`, or takes the result of a task that has done so. Returns none if the run
+    /// continues in a task.
     pub(crate) async fn run(
         &mut self,
-        owner: &Owner,
-        (event, attempt): (&RecordedEvent, u32),
-        rerun: Rerun,
-    ) -> Result<Option<Handled>, StopReason> {
-        let host = owner.host();
-        let position = EventPosition::of(event);
-        let running = self.running.remove(&position);
-        let started = host.now();
-        if rerun.since.is_some_and(|since| started >= since + IN_LINE) {
-            self.running.insert(position, self.spawn(owner, event, attempt, rerun));
-            return Ok(None);
-        }
-        let (handled, took) = if let Some(ended) = self.ended.take() {
-            ended
-        } else if running.is_none() && started >= self.impatient_until {
-            (handle(owner, event, attempt, rerun).await, host.now().saturating_sub(started))
-        } else {
-            let (mut result, task) =
-                running.unwrap_or_else(|| self.spawn(owner, event, attempt, rerun));
-            let patience = IN_LINE.saturating_add(self.slowest_success.saturating_mul(2));
-            let Ok(ended) = timeout(host, patience, &mut result).await else {
-                self.running.insert(position, (result, task));
-                return Ok(None);
-            };
-            ended.map_err(|_| Fault::internal("the task of a delivery was aborted"))?
-        };
-        if handled.is_ok() {
-            self.slowest_success = self.slowest_success.max(took);
-        } else if took > IN_LINE && matches!(handled, Err(Unhandled::Failed(_))) {
-            // Beyond the end of the next attempt at this event.
-            let until =
-                host.now().saturating_add(took).saturating_add(2 * BACKOFF.longest(u32::MAX));
-            self.impatient_until = self.impatient_until.max(until);
-        }
-        Ok(Some(handled))
-    }
-
-    fn spawn(
-        &self,
         owner: &Owner,
         event: &RecordedEvent,
         attempt: u32,
         rerun: Rerun,
-    ) -> (Timed, AbortOnDrop) {
+    ) -> Result<Option<Handled>, StopReason> {
+        let host = owner.host();
+        let position = EventPosition::of(event);
+        let earlier_task = self.tasks.remove(&position);
+        let started = host.now();
+
+        // The conflicts of this attempt have blocked the other streams long enough, so the owner does not wait at all.
+        if rerun.blocking_since.is_some_and(|since| started >= since + BLOCKING_TIME_MAX) {
+            self.tasks.insert(position, self.spawn(owner, event, attempt, rerun));
+            return Ok(None);
+        }
+
+        let finished = if let Some(finished) = self.from_window.take() {
+            finished
+        } else if earlier_task.is_none() && started >= self.impatient_until {
+            // This is the usual case, which needs no task.
+            let handled = handle(owner, event, attempt, rerun).await;
+            FinishedRun { handled, took: host.now().saturating_sub(started) }
+        } else {
+            let RunTask { mut result, task } =
+                earlier_task.unwrap_or_else(|| self.spawn(owner, event, attempt, rerun));
+            let patience = BLOCKING_TIME_MAX.saturating_add(self.slowest_success.saturating_mul(2));
+            let Ok(received) = timeout(host, patience, &mut result).await else {
+                self.tasks.insert(position, RunTask { result, task });
+                return Ok(None);
+            };
+            received.map_err(|_| Fault::internal("the task of a delivery was aborted"))?
+        };
+
+        self.adjust_patience(&finished, host);
+        Ok(Some(finished.handled))
+    }
+
+    /// Learns from the duration of a run. A slow success makes the owner wait longer for tasks, and a slow failure
+    /// makes it impatient.
+    fn adjust_patience(&mut self, run: &FinishedRun, host: &dyn Host) {
+        match &run.handled {
+            Ok(_) => self.slowest_success = self.slowest_success.max(run.took),
+            Err(Unhandled::Failed(_)) if run.took > BLOCKING_TIME_MAX => {
+                // The impatience must outlast the next attempt at this event, even after the longest backoff.
+                let backoffs = 2 * BACKOFF.longest(u32::MAX);
+                let until = host.now().saturating_add(run.took).saturating_add(backoffs);
+                self.impatient_until = self.impatient_until.max(until);
+            }
+            Err(_) => {}
+        }
+    }
+
+    /// Starts one run of the subscriber in a task.
+    fn spawn(&self, owner: &Owner, event: &RecordedEvent, attempt: u32, rerun: Rerun) -> RunTask {
         let host = owner.host();
         let (sender, result) = oneshot::channel();
         let owner = owner.clone();
@@ -170,9 +238,10 @@ impl Retries {
         let run = async move {
             let started = owner.host().now();
             let handled = handle(&owner, &event, attempt, rerun).await;
-            let _ = sender.send((handled, owner.host().now().saturating_sub(started)));
+            let took = owner.host().now().saturating_sub(started);
+            let _ = sender.send(FinishedRun { handled, took });
             finished.notify_one();
         };
-        (result, AbortOnDrop(host.spawn("delivery", Box::pin(run))))
+        RunTask { result, task: AbortOnDrop(host.spawn("delivery", Box::pin(run))) }
     }
 }

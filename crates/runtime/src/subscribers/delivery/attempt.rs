@@ -1,100 +1,146 @@
-//! One attempt to deliver an event: its supervision and its span.
+//! Makes one attempt of an owner at an event: runs the subscriber, and commits what it has staged.
+//!
+//! The staged writes and the new cursor are one effect, so the writes for an event are never recorded twice. If the
+//! effect conflicts with a command, the subscriber runs again. All these runs count as one attempt.
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
-use catga_telemetry::SpanKind;
+use catga_core::{FaultKind, Offset, RecordedEvent};
 
-use super::target::DeliveryError;
-use crate::base::error_marks;
-use crate::base::error_texts::without_middle;
-use crate::base::supervisor::{Interrupted, Work};
-use crate::base::telemetry::job_span;
-use crate::command::Commands;
-use crate::subscribers::Subscription;
+use super::outcome::{DeliveryOutcome, StopReason};
+use super::owner::Owner;
+use super::ownership_epoch::OwnershipEpoch;
+use super::run::{Rerun, Staged, Unhandled, permanent};
+use super::target::{DeliveryError, SubscriptionTarget};
+use crate::base::work_error::WorkError;
+use crate::subscribers::bridges::inbox::subscriber::retry_failed_message;
+use crate::subscribers::cursors::progress::SubscriberProgress;
 
-/// The most characters of an error that are logged and reported. An error may quote a whole response.
-const ERROR_CHARS_MAX: usize = 4000;
+const LOG_TARGET: &str = "catga_runtime::read::subscription::delivery";
 
-impl Subscription {
-    /// Awaits one attempt to deliver `event`, within its time limit. If its span is sampled, exports it in the trace of the event.
-    pub(crate) async fn attempt(
-        &self,
-        (commands, work): (&Commands, &Work),
-        (event, attempt): (&RecordedEvent, u32),
-        delivery: impl Future<Output = Result<(), DeliveryError>>,
-    ) -> Result<(), DeliveryError> {
-        let offset = event.meta.position.offset;
-        if !self.views.are_at(offset) {
-            Box::pin(self.catch_up((commands, work), offset, false)).await?;
+impl OwnershipEpoch<'_> {
+    /// Makes attempt number `attempt` at `event`, counted from 1. If it succeeds, `next` becomes the progress.
+    pub(super) async fn attempt(
+        &mut self,
+        event: &RecordedEvent,
+        attempt: u32,
+        next: &SubscriberProgress,
+    ) -> Result<DeliveryOutcome, StopReason> {
+        let owner @ Owner { subscription, commands, work, .. } = self.owner;
+        if let Err(why) = subscription.check_taken(event) {
+            return Ok(DeliveryOutcome::Failed(permanent(why)));
         }
-        if self.is_paused_by_operator(commands) {
-            // The interruption ends this wait.
-            let error = "an operator has paused it".to_owned();
-            let wait = Duration::from_secs(1);
-            return Err(DeliveryError::Postponed { error, wait, has_called: false });
-        }
-        let tracer = commands.node.tracer.as_deref().filter(|tracer| tracer.is_exporting());
-        let started = tracer.map_or(Duration::ZERO, |tracer| tracer.host().now());
-        let item = (event.meta.position.offset.0, event.meta.index);
-        let time_limit = self.attempt_timeout.unwrap_or(commands.node.limits.attempt_timeout);
-        let watch = commands.node.error_texts.watch();
-        let attempted = work.attempt(item, time_limit, work.timed(delivery)).await;
-        let mut delivered = attempted.unwrap_or_else(|why| Err(self.interrupted(&why)));
-        let error = delivered.as_mut().err().map(DeliveryError::reason_mut).map(|error| {
-            let text = commands.node.error_texts.clean(watch, &error);
-            *error = error_marks::keeping_wait(&text, |text| without_middle(text, ERROR_CHARS_MAX));
-            error.as_str()
-        });
-        let Some(tracer) = tracer else { return delivered };
-        if let Some(mut span) = job_span(tracer, self.name, (event.meta.trace, started), error) {
-            span.kind = SpanKind::Consumer;
-            span.set_text("catga.position", event.meta.position);
-            span.set_number("catga.attempt", attempt);
-            tracer.export(vec![span]);
-        }
-        delivered
-    }
 
-    /// Waits a bounded time until the views of the subscriber's service have folded `wanted`. After a conflict of a
-    /// delivery that `has_tags`, it waits for all views that their conditions cover.
-    pub(super) async fn catch_up(
-        &self,
-        (commands, work): (&Commands, &Work),
-        wanted: Offset,
-        has_tags: bool,
-    ) -> Result<(), DeliveryError> {
-        let reached = async {
-            commands.node.journal.applied().reach(wanted).await;
-            self.views.reach(wanted).await;
-            if has_tags {
-                self.views.guarded.reach(wanted).await;
-            }
-        };
-        let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
-        commands.node.deadlines.by(until, reached).await.map_err(|_| {
-            let message = format!("the views of its service did not reach offset {wanted} in time");
-            let fault = Fault::new(FaultCode::PositionNotReached, message);
-            let error = fault.to_string();
-            // Every other event would wait for the views of the service too, but not for those of a guard.
-            match has_tags {
-                true => DeliveryError::Failed(error),
-                false => {
-                    DeliveryError::Postponed { wait: work.failed(&fault), error, has_called: false }
+        // A bridge has no subscriber to run: an outbox publishes the event, and an inbox retries the message in it.
+        let recorder = &mut self.recorder;
+        if let Some(publishing) = &mut self.publishing {
+            return Box::pin(publishing.publish_one(recorder, event, next.clone())).await;
+        }
+        if let SubscriptionTarget::Inbox(inbox) = &subscription.target {
+            return Box::pin(retry_failed_message(recorder, inbox, event, next.clone())).await;
+        }
+
+        let mut rerun = Rerun::default();
+        let was_outage = recorder.progress.queue().is_outage();
+        // Reruns may block the other streams only for a limited time, and then move to a task. A first attempt counts
+        // that time from its first conflict. A retry counts from its start, since its event has blocked them before.
+        let retry_began = (attempt > 1).then(|| owner.host().now());
+
+        // Each round is one run of the subscriber. Only a conflict leads to another round, and `break` is a success.
+        loop {
+            let staged = match self.retries.run(owner, event, attempt, rerun).await? {
+                None => return Ok(DeliveryOutcome::Running),
+                Some(Err(Unhandled::Stopped(reason))) => return Err(reason),
+                Some(Err(Unhandled::Failed(error))) => return failed_unless_draining(owner, error),
+                Some(Ok(staged)) => staged,
+            };
+
+            // The success shows that the called systems work. After an outage, its events get all attempts again.
+            let new_attempts = if was_outage { commands.node.limits.delivery_attempts } else { 0 };
+            let mut next = next.clone();
+            next.end_doubts(new_attempts);
+
+            let Some(Staged { writes, cause, has_tags, rerun: earlier }) = staged else {
+                // Nothing is staged, so the cursor can be recorded later.
+                recorder.advance(next);
+                break;
+            };
+
+            // An effect is never dated before the event that caused it, whose node may have had a faster clock.
+            let at = owner.wall_time().max(event.meta.at);
+            let context = &event.meta.context();
+            let conflict = match recorder.commit(writes, (at, context, cause), next).await {
+                Ok(None) => break,
+                Ok(Some(conflict)) => conflict,
+                Err(StopReason::Failed(fault)) if fault.kind() == FaultKind::TooLarge => {
+                    return failed_unless_draining(owner, DeliveryError::Permanent(fault.into()));
                 }
+                Err(reason) => return Err(reason),
+            };
+            match plan_rerun(owner, earlier, conflict, has_tags, retry_began) {
+                Ok(planned) => rerun = planned,
+                Err(error) => return failed_unless_draining(owner, error),
             }
-        })
+        }
+
+        if was_outage {
+            self.end_outage();
+        }
+        work.advanced();
+        Ok(DeliveryOutcome::Delivered)
     }
 
-    fn interrupted(&self, why: &Interrupted) -> DeliveryError {
-        match why {
-            Interrupted::Crashed(_) => DeliveryError::Permanent(why.to_string()),
-            Interrupted::TimedOut(limit) if self.attempt_timeout.is_some() => {
-                DeliveryError::Failed(format!(
-                    "the attempt timed out after {limit:?} (the subscriber's `attempt_timeout`)"
-                ))
-            }
-            _ => DeliveryError::Failed(why.to_string()),
-        }
+    /// Retries the events that have failed during an outage, since a delivery has succeeded again.
+    fn end_outage(&mut self) {
+        tracing::info!(target: LOG_TARGET,
+            subscriber = self.owner.subscription.name,
+            "the outage is over: retrying its events"
+        );
+        self.retries.hasten_all();
     }
+}
+
+/// Reports `error` as the outcome of the attempt. While the node drains, the epoch ends instead: the drain may have
+/// caused the error, so the attempt must not count.
+fn failed_unless_draining(
+    owner: &Owner,
+    error: DeliveryError,
+) -> Result<DeliveryOutcome, StopReason> {
+    owner.check_not_draining()?;
+    Ok(DeliveryOutcome::Failed(error))
+}
+
+/// Decides whether the subscriber runs again, after its writes have conflicted with the effect at `conflict`. `earlier`
+/// has the conflicts before this one.
+///
+/// # Errors
+/// If another run would conflict in the same way, or if the attempt has used up `limits.reruns`.
+fn plan_rerun(
+    owner: &Owner,
+    earlier: Rerun,
+    conflict: Offset,
+    has_tags: bool,
+    retry_began: Option<Duration>,
+) -> Result<Rerun, DeliveryError> {
+    // This run has already seen the conflicting effect. So it has not read stale data, but creates an existing stream.
+    if earlier.last_conflict == Some(conflict) && !has_tags {
+        return Err(permanent(format!(
+            "it emits to a stream that exists since offset {conflict}; load it and decide, or record \
+             an event that continues it"
+        )));
+    }
+
+    let runs = earlier.conflicts + 1;
+    if earlier.conflicts >= owner.commands.node.limits.reruns {
+        let why = format!("it conflicted with other commands {runs} times in a row");
+        return Err(DeliveryError::Failed(WorkError::plain(why)));
+    }
+
+    let blocking_since = earlier.blocking_since.or(retry_began);
+    Ok(Rerun {
+        conflicts: runs,
+        last_conflict: Some(conflict),
+        had_tags: has_tags,
+        blocking_since: blocking_since.or_else(|| Some(owner.host().now())),
+    })
 }

@@ -1,4 +1,7 @@
-//! The time limit of a subscriber of ephemeral events, which runs in the task of the publisher.
+//! Gives a time limit to a subscriber of ephemeral events.
+//!
+//! An ephemeral event is not recorded. `node.publish(event)` calls its subscribers one after the other, in the task of
+//! the publisher. Without a limit, a subscriber that hangs would keep the event from all later subscribers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +13,7 @@ use futures_util::FutureExt;
 use crate::base::context::NodeContext;
 use crate::base::telemetry::Profiler;
 
-/// A subscriber that fails at its time limit, so that the next subscriber gets the event.
+/// Wraps a subscriber, so that a delivery fails once it exceeds the `attempt_timeout`.
 pub(crate) struct TimeLimited<T> {
     subscriber: T,
     host: Arc<dyn Host>,
@@ -48,8 +51,9 @@ impl<T: Subscriber> Subscriber for TimeLimited<T> {
         delivery: &'a Delivery,
         scope: <Self::Scope as Scope>::Argument<'a>,
     ) -> impl Future<Output = Result<(), SubscriberError>> + Send + 'a {
-        let delivered = self.subscriber.deliver(event, delivery, scope);
-        timeout(&*self.host, self.limit, self.profiler.timed("subscriber", T::NAME, delivered))
-            .map(|delivered| delivered.unwrap_or_else(|_| Err(self.timed_out())))
+        let call = self.subscriber.deliver(event, delivery, scope);
+        let profiled = self.profiler.timed("subscriber", T::NAME, call);
+        timeout(&*self.host, self.limit, profiled)
+            .map(|in_time| in_time.unwrap_or_else(|_elapsed| Err(self.timed_out())))
     }
 }

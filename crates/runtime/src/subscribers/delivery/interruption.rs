@@ -1,5 +1,10 @@
-//! Interrupts a subscriber for an operator. An owner ends its epoch as at a shutdown. The next epoch waits for the end
-//! of the pause, and then retries all failed events at once.
+//! Stops a subscriber while an operator has paused it, and lets an operator cut its wait for a retry short.
+//!
+//! The pauses of operators are one record of the journal, which every node follows. When a subscriber is paused, its
+//! owner ends the epoch as it would at a shutdown. The next epoch waits for the end of the pause, and the failed events
+//! are then retried at once.
+//!
+//! A subscriber that pauses itself after an error is in [`super::pause`].
 
 use std::sync::Arc;
 
@@ -14,18 +19,23 @@ use crate::command::pause_gate::KEY;
 use crate::subscribers::{Subscription, Subscriptions};
 
 impl Subscription {
-    /// True if an operator has paused it, also under a past name.
-    pub(crate) fn is_paused_by_operator(&self, Commands { pauses, .. }: &Commands) -> bool {
+    /// True if an operator has paused this subscriber, under its current name or a past name.
+    pub(crate) fn is_paused_by_operator(&self, commands: &Commands) -> bool {
+        let pauses = &commands.pauses;
+        // Each attempt asks this. `has_any` comes first, since it neither locks nor allocates.
         pauses.has_any()
-            && self.cursor_names().iter().any(|it| pauses.is_paused(Pausable::Subscriber, it))
+            && self.cursor_names().iter().any(|name| pauses.is_paused(Pausable::Subscriber, name))
     }
 
+    /// Waits until the operator's pause of this subscriber has ended.
     pub(crate) fn until_resumed<'a>(
         &'a self,
         commands: &'a Commands,
         work: &'a Work,
     ) -> BoxFuture<'a, ()> {
+        // No event is retried during the pause, so the status shows no error of a retry.
         self.status.lock().deferred_error = None;
+
         Box::pin(async move {
             let watch = Arc::default();
             commands.pauses.report_to(&watch);
@@ -35,40 +45,49 @@ impl Subscription {
         })
     }
 
-    /// Ready at the next request of an operator to retry at once.
+    /// Returns a future that is ready at the next request of an operator to retry at once.
     pub(crate) fn woken(&self) -> impl Future {
         self.wakes.reach(self.wakes.get().next())
     }
 }
 
 impl Subscriptions {
-    /// Ends the wait of a subscriber for its next attempt.
+    /// Ends the wait of the subscriber `name` for its next attempt.
     pub(crate) fn wake(&self, name: &str) {
-        self.get(name).inspect(|it| it.wakes.advance(it.wakes.get().next()));
+        if let Some(subscription) = self.get(name) {
+            subscription.wakes.advance(subscription.wakes.get().next());
+        }
     }
 }
 
-/// Reads the pauses, and interrupts the paused subscribers once for each change.
+/// Reads the record of pauses, and interrupts each subscriber that is paused.
 pub(crate) async fn apply_pauses(
     commands: &Commands,
-    all: &[Arc<Subscription>],
+    subscriptions: &[Arc<Subscription>],
 ) -> Result<(), Fault> {
     commands.pauses.refresh(&commands.node).await?;
-    let offset = commands.pauses.record.lock().0.unwrap_or_default();
-    let paused = all.iter().filter(|it| it.is_paused_by_operator(commands));
-    paused.for_each(|it| it.interruptions.advance(offset));
+
+    // The watermark rises to the offset of the record. So each change interrupts once, however often it is read.
+    let record_offset = commands.pauses.record.lock().0.unwrap_or_default();
+    for subscription in subscriptions {
+        if subscription.is_paused_by_operator(commands) {
+            subscription.interruptions.advance(record_offset);
+        }
+    }
     Ok(())
 }
 
-/// Applies each change of the pauses. Never ends.
-pub(crate) async fn follow_pauses(commands: Arc<Commands>, all: Vec<Arc<Subscription>>) {
+/// Calls [`apply_pauses`] after each change of the record of pauses. Never ends.
+pub(crate) async fn follow_pauses(commands: Arc<Commands>, subscriptions: Vec<Arc<Subscription>>) {
     let watch = commands.node.journal.watch_records(KEY);
     loop {
+        // The supervisor reports failing reads for as long as `work` exists. Dropping it ends that report.
         let work = commands.node.supervisor.work(WorkKind::Task, "pauses");
-        while let Err(fault) = apply_pauses(&commands, &all).await {
+        while let Err(fault) = apply_pauses(&commands, &subscriptions).await {
             commands.node.host.sleep(work.failed(&fault)).await;
         }
         drop(work);
+
         watch.changed().await;
     }
 }

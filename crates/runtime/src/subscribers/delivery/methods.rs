@@ -1,4 +1,7 @@
-//! The methods of a subscriber: one for each type of event.
+//! Joins the methods of a subscriber, and selects the one that takes an event.
+//!
+//! A subscriber has one method for each type of event, such as one for `OrderPlaced` and one for `OrderPaid`. The
+//! program registers each method separately, and those with the same subscriber name become one subscription.
 
 use std::any::TypeId;
 use std::sync::Arc;
@@ -8,17 +11,20 @@ use catga_core::{Event, Layer, RecordedEvent, Subscriber};
 use super::run::permanent;
 use super::target::{DeliveryError, DeliveryTarget, LayeredSubscriber, SubscriptionTarget};
 use crate::subscribers::Subscription;
-use crate::subscribers::renames::past_cursors;
-use crate::subscribers::renames::past_cursors::Join;
+use crate::subscribers::renames::past_cursors::{self, Join};
 
+/// The part of a subscriber that takes one type of event.
 pub(crate) struct Method {
     pub(crate) target: Box<dyn DeliveryTarget>,
     event_type: TypeId,
-    /// The stored names of its event.
+    /// The names under which events of this type are stored.
     pub(crate) events: &'static [&'static str],
+    /// The option `imported_events`.
     takes_imported: bool,
+    /// The name of the subscriber that this method continues, if that differs from the current name.
     pub(crate) past_name: Option<&'static str>,
-    /// A pointer, so that a program without past names has none of that code.
+    /// Loads the cursors of the past names. It is a function pointer, so that a program without past names has none of
+    /// that code.
     pub(crate) join: Option<Join>,
 }
 
@@ -29,60 +35,83 @@ impl Method {
             event_type: TypeId::of::<H::Event>(),
             events: <H::Event as Event>::NAMES,
             takes_imported: H::IMPORTED_EVENTS,
-            past_name: H::PAST_NAME.filter(|it| *it != H::NAME),
+            past_name: H::PAST_NAME.filter(|past_name| *past_name != H::NAME),
             join: if const { H::PAST_NAME.is_some() } { Some(past_cursors::join) } else { None },
         }
     }
 }
 
 impl Subscription {
-    /// Adds the methods of `other`, which has the same name, or says why they do not fit.
+    /// Adds the methods of `other`, which has the same name.
+    ///
+    /// # Errors
+    /// If the two differ in an option, or both take the same type of event.
     pub(crate) fn add_methods(&mut self, other: Self) -> Result<(), String> {
-        let streams = |it: &Self| it.concurrency.as_ref().map(|it| it.streams);
-        let takes_imported = |it: &Self| it.methods().iter().any(|it| it.takes_imported);
-        let options = [
-            ("each", self.each == other.each),
-            ("from", self.from == other.from),
-            ("on_failure", self.on_failure == other.on_failure),
-            ("attempt_timeout", self.attempt_timeout == other.attempt_timeout),
-            ("concurrency", streams(self) == streams(&other)),
-            ("imported_events", takes_imported(self) == takes_imported(&other)),
-        ];
-        if let Some((option, _)) = options.iter().find(|(_, agrees)| !agrees) {
+        if let Some(option) = self.first_differing_option(&other) {
             return Err(format!(
                 "they differ in `{option}`; give each impl block the same options"
             ));
         }
+
         let (SubscriptionTarget::Subscriber(own), SubscriptionTarget::Subscriber(added)) =
             (&mut self.target, other.target)
         else {
             unreachable!("a service declares no bridge")
         };
-        if added.iter().any(|new| own.iter().any(|it| it.event_type == new.event_type)) {
+        let is_taken = |new: &Method| own.iter().any(|method| method.event_type == new.event_type);
+        if added.iter().any(is_taken) {
             return Err(format!("two of them take `{}`", other.events.join("`, `")));
         }
         own.extend(added);
-        // Filters have static names. This happens only at the start of a node.
+
+        // The lists are leaked, because a filter of the journal needs static names. This happens only at the start.
         self.events = [self.events, other.events].concat().leak();
         self.categories = match [self.categories, other.categories] {
+            // An empty list means that the categories are unknown, and then those of both are unknown too.
             [[], _] | [_, []] => &[],
             known => known.concat().leak(),
         };
         Ok(())
     }
 
-    /// Empty for a bridge.
+    /// The name of the first option in which `other` differs from this subscription.
+    fn first_differing_option(&self, other: &Self) -> Option<&'static str> {
+        let streams = |subscription: &Self| {
+            subscription.concurrency.as_ref().map(|concurrency| concurrency.streams)
+        };
+        let takes_imported =
+            |subscription: &Self| subscription.methods().iter().any(|method| method.takes_imported);
+
+        let options = [
+            ("each", self.each == other.each),
+            ("from", self.from == other.from),
+            ("on_failure", self.on_failure == other.on_failure),
+            ("attempt_timeout", self.attempt_timeout == other.attempt_timeout),
+            ("concurrency", streams(self) == streams(other)),
+            ("imported_events", takes_imported(self) == takes_imported(other)),
+        ];
+        options.iter().find(|(_, agrees)| !agrees).map(|(option, _)| *option)
+    }
+
+    /// The methods of the subscriber. A bridge has none.
     pub(crate) fn methods(&self) -> &[Method] {
         if let SubscriptionTarget::Subscriber(methods) = &self.target { methods } else { &[] }
     }
 
-    /// The method for `event`. None if a former name of an event is in use for another event.
+    /// The method that takes `event`.
+    ///
+    /// There may be none, although the event was selected by its name. For example, a former name of the method's event
+    /// may be in use for another type of event.
+    ///
+    /// # Errors
+    /// If two methods take the event.
     pub(crate) fn target_of(
         &self,
         event: &RecordedEvent,
     ) -> Result<Option<&dyn DeliveryTarget>, DeliveryError> {
-        let mut targets = self.methods().iter().map(|it| &*it.target).filter(|it| it.takes(event));
-        match (targets.next(), targets.next()) {
+        let targets = self.methods().iter().map(|method| &*method.target);
+        let mut takers = targets.filter(|target| target.takes(event));
+        match (takers.next(), takers.next()) {
             (target, None) => Ok(target),
             _ => Err(permanent(
                 "the event is upcast to the types of two methods, which would share one idempotency key; give one of \
@@ -91,15 +120,19 @@ impl Subscription {
         }
     }
 
+    /// The past name of the method that takes `event`, if that method has one.
     pub(crate) fn past_name_of(&self, event: &RecordedEvent) -> Option<&'static str> {
-        self.methods().iter().find_map(|it| it.past_name.filter(|_| it.target.takes(event)))
+        let mut renamed = self.methods().iter().filter(|method| method.past_name.is_some());
+        renamed.find(|method| method.target.takes(event))?.past_name
     }
 
-    /// Its name, and then its past names.
+    /// The names under which the subscriber may have a cursor: first its current name, then each past name once.
     pub(crate) fn cursor_names(&self) -> Vec<&'static str> {
         let mut names = vec![self.name];
-        for past in self.methods().iter().filter_map(|it| it.past_name) {
-            names.extend((!names.contains(&past)).then_some(past));
+        for past_name in self.methods().iter().filter_map(|method| method.past_name) {
+            if !names.contains(&past_name) {
+                names.push(past_name);
+            }
         }
         names
     }

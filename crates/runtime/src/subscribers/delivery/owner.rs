@@ -1,4 +1,16 @@
-//! Runs a subscriber with `each = "cluster"` while this node owns it.
+//! The task of a subscriber with `each = "cluster"`. It runs on every node, but only the owner delivers events.
+//!
+//! The owner is the leader, or on balanced nodes the node that the balancer selects. Each round of the task is an
+//! [epoch](super::ownership_epoch) if this node is the owner. Otherwise the node stands by. A [`StopReason`] ends the
+//! round:
+//!
+//! | reason                                | what follows                    |
+//! |---------------------------------------|---------------------------------|
+//! | `LeadershipChanged`, `BegunElsewhere` | the next round, at once         |
+//! | `Draining`, for an operator's pause   | the next round, at once         |
+//! | `Fenced`, `Failed`                    | the next round, after a backoff |
+//! | `Draining`, for a shutdown            | the task ends                   |
+//! | `JournalClosed`                       | the task ends                   |
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -26,114 +38,148 @@ use crate::subscribers::cursors::beginning;
 use crate::subscribers::renames::former_names::FormerNames;
 use crate::subscribers::{DRAINING, SIGNALLED, Subscription};
 
-/// A subscriber on this node, until the next change of ownership.
+/// What the deliveries of a cluster-wide subscriber need from this node, and the signals that end the current round.
+///
+/// An attempt that runs in a task of its own has a clone.
 #[derive(Clone)]
 pub(crate) struct Owner {
     pub(crate) subscription: Arc<Subscription>,
     pub(crate) commands: Arc<Commands>,
     pub(crate) work: Work,
-    /// Of its name and its past names, as of the last handover. Attempts that run in tasks share them.
+    /// For the subscriber's name and each past name: the names under which its events were first attempted, as of the
+    /// last handover. The map is shared with the attempts that run in tasks.
     pub(crate) former_names: Arc<Mutex<VecMap<&'static str, FormerNames>>>,
-    /// The number of ownership changes so far.
-    changes: Offset,
-    /// The interruption that ends the epoch.
-    ends_at: Offset,
+    /// The number of ownership changes before this round. The next change ends the round.
+    ownership_changes: Offset,
+    /// The round also ends when [`Subscription::interruptions`] reaches this value.
+    ending_interruption: Offset,
 }
 
 impl Owner {
-    /// Delivers events while this node owns the subscriber. `now` is the head of the journal when the node started.
-    pub(crate) async fn run(subscription: Arc<Subscription>, commands: Arc<Commands>, now: Offset) {
-        let work = subscription.work(&commands);
-        let (former_names, changes, ends_at) = Default::default();
-        let mut owner = Self { subscription, commands, work, former_names, changes, ends_at };
+    /// Delivers events whenever this node owns the subscriber, until the node drains or the journal closes.
+    /// `head_at_start` is the head of the journal when the node started.
+    pub(crate) async fn run(
+        subscription: Arc<Subscription>,
+        commands: Arc<Commands>,
+        head_at_start: Offset,
+    ) {
+        let mut owner = Self {
+            work: subscription.work(&commands),
+            subscription,
+            commands,
+            former_names: Arc::default(),
+            ownership_changes: Offset::ZERO,
+            ending_interruption: Offset::ZERO,
+        };
         let mut follows_fault = false;
+
         loop {
-            // Read before the role, so that no change in between is missed.
-            owner.changes = owner.commands.balancer.ownership_changes().get();
-            owner.ends_at = owner.subscription.interruptions.get().next().min(DRAINING);
-            let reason =
-                if owner.commands.balancer.owns(Workload::Subscriber(owner.subscription.name)) {
-                    let settled = &Watermark::default();
-                    let epoch = Box::pin(OwnershipEpoch::run(&owner, now, follows_fault, settled));
-                    match &owner.subscription.target {
-                        SubscriptionTarget::Inbox(target) => {
-                            Box::pin(beside_intake(&owner, target, settled, epoch)).await
-                        }
-                        _ => epoch.await,
+            // Both counters are read before the check of ownership, so that no change in between is missed.
+            owner.ownership_changes = owner.commands.balancer.ownership_changes().get();
+            owner.ending_interruption = owner.subscription.interruptions.get().next().min(DRAINING);
+
+            let workload = Workload::Subscriber(owner.subscription.name);
+            let reason = if owner.commands.balancer.owns(workload) {
+                let settled = &Watermark::default();
+                let epoch =
+                    Box::pin(OwnershipEpoch::run(&owner, head_at_start, follows_fault, settled));
+                match &owner.subscription.target {
+                    // The epoch of an inbox only keeps its dead letters. The intake beside it consumes the messages.
+                    SubscriptionTarget::Inbox(target) => {
+                        Box::pin(beside_intake(&owner, target, settled, epoch)).await
                     }
-                } else {
-                    let Err(reason) = owner.stand_by(now).await;
-                    reason
-                };
+                    _ => epoch.await,
+                }
+            } else {
+                let Err(reason) = owner.stand_by(head_at_start).await;
+                reason
+            };
             follows_fault = matches!(reason, StopReason::Failed(_));
+
             let error = match reason {
+                // This is no shutdown: an operator has paused or resumed the subscriber.
                 StopReason::Draining if owner.subscription.interruptions.get() < DRAINING => {
-                    owner.idle(SubscriberState::Idle);
+                    owner.report_not_owning(SubscriberState::Idle);
                     continue;
                 }
                 StopReason::Draining | StopReason::JournalClosed => {
-                    return owner.idle(SubscriberState::Idle);
+                    owner.report_not_owning(SubscriberState::Idle);
+                    return;
                 }
                 StopReason::LeadershipChanged | StopReason::BegunElsewhere => continue,
                 StopReason::Fenced => "the cursor changed after this owner read it".to_owned(),
                 StopReason::Failed(fault) => fault.to_string(),
             };
-            let wait = owner.work.failed(&error);
+
+            // A shutdown or a change of ownership cuts the backoff short.
+            let backoff = owner.work.failed(&error);
             let attempts = owner.work.outage().map_or(1, |(failures, _)| failures);
-            owner.idle(SubscriberState::Retrying { attempts, error });
-            let _ = timeout(owner.host(), wait, owner.stopped()).await;
+            owner.report_not_owning(SubscriberState::Retrying { attempts, error });
+            let _ = timeout(owner.host(), backoff, owner.stopped()).await;
         }
     }
 
-    /// Waits until this node may own the subscriber.
-    async fn stand_by(&self, now: Offset) -> Result<Infallible, StopReason> {
-        self.idle(SubscriberState::Idle);
-        let recorded = race(self.stopped(), Box::pin(beginning::record(self, now))).await?;
-        if !recorded.as_ref().is_err_and(|fault| fault.is_retryable()) {
+    /// The round of a node that is not the owner. It records the first cursor of a new subscriber, and then only waits.
+    async fn stand_by(&self, head_at_start: Offset) -> Result<Infallible, StopReason> {
+        self.report_not_owning(SubscriberState::Idle);
+
+        let record = Box::pin(beginning::record(self, head_at_start));
+        let recorded = race(self.stopped(), record).await?;
+        // The start of the node waits for the cursor, but only while another try may succeed.
+        let may_succeed_later = recorded.as_ref().is_err_and(|fault| fault.is_retryable());
+        if !may_succeed_later {
             self.subscription.cursor_recorded.advance(SIGNALLED);
         }
         recorded?;
+
         race(self.stopped(), resting(&self.work, pending())).await
     }
 
-    /// The name and the incarnation from which the keys of the deliveries of `event` derive.
+    /// The subscriber name and the incarnation of the journal from which the idempotency key for `event` derives.
+    ///
+    /// They are those of the first attempt at the event, so that a rename or a restore does not change the key.
     pub(crate) fn origin(&self, event: &RecordedEvent) -> (&'static str, u64) {
         let name = self.subscription.past_name_of(event).unwrap_or(self.subscription.name);
-        let former = self.former_names.lock().get(&name).and_then(|it| it.name_of(event));
+        let former = self.former_names.lock().get(&name).and_then(|names| names.name_of(event));
         (former.unwrap_or(name), self.subscription.origin(event))
     }
 
-    fn idle(&self, state: SubscriberState) {
+    /// Shows `state` in the status, and that this node does not deliver the events at the moment.
+    fn report_not_owning(&self, state: SubscriberState) {
         if let Some(monitor) = self.subscription.target.monitor() {
             monitor.clear();
         }
         let mut status = self.subscription.status.lock();
-        (status.is_owner, status.state) = (false, state);
+        status.is_owner = false;
+        status.state = state;
     }
 
-    /// # Errors
-    /// When the epoch must end.
+    /// Fails if the epoch must end: the node drains, an operator has paused the subscriber, or ownership has changed.
     pub(crate) fn check_active(&self) -> Result<(), StopReason> {
         self.check_not_draining()?;
-        if self.commands.balancer.ownership_changes().get() > self.changes {
+        if self.commands.balancer.ownership_changes().get() > self.ownership_changes {
             return Err(StopReason::LeadershipChanged);
         }
         Ok(())
     }
 
+    /// Fails if the node drains, or if an operator has paused the subscriber during this round.
     pub(crate) fn check_not_draining(&self) -> Result<(), StopReason> {
-        if self.subscription.interruptions.get() >= self.ends_at {
+        if self.subscription.interruptions.get() >= self.ending_interruption {
             return Err(StopReason::Draining);
         }
         Ok(())
     }
 
-    /// Ready when the node drains, an operator interrupts, or ownership changes.
+    /// Waits until the round must end, and returns the reason.
     pub(crate) async fn stopped(&self) -> StopReason {
-        let changed = self.commands.balancer.ownership_changes().reach(self.changes.next());
-        match race(self.subscription.interruptions.reach(self.ends_at), changed).await {
+        let changes = self.commands.balancer.ownership_changes();
+        let changed = changes.reach(self.ownership_changes.next());
+        let interrupted = self.subscription.interruptions.reach(self.ending_interruption);
+        match race(interrupted, changed).await {
             Err(_) => StopReason::Draining,
             Ok(true) => StopReason::LeadershipChanged,
+            // `reach` returns false if its watermark is closed.
             Ok(false) => StopReason::JournalClosed,
         }
     }
@@ -146,14 +192,16 @@ impl Owner {
         &*self.commands.node.host
     }
 
-    /// Waits for `feature`. An active feature is no error while the node drains, so that a delivery can complete.
+    /// Waits until `feature` is active. Fails if the epoch ends first.
     pub(super) async fn activated(&self, feature: Feature) -> Result<(), StopReason> {
-        match self.commands.node.has(feature) {
-            true => Ok(()),
-            false => race(self.stopped(), self.commands.node.activated(feature)).await,
+        // The race would fail during a drain even for an active feature, and a running delivery could not complete.
+        if self.commands.node.has(feature) {
+            return Ok(());
         }
+        race(self.stopped(), self.commands.node.activated(feature)).await
     }
 
+    /// Sleeps for `time`, or until an operator asks to retry at once. Fails if the epoch ends first.
     pub(crate) async fn sleep(&self, time: Duration) -> Result<(), StopReason> {
         let sleep = race(self.subscription.woken(), self.host().sleep(time));
         race(self.stopped(), sleep).await.map(drop)

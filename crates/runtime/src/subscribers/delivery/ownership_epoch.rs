@@ -1,31 +1,47 @@
-//! The loop of an owner: requests of operators, due retries, released events, and the events after the cursor.
+//! The main loop of a subscriber's owner, for one *epoch*: a period in which this node owns the subscriber.
+//!
+//! An epoch reads the progress from the journal when it begins, and keeps it in memory. If anything goes wrong with a
+//! write, the epoch ends, and the next one reads the progress again.
+//!
+//! | phase             | what happens                                              | next phase       |
+//! |-------------------|-----------------------------------------------------------|------------------|
+//! | acquiring         | the progress is read, and an operator's pause is in force | suspended        |
+//! | acquiring         | the progress is read, without such a pause                | taking over      |
+//! | suspended         | the operator ends the pause                               | draining         |
+//! | taking over       | the progress of renamed subscribers is merged             | delivering       |
+//! | delivering        | an operator hands another subscriber over to this one     | taking over      |
+//! | delivering        | the queue of failed events is full                        | waiting for room |
+//! | delivering        | an event cannot be read or decoded, or jobs are held      | paused           |
+//! | waiting for room  | a retry or a discard makes room                           | delivering       |
+//! | paused            | an operator resumes the subscriber, or skips the event    | delivering       |
+//! | all but acquiring | the node drains, or an operator pauses the subscriber     | draining         |
+//! | draining          | the progress and the running attempts are recorded        | ended            |
+//! | any phase         | ownership changes, an effect fails, or the journal closes | ended            |
+//!
+//! While it is delivering, the loop takes turns between the requests of operators, a due retry, released events, and
+//! new events. [`Owner::run`] decides what follows the end of an epoch.
 
 use std::convert::Infallible;
+use std::mem;
 use std::sync::Arc;
-use std::time::Duration;
 
-use catga_core::{Offset, RecordedEvent};
-use catga_host::BoxFuture;
-use catga_journal::{Filter, Page, RecordWatch, Watermark};
-use futures_util::FutureExt;
+use catga_core::Offset;
+use catga_journal::{RecordWatch, Watermark};
 
 use super::outcome::StopReason;
 use super::owner::Owner;
-use super::pause::{Skip, Skippable, resting};
 use super::target::SubscriptionTarget;
 use super::window::Lookahead;
 use crate::base::misses::MissCheck;
-use crate::base::race::{race, unless, yield_now};
-use crate::subscribers::bridges::inbox::subscriber::{dead_letter_failed_message, forget_settled};
+use crate::base::race::race;
+use crate::subscribers::SIGNALLED;
+use crate::subscribers::bridges::inbox::subscriber::forget_settled;
 use crate::subscribers::bridges::outbox::publishing::Publishing;
-use crate::subscribers::cursors::cursor::ProcessedRange;
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::RecordKeys;
 use crate::subscribers::dead_letters::retries::Retries;
 use crate::subscribers::renames::handover::take_over;
 use crate::subscribers::renames::other_names;
-use crate::subscribers::{PAGE, SIGNALLED, WINDOW};
-use crate::views::projections::is_outage_of_reads;
 
 const LOG_TARGET: &str = "catga_runtime::read::subscription::ownership_epoch";
 
@@ -34,46 +50,57 @@ pub(crate) struct OwnershipEpoch<'o> {
     pub(crate) owner: &'o Owner,
     pub(crate) recorder: Recorder<'o>,
     pub(crate) retries: Retries,
+    /// The connection to the broker, if the subscription is an outbox.
     pub(super) publishing: Option<Publishing<'o>>,
     /// Reports that a subscriber was handed over to this one.
-    handovers: Arc<RecordWatch>,
-    miss_check: MissCheck,
-    /// The requests to retry at once that it has served.
-    wakes: Offset,
+    pub(super) handovers: Arc<RecordWatch>,
+    /// Reports events that the journal has forgotten before the subscriber has read them.
+    pub(super) miss_check: MissCheck,
+    /// The value of `Subscription::wakes` up to which the requests to retry at once are served.
+    pub(super) served_wakes: Offset,
 }
 
 impl<'o> OwnershipEpoch<'o> {
-    /// Delivers events until the epoch ends. `now` is the head of the journal when the node started. The epoch
-    /// `follows_fault` if the former one has ended in a fault of the journal. It signals `settled` once it has taken
-    /// over from its other names.
-    pub(crate) async fn run(
+    /// Delivers events until the epoch ends, and returns why it has ended.
+    ///
+    /// - `head_at_start` is the head of the journal when the node started.
+    /// - `follows_fault` is true if the previous epoch has ended with a fault of the journal.
+    /// - `settled` is signalled once the epoch has taken over what the subscriber has done under other names.
+    pub(super) async fn run(
         owner: &'o Owner,
-        now: Offset,
+        head_at_start: Offset,
         follows_fault: bool,
         settled: &Watermark,
     ) -> StopReason {
         let subscriber = owner.subscription.name;
         let commands = &owner.commands;
         owner.work.set_waiting(true);
-        let recorder = match Recorder::acquire(owner, now).await {
+        let recorder = match Recorder::acquire(owner, head_at_start).await {
             Ok(recorder) => recorder,
             Err(reason) => return reason,
         };
+
         let predecessor = RecordKeys::of(subscriber).predecessor;
         let handovers = commands.node.journal.watch_records(predecessor.as_str());
-        // A handover may be older than this epoch.
+        // A handover may have been recorded before this epoch. So the watch begins as if the record had just changed.
         handovers.written(predecessor.as_str());
+
+        let retries = Retries::resume(&recorder);
         let mut epoch = Self {
             owner,
             recorder,
-            retries: Retries::default(),
+            retries,
             publishing: Publishing::of(owner),
             handovers,
-            wakes: Offset::ZERO,
+            served_wakes: Offset::ZERO,
             miss_check: commands.node.misses.check_of("subscriber", subscriber),
         };
-        let mut window = owner.subscription.concurrency.as_ref().map(|it| (it.window)(it.streams));
+        let concurrency = owner.subscription.concurrency.as_ref();
+        let mut window = concurrency.map(|option| (option.new_window)(option.streams));
+
         let Err(reason) = Box::pin(epoch.deliver_all(&mut window, follows_fault, settled)).await;
+
+        // Only a drain ends the epoch in order. Otherwise the next epoch delivers the unrecorded events again.
         if matches!(reason, StopReason::Draining)
             && let Err(why) = Box::pin(epoch.drain(window)).await
         {
@@ -86,14 +113,17 @@ impl<'o> OwnershipEpoch<'o> {
         reason
     }
 
-    /// Records the progress, and then the deliveries that still run in tasks. One of these may never end.
+    /// Records the progress, and then the results of the attempts that still run in tasks. The progress comes first,
+    /// since such an attempt may never end.
     async fn drain(&mut self, window: Option<Box<dyn Lookahead>>) -> Result<(), StopReason> {
         if let Some(mut window) = window {
             window.finish(self).await?;
         }
         self.recorder.flush().await?;
+
         while let Some(position) = self.retries.next_ended().await {
             match self.retry(position).await {
+                // An attempt that fails during the drain returns `Draining`, and does not count.
                 Ok(()) | Err(StopReason::Draining) => self.retries.forget(position),
                 Err(reason) => return Err(reason),
             }
@@ -101,51 +131,64 @@ impl<'o> OwnershipEpoch<'o> {
         Ok(())
     }
 
+    /// The main loop. It returns only with the reason why the epoch ends.
     async fn deliver_all(
         &mut self,
         window: &mut Option<Box<dyn Lookahead>>,
         follows_fault: bool,
         settled: &Watermark,
     ) -> Result<Infallible, StopReason> {
-        let Owner { subscription, commands, .. } = self.owner;
+        let owner @ Owner { subscription, commands, work, .. } = self.owner;
         if follows_fault {
-            // Otherwise each restart repeats deliveries while the journal takes no writes.
+            // This write tests the journal before any delivery. While the journal takes no writes, each new epoch would
+            // otherwise deliver the same events again.
             self.recorder.record().await?;
         }
+
         commands.pauses.refresh(&commands.node).await?;
         self.recorder.announce();
         if subscription.is_paused_by_operator(commands) {
-            race(self.owner.stopped(), subscription.until_resumed(commands, &self.owner.work))
-                .await?;
+            race(owner.stopped(), subscription.until_resumed(commands, work)).await?;
+            // The deliveries continue in a new epoch.
             return Err(StopReason::Draining);
         }
+
         if let SubscriptionTarget::Inbox(target) = &subscription.target {
             Box::pin(forget_settled(&mut self.recorder, &target.inbox.stream())).await?;
         }
+
         let mut was_full = false;
         loop {
-            self.owner.check_active()?;
+            owner.check_active()?;
+            // This is read before the requests are, so that a wait below misses no request that arrives in between.
             let seen = commands.node.journal.applied().get();
+
             if self.handovers.take_lowest().is_some() {
+                // A handover may move the cursor, so the window must be empty.
                 if let Some(window) = window {
                     window.finish(self).await?;
                 }
+                // A handover concerns only the current name, so the cursors of past names are kept apart meanwhile.
                 self.recorder.past.unshare(&mut self.recorder.progress);
                 Box::pin(take_over(&mut self.recorder)).await?;
                 Box::pin(other_names::settle(&mut self.recorder)).await?;
                 self.recorder.past.share(&mut self.recorder.progress, subscription.methods());
                 settled.advance(SIGNALLED);
             }
+
             self.serve_queue().await?;
             self.deliver_released().await?;
+
+            // Any new event may fail, so none is attempted while the queue has no room for it.
             if let Some(why) = self.recorder.full_reason() {
                 was_full = true;
                 self.wait_for_room(why, seen).await?;
                 continue;
             }
-            if std::mem::take(&mut was_full) {
+            if mem::take(&mut was_full) {
                 subscription.running();
             }
+
             match window {
                 Some(window) => window.deliver(self, seen).await?,
                 None => self.deliver_page().await?,
@@ -153,194 +196,22 @@ impl<'o> OwnershipEpoch<'o> {
         }
     }
 
-    /// Handles the requests of operators, and makes a due retry: only one, so that retries alternate with new events.
-    async fn serve_queue(&mut self) -> Result<(), StopReason> {
+    /// Handles the requests of operators, and then makes a retry if one is due. It makes only one, so that retries
+    /// alternate with new events.
+    pub(super) async fn serve_queue(&mut self) -> Result<(), StopReason> {
         self.handle_requests().await?;
-        if std::mem::replace(&mut self.wakes, self.owner.subscription.wakes.get()) < self.wakes {
+
+        let wakes = self.owner.subscription.wakes.get();
+        if self.served_wakes < wakes {
             self.retries.hasten_all();
         }
-        match self.retries.next(&self.recorder) {
-            Some((at, position)) if at <= self.owner.host().now() => {
-                Box::pin(self.retry(position)).await
-            }
-            _ => Ok(()),
-        }
-    }
+        self.served_wakes = wakes;
 
-    /// Pauses at the event after the cursor. True if an operator has skipped it, which makes it a dead letter.
-    pub(crate) async fn pause_at(
-        &mut self,
-        event: &RecordedEvent,
-        passed: ProcessedRange,
-        error: &str,
-    ) -> Result<bool, StopReason> {
-        let Owner { subscription, work, .. } = self.owner;
-        let is_skipped = self.paused(Box::pin(subscription.pause_at(work, event, error))).await?;
-        if is_skipped {
-            let next = self.recorder.progress.with(passed);
-            self.recorder.dead_letter(event, (1, error), next).await?;
-        }
-        Ok(is_skipped)
-    }
-
-    /// Serves the queue until `pause` ends, since its events are before the one that cannot be read.
-    async fn paused(&mut self, mut pause: BoxFuture<'_, bool>) -> Result<bool, StopReason> {
-        self.recorder.flush().await?;
-        let owner = self.owner;
-        let mut seen = Offset::ZERO;
-        while self.recorder.progress.queue().failed().next().is_some() {
-            let due = self.retries.next(&self.recorder).map(|(at, _)| at);
-            let woken = woken(owner, (seen, self.wakes), due, self.retries.finished());
-            match race(owner.stopped(), race(&mut pause, woken)).await? {
-                Err(ended) => return Ok(ended),
-                Ok(Some(false)) => return Err(StopReason::JournalClosed),
-                Ok(_) => seen = owner.journal().applied().get(),
-            }
-            // An outdated release runs no job.
-            if Box::pin(owner.commands.releases.confirm_release()).await.is_err() {
-                break;
-            }
-            self.serve_queue().await?;
-        }
-        race(owner.stopped(), pause).await
-    }
-
-    /// Delivers the next events, or waits for them.
-    async fn deliver_page(&mut self) -> Result<(), StopReason> {
-        let owner @ Owner { subscription, commands, .. } = self.owner;
-        let journal = &*commands.node.journal;
-        let target = &subscription.target;
-        let cursor = self.recorder.progress.cursor;
-        let mut limit = PAGE;
-        if let Some(publishing) = &mut self.publishing {
-            if !Box::pin(publishing.connect_early()).await? {
-                return Ok(());
-            }
-            limit = WINDOW;
-        }
-        if journal.applied().get() <= cursor.upto {
-            return self.wait_for_effects(cursor.upto).await;
-        }
-        let end = self.recorder.progress.coverage.ahead.first().map(|it| it.after);
-        let Some(page) = self.read_page((cursor.upto, end), limit).await? else { return Ok(()) };
-        if let Some(publishing) = &mut self.publishing
-            && !Box::pin(publishing.publish_page(&mut self.recorder, &page.events)).await?
+        if let Some(retry) = self.retries.next(&self.recorder)
+            && retry.due_at <= self.owner.host().now()
         {
-            if let Some((event, error)) = publishing.unreadable.take() {
-                Box::pin(self.pause_at(&event, ProcessedRange::through(&event), &error)).await?;
-            }
-            return Ok(());
+            Box::pin(self.retry(retry.position)).await?;
         }
-        for event in &page.events {
-            if !self.recorder.is_due(event) {
-                continue;
-            }
-            owner.check_active()?;
-            if self.recorder.full_reason().is_some() {
-                return Ok(());
-            }
-            match target {
-                SubscriptionTarget::Inbox(inbox) => {
-                    Box::pin(dead_letter_failed_message(&mut self.recorder, inbox, event)).await?
-                }
-                _ => self.process(event, ProcessedRange::through(event), None).await?,
-            }
-            self.recorder.record_if_due().await?;
-        }
-        self.recorder.reach(page.upto).await
-    }
-
-    /// Reads the subscriber's events between two offsets. None after a failure, once it is time to try again.
-    pub(super) async fn read_page(
-        &mut self,
-        (after, end): (Offset, Option<Offset>),
-        limit: usize,
-    ) -> Result<Option<Page>, StopReason> {
-        let owner @ Owner { subscription, commands, work, .. } = self.owner;
-        let filter = Filter::Names(subscription.events);
-        let has_former = self.recorder.names.has_former_after(after);
-        let read = if has_former { &Filter::All } else { &filter };
-        let mut page = match commands.releases.page(owner.journal(), after, read, limit).await {
-            Ok(page) => page,
-            Err(fault) if is_outage_of_reads(&fault) => {
-                return owner.sleep(work.failed(&fault)).await.map(|()| None);
-            }
-            Err(fault) => {
-                let pause = subscription.pause(work, fault.to_string()).map(|()| false);
-                return Box::pin(self.paused(Box::pin(pause))).await.map(|_| None);
-            }
-        };
-        if has_former {
-            page.events.retain(|event| self.recorder.takes(event));
-        }
-        if let Some(end) = end {
-            page.upto = page.upto.min(end);
-            page.events.retain(|event| event.meta.position.offset <= end);
-        }
-        let wants =
-            |event: &RecordedEvent| filter.wants(&event.name) && self.recorder.is_due(event);
-        // A cursor in the journal holds forgetting up, but may stay behind the compacted events of others.
-        let range = (after, page.upto);
-        self.miss_check.subscribed_page(&commands.node, range, &wants, async { false }).await;
-        Ok(Some(page))
-    }
-
-    /// Waits for a retry, or a request after `seen`, that may make room. Without deferred events that is a pause.
-    async fn wait_for_room(&mut self, why: String, seen: Offset) -> Result<(), StopReason> {
-        self.recorder.flush().await?;
-        if self.next_released().is_none()
-            && self.recorder.progress.queue().failed().all(|event| !event.is_deferred)
-        {
-            self.owner.subscription.pause_once(why);
-        }
-        self.wait_for_effects(seen).await
-    }
-
-    /// Waits for an effect after `seen`, or until a record, a retry or a handover is due.
-    pub(super) async fn wait_for_effects(&mut self, seen: Offset) -> Result<(), StopReason> {
-        let owner @ Owner { commands, work, .. } = self.owner;
-        if self.next_released().is_some() {
-            yield_now().await;
-            return Ok(());
-        }
-        let retry_at = self.retries.next(&self.recorder).map(|(at, _)| at);
-        let due = self.recorder.record_at.into_iter().chain(retry_at).min();
-        // A full queue ignores a resume, which must not end a later pause.
-        let other = unless(owner.subscription.resumed.notified(), self.retries.finished());
-        let other = unless(self.handovers.changed(), other);
-        let probe = self.retries.last_probe.and_then(|at| self.recorder.progress.queue().get(at));
-        let probe = probe.filter(|it| it.is_deferred);
-        let skippable = probe.map(|_| Skippable::new(&owner.subscription.skip, Skip::Possible));
-        let woken = woken(owner, (seen, self.wakes), due, other);
-        let woken = race(owner.stopped(), resting(work, woken)).await?;
-        if let Some(probe) = probe.filter(|_| skippable.is_some_and(Skippable::end)).cloned()
-            && let Some(event) = Box::pin(probe.position.read(&*commands.node.journal)).await?
-        {
-            self.retries.forget(probe.position);
-            let why = (probe.attempts + 1, &*probe.last_error);
-            let next = self.recorder.progress.clone();
-            Box::pin(self.recorder.dead_letter(&event, why, next)).await?;
-        }
-        match woken {
-            Some(true) => Ok(()),
-            Some(false) => Err(StopReason::JournalClosed),
-            None => self.recorder.record_if_due().await,
-        }
-    }
-}
-
-/// Waits for an effect after `seen`, and returns false if the journal closes. None if a wake, `due` or `other` is first.
-async fn woken(
-    owner: &Owner,
-    (seen, wakes): (Offset, Offset),
-    due: Option<Duration>,
-    other: impl Future,
-) -> Option<bool> {
-    let node = &owner.commands.node;
-    let other = unless(owner.subscription.wakes.reach(wakes.next()), other);
-    let effect = unless(other, node.journal.applied().reach(seen.next()));
-    match due {
-        Some(at) => node.deadlines.by(at, effect).await.ok().flatten(),
-        None => effect.await,
+        Ok(())
     }
 }

@@ -1,12 +1,26 @@
-//! Pauses a subscriber until an operator resumes it or skips its event.
+//! Pauses a subscriber that cannot go on, until an operator resumes it or skips its event.
+//!
+//! For example, a subscriber pauses at an event that it cannot decode. This file also sets the other states that
+//! operators see, `Running` and `Retrying`. Pauses that an operator begins are in [`super::interruption`].
+//!
+//! The task of the subscriber and the requests of operators agree about a skip through [`Skip`]:
+//!
+//! | state                  | what happens                                          | next state   |
+//! |------------------------|-------------------------------------------------------|--------------|
+//! | `Impossible`           | the subscriber pauses at an event                     | `PausedAt`   |
+//! | `Impossible`           | the subscriber waits to repeat a postponed attempt    | `Possible`   |
+//! | `Possible`, `PausedAt` | an operator skips the event                           | `Requested`  |
+//! | `PausedAt`             | an operator resumes the subscriber at that very event | `Impossible` |
+//! | any                    | the pause or the wait ends                            | `Impossible` |
+
+use std::mem;
 
 use catga_core::RecordedEvent;
 use parking_lot::Mutex;
 
 use crate::base::race::unless;
 use crate::base::supervisor::Work;
-use crate::subscribers::SubscriberAdmin;
-use crate::subscribers::Subscription;
+use crate::subscribers::{SubscriberAdmin, Subscription};
 use crate::{HistoryCursor, SubscriberState, SubscriberStatus};
 
 const LOG_TARGET: &str = "catga_runtime::read::subscription::pause";
@@ -14,28 +28,31 @@ const LOG_TARGET: &str = "catga_runtime::read::subscription::pause";
 /// The reason for the pause of a subscriber on a node that was started with its jobs held.
 pub(crate) const HELD: &str = "the jobs of this node are held";
 
-/// Whether an operator can skip the event of the current pause or postponement.
+/// Whether an operator can skip the event for which the subscriber waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Skip {
+    /// The subscriber waits for no event that could be skipped.
     Impossible,
+    /// The subscriber waits to repeat a postponed attempt, and an operator can skip its event.
     Possible,
-    /// Possible, and the subscriber is paused at this event.
+    /// The subscriber is paused at this event, and an operator can skip it.
     PausedAt(HistoryCursor),
+    /// An operator has asked to skip the event, and the subscriber has not reacted yet.
     Requested,
 }
 
-/// Lets an operator skip the current event, until it is dropped.
+/// A guard that lets an operator skip the current event until the guard is dropped.
 pub(super) struct Skippable<'a>(&'a Mutex<Skip>);
 
 impl<'a> Skippable<'a> {
-    pub(crate) fn new(skip: &'a Mutex<Skip>, state: Skip) -> Self {
+    pub(super) fn new(skip: &'a Mutex<Skip>, state: Skip) -> Self {
         *skip.lock() = state;
         Self(skip)
     }
 
-    /// True if the event is skipped.
-    pub(crate) fn end(self) -> bool {
-        std::mem::replace(&mut *self.0.lock(), Skip::Impossible) == Skip::Requested
+    /// Ends the time in which the event can be skipped. Returns true if an operator has skipped it.
+    pub(super) fn end(self) -> bool {
+        mem::replace(&mut *self.0.lock(), Skip::Impossible) == Skip::Requested
     }
 }
 
@@ -46,11 +63,17 @@ impl Drop for Skippable<'_> {
 }
 
 impl SubscriberAdmin<'_> {
+    /// Skips the event at which `subscriber` is paused, or whose attempt is postponed. False if there is no such event.
     pub(crate) fn skip_event(&self, subscriber: &str) -> bool {
         let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
-        if let Some(monitor) = subscription.target.monitor().filter(|_| !subscription.is_paused()) {
+
+        // A bridge that is not paused does its own retries, so its monitor knows what can be skipped.
+        if let Some(monitor) = subscription.target.monitor()
+            && !subscription.is_paused()
+        {
             return monitor.skip_retried();
         }
+
         let mut skip = subscription.skip.lock();
         let is_possible = *skip != Skip::Impossible;
         if is_possible {
@@ -60,27 +83,35 @@ impl SubscriberAdmin<'_> {
         is_possible
     }
 
+    /// Skips `event`. False unless `subscriber` is paused at exactly that event.
     pub(crate) fn skip_event_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
-        self.subscriptions.get(subscriber).is_some_and(|it| it.end_pause(event, Skip::Requested))
+        let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
+        subscription.end_pause(event, Skip::Requested)
     }
 
+    /// Resumes `subscriber`, which then attempts `event` again. False unless it is paused at exactly that event.
     pub(crate) fn resume_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
-        self.subscriptions.get(subscriber).is_some_and(|it| it.end_pause(event, Skip::Impossible))
+        let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
+        subscription.end_pause(event, Skip::Impossible)
     }
 }
 
 impl Subscription {
-    /// The status, with the event to which its error belongs.
+    /// A copy of the status, with the event at which the subscriber is paused.
     pub(crate) fn status_with_pause(&self) -> SubscriberStatus {
+        // `skip` stays locked while the status is copied, so that the event and the error belong to the same pause.
         let skip = self.skip.lock();
         let mut status = self.status.lock().clone();
-        if let (Skip::PausedAt(event), SubscriberState::Paused { .. }) = (*skip, &status.state) {
+        if let Skip::PausedAt(event) = *skip
+            && matches!(status.state, SubscriberState::Paused { .. })
+        {
             status.paused_at = Some(event);
         }
         status
     }
 
-    /// Ends the pause at `event`. False if there is none, or if another request has ended it.
+    /// Ends the pause at `event`, and leaves `next` for the task to find. Returns false if the subscriber is not paused
+    /// at that event, or if another request has ended the pause.
     fn end_pause(&self, event: HistoryCursor, next: Skip) -> bool {
         let mut skip = self.skip.lock();
         let is_paused = *skip == Skip::PausedAt(event);
@@ -91,9 +122,9 @@ impl Subscription {
         is_paused
     }
 
-    /// Pauses until the subscriber is resumed.
+    /// Pauses because of `error`, which concerns no single event, until an operator resumes the subscriber.
     pub(crate) async fn pause(&self, work: &Work, error: String) {
-        self.paused(error, None);
+        self.report_pause(error, None);
         self.await_resume(work).await;
     }
 
@@ -102,17 +133,21 @@ impl Subscription {
         self.running();
     }
 
-    /// Pauses until the subscriber is resumed. True if it must skip `event`.
+    /// Pauses at `event` until an operator decides. Returns true if the operator skips the event, and false if the
+    /// operator resumes the subscriber.
     pub(crate) async fn pause_at(&self, work: &Work, event: &RecordedEvent, error: &str) -> bool {
         let place = format!("{}.{}", event.meta.position, event.meta.index);
         let resume =
             if error == HELD { "start it without the hold" } else { "resume the subscriber" };
         let stream = &event.meta.stream;
         let why = format!("{error}; {resume}, or skip its event {place} of `{stream}`");
+
+        // The event is skippable before the pause shows, so that an operator who sees the pause can skip at once.
         let skippable = Skippable::new(&self.skip, Skip::PausedAt(event.into()));
         let correlation_id = event.meta.correlation.as_deref();
-        self.paused(why, correlation_id);
+        self.report_pause(why, correlation_id);
         self.await_resume(work).await;
+
         let is_skipped = skippable.end();
         if is_skipped {
             tracing::warn!(target: LOG_TARGET,
@@ -125,13 +160,15 @@ impl Subscription {
         is_skipped
     }
 
-    /// Awaits `wait`, after which a dependency may be available. True if an operator skips the event instead.
+    /// Awaits `wait`, the delay before a postponed attempt is repeated. Returns true if an operator skips the event in
+    /// the meantime.
     pub(crate) async fn postpone(&self, attempts: u32, error: &str, wait: impl Future) -> bool {
         let error = error.to_string();
         let skippable = Skippable::new(&self.skip, Skip::Possible);
         tracing::debug!(target: LOG_TARGET, subscriber = self.name, error, "delivery postponed");
         self.status.lock().state = SubscriberState::Retrying { attempts, error };
         unless(self.resumed.notified(), wait).await;
+
         let is_skipped = skippable.end();
         if is_skipped {
             tracing::warn!(target: LOG_TARGET, subscriber = self.name, "an operator skips the postponed event");
@@ -139,40 +176,47 @@ impl Subscription {
         is_skipped
     }
 
-    /// Shows a pause that the caller waits out itself. Logs only the first one.
+    /// Reports a pause without waiting for its end, which is up to the caller. Does nothing if the subscriber is paused
+    /// already, so a loop can call this in each round, and the pause is logged once.
     pub(crate) fn pause_once(&self, error: String) {
         if !self.is_paused() {
-            self.paused(error, None);
+            self.report_pause(error, None);
         }
     }
 
+    /// Sets the status to `Running`.
     pub(crate) fn running(&self) {
         self.status.lock().state = SubscriberState::Running;
     }
 
+    /// Logs a failed attempt at `event`, and sets the status to `Retrying`.
     pub(crate) fn retrying(&self, event: &RecordedEvent, attempt: u32, error: &str) {
         let position = event.meta.position;
         let correlation_id = event.meta.correlation.as_deref();
         tracing::warn!(target: LOG_TARGET, subscriber = self.name, %position, attempt, error, correlation_id, "delivery failed");
+
         let error = error.to_owned();
         let state = &mut self.status.lock().state;
-        // An attempt of the window may fail during a pause.
+        // With a `concurrency`, an attempt may fail while the subscriber is paused. The status must keep the pause.
         if !matches!(state, SubscriberState::Paused { .. }) {
             *state = SubscriberState::Retrying { attempts: attempt, error };
         }
     }
 
+    /// True if the subscriber has paused itself. A pause that an operator has begun does not count.
     pub(crate) fn is_paused(&self) -> bool {
         matches!(self.status.lock().state, SubscriberState::Paused { .. })
     }
 
-    fn paused(&self, error: String, correlation_id: Option<&str>) {
+    /// Logs a pause, and sets the status to `Paused`.
+    fn report_pause(&self, error: String, correlation_id: Option<&str>) {
         tracing::error!(target: LOG_TARGET, subscriber = self.name, error, correlation_id, "subscriber paused");
         self.status.lock().state = SubscriberState::Paused { error };
     }
 }
 
-/// Awaits `future` while no work is due. A pause has a finding of its own.
+/// Awaits `future`, and tells the supervisor that no work is due meanwhile. So the wait is reported neither as a stall
+/// nor as an outage. A pause needs no such report, since it has a finding of its own.
 pub(crate) async fn resting<T>(work: &Work, future: impl Future<Output = T>) -> T {
     work.recovered();
     work.set_waiting(false);

@@ -1,19 +1,25 @@
-//! Decides what becomes of an event: it is delivered, parked, deferred or a dead letter.
+//! Processes an event whose turn has come: parks it, or makes the first attempts at it.
+//!
+//! All streams wait during the first attempts, for up to [`BLOCKING_TIME_MAX`]. An event that still fails is then set
+//! aside in the queue, as a deferred event or a dead letter, and [`later_attempts`](super::later_attempts) takes over.
+//!
+//! A parked event is *released* once the failed event before it has left the queue. It then gets its first attempts
+//! here too. [`crate::subscribers`] has the table of all states of an event.
 
+use std::mem;
 use std::time::Duration;
 
 use catga_core::{RecordedEvent, StreamName};
 use catga_journal::failpoints::Failpoint;
 
-use super::outcome::{DeliveryOutcome, StopReason};
+use super::outcome::{DeliveryOutcome, LastFailure, StopReason};
 use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
 use super::pause::HELD;
 use super::target::DeliveryError;
-use crate::Pausable;
-use crate::base::error_marks::{Marks, Outage};
 use crate::base::race::race;
 use crate::base::supervisor::BACKOFF;
+use crate::base::work_error::WorkError;
 use crate::command::commit::Writes;
 use crate::subscribers::PAGE;
 use crate::subscribers::cursors::cursor::{EventPosition, ProcessedRange};
@@ -21,235 +27,215 @@ use crate::subscribers::cursors::progress::SubscriberProgress;
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::dead_letters::parked::ParkedRange;
 use crate::subscribers::dead_letters::queue::{FailedEvent, QueueChange};
-use crate::subscribers::dead_letters::retries::IN_LINE;
+use crate::subscribers::dead_letters::retries::BLOCKING_TIME_MAX;
 
-const LOG_TARGET: &str = "catga_runtime::read::subscription::processing";
-
-/// The delay between the attempts at a deferred event during an outage of the node.
-const OUTAGE_INTERVAL: Duration = Duration::from_secs(5);
+/// The error that operators see for an event that is deferred because its attempt continues in a task.
 const STILL_RUNNING: &str = "an attempt has not returned yet, or keeps conflicting";
 
 impl OwnershipEpoch<'_> {
-    /// Processes the next event of its stream, which completes the range `passed`. `failures` attempts of the window
-    /// have preceded the one whose result it has handed in.
+    /// Processes `event`, which is the next one of its stream. Afterwards the range `passed` counts as processed.
+    ///
+    /// `window_failures` is set if the [window](super::window) has already made the first attempts, and has handed in
+    /// the result of the last one. It is the number of failed attempts before that last one.
     pub(super) async fn process(
         &mut self,
         event: &RecordedEvent,
         passed: ProcessedRange,
-        mut failures: Option<u32>,
+        mut window_failures: Option<u32>,
     ) -> Result<(), StopReason> {
-        let stream = &event.meta.stream;
-        let Recorder { progress, past, .. } = &mut self.recorder;
-        if progress.queue().blocks(stream) {
-            // Under a past name, a later event may have failed because it has overtaken this one.
-            if past.count() > 0
-                && let Some(later) = progress.queue().failed_after(stream, EventPosition::of(event))
-                && let Some(entry) = progress.queue_mut().blocking(stream)
-            {
-                self.retries.forget(later);
-                entry.release();
-            }
+        if self.recorder.progress.queue().blocks(&event.meta.stream) {
+            self.release_overtaking_event(event);
             self.recorder.park(event, passed);
             return Ok(());
         }
+
         if Failpoint::CursorBeforeDelivery.is_active() {
             let next = self.recorder.progress.with(passed);
             self.recorder.record_with(Writes::default(), next).await?;
         }
+
+        // Each further round follows a pause that an operator has ended by resuming the subscriber.
         loop {
-            let why = match self.owner.commands.node.supervisor.is_held() {
-                true => Some(HELD.to_owned()),
-                false => {
-                    self.deliver(event, self.recorder.progress.with(passed), failures.take())
-                        .await?
-                }
+            let pause_reason = if self.owner.commands.node.supervisor.is_held() {
+                Some(HELD.to_owned())
+            } else {
+                let next = self.recorder.progress.with(passed);
+                self.deliver(event, next, window_failures.take()).await?
             };
-            let Some(why) = why else { return Ok(()) };
-            if Box::pin(self.pause_at(event, passed, &why)).await? {
+            // Without a reason to pause, the event is delivered or set aside.
+            let Some(pause_reason) = pause_reason else { return Ok(()) };
+
+            let is_skipped = Box::pin(self.pause_at(event, passed, &pause_reason)).await?;
+            if is_skipped {
                 return Ok(());
             }
         }
     }
 
-    /// The next events that were parked behind a removed dead letter; none while jobs are held.
-    pub(crate) fn next_released(&self) -> Option<(StreamName, ParkedRange)> {
-        let is_held = self.owner.commands.node.supervisor.is_held();
-        let recorder @ Recorder { progress, past, .. } = &self.recorder;
-        // Those of a past name may be ahead of other events of their stream. A full queue stops the cursor, though.
-        let is_early =
-            |at| past.count() > 0 && progress.is_due(at) && recorder.full_reason().is_none();
-        progress.queue().next_released().filter(|(_, range)| !is_held && !is_early(range.first))
+    /// Releases the failed event that blocks the stream of `event`, if that failed event is the later of the two.
+    ///
+    /// This happens only with past names, each of which had its own cursor. For example, the subscriber for `paid` may
+    /// have run ahead of the one for `placed`, and failed for that very reason. So `paid` is parked behind `placed`,
+    /// and gets new attempts in its turn.
+    fn release_overtaking_event(&mut self, event: &RecordedEvent) {
+        let stream = &event.meta.stream;
+        let Recorder { progress, past, .. } = &mut self.recorder;
+        if past.count() > 0
+            && let Some(later) = progress.queue().failed_after(stream, EventPosition::of(event))
+            && let Some(entry) = progress.queue_mut().blocking(stream)
+        {
+            self.retries.forget(later);
+            entry.release();
+        }
     }
 
-    /// Delivers released events in order. Only a page of them, so that they alternate with new events.
+    /// The next released events, if they may be delivered now. None while the jobs of this node are held.
+    pub(super) fn next_released(&self) -> Option<(StreamName, ParkedRange)> {
+        let is_held = self.owner.commands.node.supervisor.is_held();
+        let recorder @ Recorder { progress, past, .. } = &self.recorder;
+        let (stream, range) = progress.queue().next_released()?;
+        if is_held {
+            return None;
+        }
+
+        // An event that was parked under a past name may lie ahead of the cursor. It waits for the cursor, so that it
+        // overtakes no earlier event of its stream. It cannot wait if the queue is full, since the cursor then stands.
+        let waits_for_cursor =
+            past.count() > 0 && progress.is_due(range.first) && recorder.full_reason().is_none();
+        if waits_for_cursor { None } else { Some((stream, range)) }
+    }
+
+    /// Delivers released events in order. It stops after a page of them, so that they alternate with new events.
     pub(super) async fn deliver_released(&mut self) -> Result<(), StopReason> {
         for _ in 0..PAGE {
             let Some((stream, range)) = self.next_released() else { break };
             self.owner.check_active()?;
+
+            // The queue can remove only single events, so the first events of a range are listed one by one.
             if !range.is_single() {
                 let (found, rest) = Box::pin(range.split(&self.recorder, &stream)).await?;
-                for range in rest.into_iter().chain(found.into_iter().map(ParkedRange::single)) {
+                let singles = found.into_iter().map(ParkedRange::single);
+                for range in rest.into_iter().chain(singles) {
                     let stream = stream.clone();
                     self.recorder.progress.change(QueueChange::Parked { stream, range });
                 }
                 self.recorder.record().await?;
             }
+
             let position = range.first;
             let next = self.recorder.progress.without(position);
             let Some(event) = position.read(self.owner.journal()).await? else {
+                // The journal has forgotten the event, so there is nothing to deliver.
                 self.recorder.advance(next);
                 continue;
             };
-            if let Some(why) = Box::pin(self.deliver(&event, next.clone(), None)).await? {
-                // A pause would block the other streams.
-                self.recorder.dead_letter(&event, (1, &why), next).await?;
+
+            if let Some(decode_error) = Box::pin(self.deliver(&event, next.clone(), None)).await? {
+                // A new event would pause the subscriber here, but that would block the other streams.
+                self.recorder.dead_letter(&event, (1, &decode_error), next).await?;
             }
             self.recorder.record_if_due().await?;
         }
         Ok(())
     }
 
-    /// Makes the first attempts at an event, and sets it aside if they fail. Either way `next` becomes the progress,
-    /// unless this returns why the event cannot be decoded.
+    /// Makes the first attempts at `event`, and sets it aside if they fail. In both cases `next` becomes the progress.
+    ///
+    /// If the event cannot be decoded, this returns the text of that error and leaves the progress unchanged.
     async fn deliver(
         &mut self,
         event: &RecordedEvent,
         next: SubscriberProgress,
-        failures: Option<u32>,
+        window_failures: Option<u32>,
     ) -> Result<Option<String>, StopReason> {
         let owner @ Owner { subscription, commands, .. } = self.owner;
-        let host = &commands.node.host;
-        let attempts_max = commands.node.limits.delivery_attempts;
-        let mut attempts = failures.unwrap_or(0);
+        let mut attempts = window_failures.unwrap_or(0);
         let mut was_postponed = false;
-        let started = host.now();
-        let (error, is_transient) = loop {
+        let started = owner.host().now();
+
+        // Each `break` sets the event aside, so that the other streams can continue.
+        let failure = loop {
             match self.attempt(event, attempts + 1, &next).await? {
                 DeliveryOutcome::Delivered => {
                     subscription.running();
                     return Ok(None);
                 }
-                DeliveryOutcome::Running => break (STILL_RUNNING.to_owned(), true),
-                DeliveryOutcome::Failed(DeliveryError::Unreadable(why)) => return Ok(Some(why)),
+                DeliveryOutcome::Running => {
+                    break LastFailure::transient(WorkError::plain(STILL_RUNNING));
+                }
+                DeliveryOutcome::Failed(DeliveryError::Unreadable(error)) => {
+                    return Ok(Some(error.text));
+                }
                 DeliveryOutcome::Failed(DeliveryError::Postponed { error, wait, has_called }) => {
-                    // The event may be why its probe has failed, so another one makes the next.
-                    if std::mem::replace(&mut was_postponed, true) && has_called {
+                    // The event has waited for a circuit breaker, and its call has then failed as the breaker's probe.
+                    // The event itself may be the cause, so it is deferred, and another event makes the next probe.
+                    if mem::replace(&mut was_postponed, true) && has_called {
                         self.retries.last_probe = Some(EventPosition::of(event));
-                        break (error, true);
+                        break LastFailure::transient(error);
                     }
-                    let postponed = subscription.postpone(attempts, &error, owner.sleep(wait));
-                    if race(owner.stopped(), postponed).await? {
+
+                    let postponed = subscription.postpone(attempts, &error.text, owner.sleep(wait));
+                    let is_skipped = race(owner.stopped(), postponed).await?;
+                    if is_skipped {
                         attempts += 1;
-                        break (error, false);
+                        break LastFailure::permanent(error);
                     }
                 }
                 DeliveryOutcome::Failed(DeliveryError::Permanent(error)) => {
                     attempts += 1;
-                    break (error, false);
+                    break LastFailure::permanent(error);
                 }
                 DeliveryOutcome::Failed(DeliveryError::Failed(error)) => {
-                    subscription.retrying(event, attempts + 1, &error);
-                    let wait = in_line_wait(owner, &error, &mut attempts, started);
-                    // Once an event is deferred, waiting no longer keeps the order of the streams.
-                    let may_wait =
-                        failures.is_none() && !next.queue().failed().any(|it| it.is_deferred);
-                    let Some(wait) = wait.filter(|_| may_wait) else { break (error, true) };
-                    owner.sleep(wait).await?;
+                    subscription.retrying(event, attempts + 1, &error.text);
+                    let wait = count_early_failure(owner, &error, &mut attempts, started);
+
+                    // The window has done its own waiting. And the wait is there to keep the order between streams,
+                    // which is lost anyway while another event is deferred.
+                    let may_wait = window_failures.is_none()
+                        && !next.queue().failed().any(|failed| failed.is_deferred);
+                    match wait {
+                        Some(wait) if may_wait => owner.sleep(wait).await?,
+                        _ => break LastFailure::transient(error),
+                    }
                 }
             }
         };
+
         subscription.running();
-        let mut failed = FailedEvent::new(event, attempts, &error, owner.wall_time());
-        if is_transient {
-            (failed.attempts_left, failed.is_doubtful) = (attempts_max - attempts, true);
+        let mut failed = FailedEvent::new(event, attempts, &failure.error, owner.wall_time());
+        if failure.is_transient {
+            failed.attempts_left = commands.node.limits.delivery_attempts - attempts;
+            failed.is_doubtful = true;
             failed.is_deferred = failed.attempts_left > 0 || next.queue().withholds_dead_letters();
         }
         self.retries.schedule(&failed, commands);
         Box::pin(self.recorder.set_aside(event, failed, next)).await.map(|()| None)
     }
-
-    /// Makes one attempt at an event in the queue, or takes the result of the attempt that has been running.
-    pub(crate) async fn retry(&mut self, position: EventPosition) -> Result<(), StopReason> {
-        let owner @ Owner { commands, .. } = self.owner;
-        let Some(before) = self.recorder.progress.queue().get(position).cloned() else {
-            return Ok(());
-        };
-        let without = self.recorder.progress.without(position);
-        let Some(event) = position.read(self.owner.journal()).await? else {
-            let mut failed = FailedEvent { attempts: before.attempts + 1, ..before };
-            failed.last_error = "the event is not in the journal".to_owned();
-            (failed.attempts_left, failed.is_deferred, failed.is_doubtful) = (0, false, false);
-            self.recorder.progress.update(failed);
-            return self.recorder.record().await;
-        };
-        let attempt = before.attempts.saturating_add(1);
-        let failed_ms = before.at.as_millis();
-        let waited = || {
-            let name = owner.subscription.name;
-            let now_ms = owner.host().wall_ms();
-            let unpaused = commands.pauses.unpaused_for(Pausable::Subscriber, name, now_ms);
-            Duration::from_millis(now_ms.saturating_sub(failed_ms)).min(unpaused)
-        };
-        let (error, is_transient) = match self.attempt(&event, attempt, &without).await? {
-            DeliveryOutcome::Delivered => {
-                self.retries.forget(position);
-                // At once, so that the dead letter is no longer listed.
-                return self.recorder.flush().await;
-            }
-            DeliveryOutcome::Running => return Ok(()),
-            DeliveryOutcome::Failed(DeliveryError::Postponed { wait, has_called, .. }) => {
-                if has_called {
-                    self.retries.last_probe = Some(position);
-                }
-                self.retries.postpone(position, commands.node.host.now().saturating_add(wait));
-                return Ok(());
-            }
-            DeliveryOutcome::Failed(DeliveryError::Failed(error))
-                if Marks::of(&error).outage().is_some_and(|outage| {
-                    outage == Outage::Unavailable || waited() < commands.node.limits.retry_period
-                }) =>
-            {
-                self.retries.last_probe = Some(position);
-                tracing::debug!(target: LOG_TARGET, subscriber = owner.subscription.name, %error, "delivery postponed");
-                let wait = OUTAGE_INTERVAL.max(Marks::of(&error).wait);
-                self.retries.postpone(position, commands.node.host.now().saturating_add(wait));
-                return Ok(());
-            }
-            DeliveryOutcome::Failed(DeliveryError::Failed(error)) => (error, true),
-            DeliveryOutcome::Failed(mut error) => (error.reason_mut().clone(), false),
-        };
-        let mut failed = FailedEvent::new(&event, attempt, &error, owner.wall_time());
-        if is_transient {
-            let is_withheld = before.is_doubtful
-                && without.queue().withholds_dead_letters()
-                && waited() < commands.node.limits.retry_period;
-            failed.attempts_left = before.attempts_left.saturating_sub(1);
-            failed.is_deferred = before.is_deferred && (failed.attempts_left > 0 || is_withheld);
-            failed.is_doubtful = before.is_doubtful;
-        }
-        self.retries.schedule(&failed, commands);
-        if is_transient && before.attempts_left == 0 && failed.is_deferred == before.is_deferred {
-            // The probes of an outage are not recorded, so that its length adds nothing to the journal.
-            return Ok(());
-        }
-        self.recorder.set_aside(&event, failed, self.recorder.progress.clone()).await
-    }
 }
 
-/// Counts a failure among the first `attempts` at an event. Returns the wait before the next one, if one is left in time.
-pub(super) fn in_line_wait(
+/// Adds a failure to `attempts`, the count of the first attempts at an event, and returns the wait before the next one.
+///
+/// Returns none if the event must be set aside instead. That is the case if it has no attempt left, or if the wait
+/// would end more than [`BLOCKING_TIME_MAX`] after the first attempt has `started`.
+pub(super) fn count_early_failure(
     owner: &Owner,
-    error: &str,
+    error: &WorkError,
     attempts: &mut u32,
     started: Duration,
 ) -> Option<Duration> {
-    let is_outage = Marks::of(error).outage().is_some();
-    let wait = match is_outage {
-        true => owner.work.failed(&error),
-        false => BACKOFF.delay(*attempts, owner.host().random()),
+    // An outage of the node's own parts is not the fault of the event, so it uses up no attempt.
+    let is_outage = error.hints.outage().is_some();
+    let backoff = if is_outage {
+        owner.work.failed(error)
+    } else {
+        BACKOFF.delay(*attempts, owner.host().random())
     };
-    let wait = wait.max(Marks::of(error).wait);
-    *attempts += u32::from(!is_outage);
-    let is_in_time = owner.host().now().saturating_sub(started) + wait <= IN_LINE;
-    (is_in_time && *attempts < owner.commands.node.limits.delivery_attempts).then_some(wait)
+    let wait = backoff.max(error.hints.wait());
+    if !is_outage {
+        *attempts += 1;
+    }
+
+    let is_in_time = owner.host().now().saturating_sub(started) + wait <= BLOCKING_TIME_MAX;
+    let has_attempts_left = *attempts < owner.commands.node.limits.delivery_attempts;
+    (is_in_time && has_attempts_left).then_some(wait)
 }

@@ -1,3 +1,8 @@
+//! The receiver of a subscription's events: a subscriber of the program, an outbox or an inbox.
+//!
+//! [`DeliveryTarget`] erases the type of a subscriber, so that the code which delivers events is compiled only once. It
+//! also turns the error of a subscriber into a [`DeliveryError`], which says whether and when to try again.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,14 +14,18 @@ use catga_host::BoxFuture;
 use futures_util::TryFutureExt;
 
 use super::methods::Method;
-use crate::base::error_marks::Marks;
+use crate::base::retry_hints::RetryHints;
+use crate::base::work_error::WorkError;
 use crate::command::sends::CurrentJob;
 use crate::subscribers::bridges::{BridgeMonitor, Inbox, InboxTarget, OutboxTarget};
 
 /// What a subscription delivers its events to.
 pub(crate) enum SubscriptionTarget {
+    /// A subscriber of the program, with one method for each type of event.
     Subscriber(Vec<Method>),
+    /// An outbox, which publishes the events to a broker.
     Outbox(Box<OutboxTarget>),
+    /// An inbox. Its only events are those that record failed messages, which become its dead letters.
     Inbox(Box<InboxTarget>),
 }
 
@@ -25,7 +34,7 @@ impl SubscriptionTarget {
         if let Self::Inbox(target) = self { Some(&target.inbox) } else { None }
     }
 
-    /// None for a subscriber.
+    /// The monitor of an outbox or an inbox. A subscriber has none.
     pub(crate) fn monitor(&self) -> Option<&BridgeMonitor> {
         match self {
             Self::Subscriber(_) => None,
@@ -42,10 +51,10 @@ pub(crate) trait DeliveryTarget: Send + Sync {
 
     fn name(&self) -> &'static str;
 
-    /// True if `event` has the type of the subscriber's event.
+    /// True if `event` has the type that the subscriber takes. An imported event also needs `imported_events`.
     fn takes(&self, event: &RecordedEvent) -> bool;
 
-    /// Decodes `event`. The future runs the layers and the subscriber.
+    /// Decodes `event`, and returns the future that runs the layers and the subscriber.
     fn call<'a>(
         &'a self,
         event: &RecordedEvent,
@@ -56,7 +65,10 @@ pub(crate) trait DeliveryTarget: Send + Sync {
 }
 
 impl dyn DeliveryTarget + '_ {
-    /// Makes one attempt at `event`. Its key derives from a name of the subscriber, and an incarnation.
+    /// Calls the subscriber once with `event`, and classifies its error.
+    ///
+    /// The idempotency key of the delivery derives from `name`, which may be a former name of the subscriber, and from
+    /// the `incarnation` of the journal in which the event was recorded.
     pub(crate) fn deliver<'a>(
         &'a self,
         event: &'a RecordedEvent,
@@ -68,16 +80,21 @@ impl dyn DeliveryTarget + '_ {
             let delivery =
                 Delivery::new(name, Some(event.meta.clone()), attempt).recorded_in(incarnation);
             let context = event.meta.context();
-            let delivered = self.call(event, &delivery, &context, tx)?;
-            let delivered = CurrentJob::of_delivery(self.name(), event).handle().scope(delivered);
-            let delivered = delivered.map_err(|error| (error.to_string(), CallSite::has_called()));
-            let (delivered, postponed) = CallSite::Attempt.scope(delivered).await;
-            delivered.map_err(|(error, has_called)| match postponed {
+
+            let call = self.call(event, &delivery, &context, tx)?;
+            let call = CurrentJob::of_delivery(self.name(), event).handle().scope(call);
+            // `has_called` can be read only inside the scope of the call site, so it travels out with the error.
+            let call = call.map_err(|error| (error, CallSite::has_called()));
+            let (delivered, postponed_for) = CallSite::Attempt.scope(call).await;
+
+            let Err((error, has_called)) = delivered else { return Ok(()) };
+            let error = WorkError::from(error.into_chain());
+            Err(match postponed_for {
                 Some(wait) => {
-                    let wait = wait.max(Marks::of(&error).wait);
+                    let wait = wait.max(error.hints.wait());
                     DeliveryError::Postponed { error, wait, has_called }
                 }
-                None if is_permanent_fault(&error) => DeliveryError::Permanent(error),
+                None if is_permanent(error.hints) => DeliveryError::Permanent(error),
                 None => DeliveryError::Failed(error),
             })
         })
@@ -87,18 +104,23 @@ impl dyn DeliveryTarget + '_ {
 /// Why an event was not delivered.
 pub(crate) enum DeliveryError {
     /// The subscriber failed; another attempt may succeed.
-    Failed(String),
+    Failed(WorkError),
     /// The subscriber failed, and another attempt would fail in the same way.
-    Permanent(String),
+    Permanent(WorkError),
     /// A dependency is unavailable, or the views of the service lag. The attempt does not count, and is repeated
     /// after `wait`.
-    Postponed { error: String, wait: Duration, has_called: bool },
+    Postponed {
+        error: WorkError,
+        wait: Duration,
+        /// True if the attempt has really called another system, for example as the probe of a circuit breaker.
+        has_called: bool,
+    },
     /// The event cannot be decoded; another attempt is useless.
-    Unreadable(String),
+    Unreadable(WorkError),
 }
 
 impl DeliveryError {
-    pub(super) fn reason_mut(&mut self) -> &mut String {
+    pub(super) fn error_mut(&mut self) -> &mut WorkError {
         match self {
             Self::Failed(error) | Self::Permanent(error) | Self::Unreadable(error) => error,
             Self::Postponed { error, .. } => error,
@@ -106,9 +128,10 @@ impl DeliveryError {
     }
 }
 
+/// A subscriber of the program, and the layers that wrap each of its deliveries.
 pub(super) struct LayeredSubscriber<H, L> {
-    pub(crate) subscriber: H,
-    pub(crate) layers: Arc<L>,
+    pub(super) subscriber: H,
+    pub(super) layers: Arc<L>,
 }
 
 impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
@@ -133,20 +156,19 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
     ) -> Result<BoxFuture<'a, Result<(), SubscriberError>>, DeliveryError> {
         let event = event
             .decode::<H::Event>()
-            .map_err(|error| DeliveryError::Unreadable(error.to_string()))?;
+            .map_err(|error| DeliveryError::Unreadable(WorkError::plain(error.to_string())))?;
+
         Ok(Box::pin(async move {
             let scope = H::Scope::argument(tx).expect("a subscriber that takes a `Tx` gets one");
-            let subscriber = &self.subscriber;
-            let layers = &*self.layers;
-            deliver_recorded(subscriber, layers, &event, delivery, context, scope).await
+            deliver_recorded(&self.subscriber, &*self.layers, &event, delivery, context, scope)
+                .await
         }))
     }
 }
 
 /// True if the subscriber has returned a permanent fault.
 ///
-/// `denied` does not count: the errors of other systems begin with that word too, and may be an outage.
-fn is_permanent_fault(error: &str) -> bool {
-    let code = Marks::of(error).code;
-    code.is_some_and(|code| code != FaultCode::Denied && Fault::new(code, "").is_permanent())
+/// The code `denied` does not count. Errors of other systems can begin with that word too, and may mean an outage.
+fn is_permanent(hints: RetryHints) -> bool {
+    hints.code.is_some_and(|code| code != FaultCode::Denied && Fault::new(code, "").is_permanent())
 }

@@ -1,120 +1,108 @@
 //! Delivers the events of several streams at once, for a subscriber with a `concurrency`.
 //!
-//! The window has the events that are read and not processed. Tasks make their first attempts, and the owner
-//! [processes](super::processing) the results one at a time, as they come. The gaps between the events of the window
-//! are recorded as the ranges that the cursor jumps over. Such a range begins at an effect, so the results for one
-//! effect are processed in their order.
+//! The *window* holds the events that are read but not yet processed, each in a [slot]. Tasks make the first attempts
+//! at these events. The owner [processes](super::processing) their results one at a time, as they come.
+//!
+//! So events are processed out of order. Suppose that the events at offsets 5 and 9 are slow, and those between them
+//! are done. The cursor stays before 5, and the gap from 6 to 8 is recorded as a range that the cursor later jumps
+//! over. Such a range can begin only at the start of an effect, so the events of one effect are processed in order.
+
+mod slot;
 
 use std::collections::VecDeque;
 use std::mem;
-use std::time::Duration;
 
 use catga_core::sorted::VecSet;
-use catga_core::{Fault, Offset, RecordedEvent};
-use catga_host::{AbortOnDrop, BoxFuture};
-use futures_util::FutureExt;
+use catga_core::{Fault, Offset};
+use catga_host::BoxFuture;
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 use tokio::sync::oneshot::error::TryRecvError;
-use tokio::sync::{Semaphore, oneshot};
 
+use self::slot::{Slot, SlotState};
 use super::outcome::StopReason;
 use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
-use super::processing::in_line_wait;
-use super::run::{Handled, Rerun, Unhandled, handle};
-use super::target::DeliveryError;
 use crate::subscribers::PAGE;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition, ProcessedRange};
 
-/// No further page is read at this number of events, or at this size of their payloads.
+/// The window reads no further page once it holds this many events.
 const EVENTS_MAX: usize = 4096;
+
+/// The window reads no further page once the payloads of its events have this size.
 const BYTES_MAX: usize = 16 << 20;
 
-/// Nor at this number of gaps for each concurrent stream, since each effect records all gaps.
+/// The window reads no further page once it has this many gaps for each concurrent stream. Every effect of the owner
+/// records all gaps, so their number must stay small.
 const GAPS_MAX: usize = 4;
 
+/// The future of a method of [`Lookahead`].
 type Step<'a> = BoxFuture<'a, Result<(), StopReason>>;
 
-/// The option `concurrency` of a subscriber.
+/// The option `concurrency` of a subscriber, with the state that outlasts a single window.
 pub(crate) struct Concurrency {
-    pub(crate) streams: usize,
-    /// Retries and released events run beside the window, and count too.
+    /// The most streams whose events are delivered at once.
+    pub(super) streams: usize,
+    /// One permit for each run of the subscriber. Retries and released events run outside the window, and need one too.
     pub(super) permits: Semaphore,
-    pub(crate) window: fn(usize) -> Box<dyn Lookahead>,
-    /// The successes that a finished window could not record, since an earlier event of their effect was open.
+    /// Creates an empty window for a number of streams.
+    pub(super) new_window: fn(usize) -> Box<dyn Lookahead>,
+    /// The events that have succeeded, but that a finished window could not record, because an earlier event of the
+    /// same effect was not processed. The next window does not deliver them again.
     unrecorded: Mutex<VecSet<EventPosition>>,
 }
 
-/// A window. It is behind a trait, so that a program without a `concurrency` has none of its code.
+/// The interface of a [`Window`]. It is a trait, so that a program without a `concurrency` has none of that code.
 pub(crate) trait Lookahead: Send {
-    /// Processes some events, or waits for a result or an effect after `seen`.
+    /// Processes some events. If there is nothing to do, waits for the result of a task or for an effect after `seen`.
     fn deliver<'a>(&'a mut self, epoch: &'a mut OwnershipEpoch<'_>, seen: Offset) -> Step<'a>;
 
-    /// Records the running attempts that succeed, and forgets all other events.
+    /// Waits for the running attempts and records those that succeed. All other events leave the window, and stay due.
     fn finish<'a>(&'a mut self, epoch: &'a mut OwnershipEpoch<'_>) -> Step<'a>;
 }
 
+/// The events that are read but not yet processed.
 #[derive(Default)]
 struct Window {
+    /// The most tasks that run at once.
     streams: usize,
-    /// In the order of the journal.
+    /// One slot for each event, in the order of the journal.
     slots: VecDeque<Slot>,
-    /// The events up to here are processed or have a slot.
+    /// Each event up to this offset is processed or has a slot.
     read_upto: Offset,
-}
-
-struct Slot {
-    event: RecordedEvent,
-    /// True if no earlier slot has its stream.
-    is_first: bool,
-    state: State,
-}
-
-enum State {
-    /// The event before it in its stream may still fail or record something.
-    Waiting,
-    Ready,
-    Running {
-        result: oneshot::Receiver<Box<Attempted>>,
-        _task: AbortOnDrop,
-    },
-    Ended(Box<Attempted>),
-    /// It is parked, fails or pauses the subscriber without an attempt.
-    Barred,
-}
-
-/// The last of the first attempts at an event.
-struct Attempted {
-    handled: Handled,
-    /// The number of attempts before it.
-    failures: u32,
-    began: Duration,
-    ended: Duration,
 }
 
 impl Concurrency {
     pub(crate) fn new(streams: usize) -> Self {
-        let window = |streams| Box::new(Window { streams, ..Window::default() }) as _;
-        Self { streams, permits: Semaphore::new(streams), window, unrecorded: Mutex::default() }
+        Self {
+            streams,
+            permits: Semaphore::new(streams),
+            new_window: |streams| Box::new(Window { streams, ..Window::default() }),
+            unrecorded: Mutex::default(),
+        }
     }
 }
 
 impl Lookahead for Window {
     fn deliver<'a>(&'a mut self, epoch: &'a mut OwnershipEpoch<'_>, seen: Offset) -> Step<'a> {
         Box::pin(async move {
-            // Only a page, so that new events alternate with retries.
+            // The number of steps is limited, so that new events alternate with retries.
             for step in 0..PAGE {
                 epoch.owner.check_active()?;
                 if epoch.recorder.full_reason().is_some() {
+                    // The queue could not take another failed event. The main loop waits for room.
                     break;
                 }
-                if self.start(epoch)? && self.may_read(epoch) {
+
+                let has_free_tasks = self.start_tasks(epoch)?;
+                if has_free_tasks && self.may_read(epoch) {
                     self.read(epoch).await?;
-                } else if let Some(index) = self.next(Slot::is_decided) {
+                } else if let Some(index) = self.next_in_order(Slot::is_decided) {
                     self.process(index, epoch).await?;
                 } else if step == 0 {
                     return epoch.wait_for_effects(seen).await;
                 } else {
+                    // Time has passed in the earlier steps, so the main loop looks for other work before any wait.
                     break;
                 }
             }
@@ -124,23 +112,20 @@ impl Lookahead for Window {
 
     fn finish<'a>(&'a mut self, epoch: &'a mut OwnershipEpoch<'_>) -> Step<'a> {
         Box::pin(async move {
-            let concurrency = &epoch.owner.subscription.concurrency;
             loop {
-                let running = self.collect()?;
-                if let Some(index) = self.next(|it, _| matches!(it.result(), Some(Ok(_)))) {
+                let running = self.collect_results()?;
+                if let Some(index) = self.next_in_order(|slot, _| slot.has_succeeded()) {
                     match self.process(index, epoch).await {
+                        // A drain is the usual reason to finish, and must not keep other successes from being recorded.
                         Ok(()) | Err(StopReason::Draining) => continue,
                         Err(reason) => return Err(reason),
                     }
                 }
-                // An attempt may never end.
+
+                // The progress is recorded before each wait, since a running attempt may never end.
                 epoch.recorder.flush().await?;
                 if running == 0 {
-                    if let Some(Concurrency { unrecorded, .. }) = concurrency {
-                        let succeeded = self.slots.iter().filter(|it| it.lets_next_begin());
-                        unrecorded.lock().retain(|at| epoch.recorder.progress.is_due(*at));
-                        unrecorded.lock().extend(succeeded.map(|it| EventPosition::of(&it.event)));
-                    }
+                    self.remember_unrecorded(epoch);
                     *self = Self { streams: self.streams, ..Self::default() };
                     return Ok(());
                 }
@@ -151,185 +136,177 @@ impl Lookahead for Window {
 }
 
 impl Window {
-    /// Takes the results of the tasks. Returns the number of those that still run.
-    fn collect(&mut self) -> Result<usize, Fault> {
+    /// Takes the results of the tasks that have ended. Returns the number of tasks that still run.
+    fn collect_results(&mut self) -> Result<usize, Fault> {
         let mut running = 0;
         for index in 0..self.slots.len() {
             let slot = &mut self.slots[index];
-            let State::Running { result, .. } = &mut slot.state else { continue };
+            let SlotState::Running { result, .. } = &mut slot.state else { continue };
             match result.try_recv() {
-                Ok(attempted) => slot.state = State::Ended(attempted),
+                Ok(attempted) => slot.state = SlotState::Ended(attempted),
                 Err(TryRecvError::Empty) => running += 1,
                 Err(TryRecvError::Closed) => {
                     return Err(Fault::internal("the task of a delivery was aborted"));
                 }
             }
             if slot.lets_next_begin() {
-                self.ready_successor(index);
+                self.ready_next_of_stream(index);
             }
         }
         Ok(running)
     }
 
-    /// Starts the earliest events that are ready. True if more could run.
-    fn start(&mut self, epoch: &OwnershipEpoch<'_>) -> Result<bool, Fault> {
-        let owner @ Owner { subscription, commands, .. } = epoch.owner;
-        let mut free = self.streams - self.collect()?;
-        // Staged effects and failures take memory, so the tasks must not outrun the owner.
-        let held =
-            self.slots.iter().filter(|it| it.result().is_some() && !it.lets_next_begin()).count();
-        // Results that wait for a slow event of their effect leave the owner idle.
-        let is_outrun = held >= 2 * self.streams && self.next(Slot::is_decided).is_some();
+    /// Starts tasks for the earliest events that are ready. Returns true if further tasks could run.
+    fn start_tasks(&mut self, epoch: &OwnershipEpoch<'_>) -> Result<bool, Fault> {
+        let Owner { subscription, commands, .. } = epoch.owner;
+        let mut free = self.streams - self.collect_results()?;
+
+        // Staged effects and failures take memory, so no task starts while the owner is far behind with them. But the
+        // owner is not behind if it cannot process any, as when they all wait for a slow event of their effect.
+        let backlog =
+            self.slots.iter().filter(|slot| slot.result().is_some() && !slot.lets_next_begin());
+        let is_owner_behind =
+            backlog.count() >= 2 * self.streams && self.next_in_order(Slot::is_decided).is_some();
+
         for (index, slot) in self.slots.iter_mut().enumerate() {
-            if free == 0 || (is_outrun && index > 0) {
+            // The earliest event may start even if the owner is behind, since the cursor waits for it.
+            if free == 0 || (is_owner_behind && index > 0) {
                 return Ok(false);
-            } else if !matches!(slot.state, State::Ready) {
+            }
+            if !matches!(slot.state, SlotState::Ready) {
                 continue;
             }
-            if commands.node.supervisor.is_held()
+
+            let is_barred = commands.node.supervisor.is_held()
                 || epoch.recorder.progress.queue().blocks(&slot.event.meta.stream)
-                || subscription.check_taken(&slot.event).is_err()
-            {
-                slot.state = State::Barred;
-                continue;
+                || subscription.check_taken(&slot.event).is_err();
+            if is_barred {
+                slot.state = SlotState::Barred;
+            } else {
+                slot.start(epoch);
+                free -= 1;
             }
-            let (sender, result) = oneshot::channel();
-            let finished = epoch.retries.finished.clone();
-            let attempts = first_attempts(owner.clone(), slot.event.clone());
-            let run = attempts.map(move |attempted| {
-                let _ = sender.send(Box::new(attempted));
-                finished.notify_one();
-            });
-            let _task = AbortOnDrop(owner.host().spawn("delivery", Box::pin(run)));
-            slot.state = State::Running { result, _task };
-            free -= 1;
         }
         Ok(free > 0)
     }
 
+    /// True if the journal has effects that are not read, and the window has room for their events.
     fn may_read(&self, epoch: &OwnershipEpoch<'_>) -> bool {
         let progress = &epoch.recorder.progress;
+        let payload_bytes =
+            || self.slots.iter().map(|slot| slot.event.payload.len()).sum::<usize>();
+
+        // An empty window reads with any number of gaps, since only reading moves the cursor over them.
         self.read_upto.max(progress.cursor.upto) < epoch.owner.journal().applied().get()
             && (self.slots.is_empty() || progress.coverage.ahead.len() < GAPS_MAX * self.streams)
             && self.slots.len() < EVENTS_MAX
-            && self.slots.iter().map(|it| it.event.payload.len()).sum::<usize>() < BYTES_MAX
+            && payload_bytes() < BYTES_MAX
     }
 
+    /// Reads the next page, and gives a slot to each of its events that is not processed yet.
     async fn read(&mut self, epoch: &mut OwnershipEpoch<'_>) -> Result<(), StopReason> {
         let progress = &mut epoch.recorder.progress;
         if self.read_upto == Offset::ZERO {
+            // A new window passes over the events that an earlier window has processed ahead of the cursor.
             progress.skips_until(progress.end());
         }
+
         let after = self.read_upto.max(progress.cursor.upto);
-        let Some(page) = epoch.read_page((after, None), PAGE).await? else { return Ok(()) };
+        let Some(page) = epoch.read_page(after, None, PAGE).await? else { return Ok(()) };
         self.read_upto = page.upto;
-        for event in page.events.into_iter().filter(|it| epoch.recorder.is_due(it)) {
-            let before = self.slots.iter().rfind(|it| it.event.meta.stream == event.meta.stream);
-            let is_first = before.is_none();
-            let is_ready = before.is_none_or(Slot::lets_next_begin);
-            let state = if is_ready { State::Ready } else { State::Waiting };
-            self.slots.push_back(Slot { event, is_first, state });
+
+        for event in page.events.into_iter().filter(|event| epoch.recorder.is_due(event)) {
+            let stream = &event.meta.stream;
+            let previous = self.slots.iter().rfind(|slot| slot.event.meta.stream == *stream);
+            let is_first_of_stream = previous.is_none();
+            let is_ready = previous.is_none_or(Slot::lets_next_begin);
+            let state = if is_ready { SlotState::Ready } else { SlotState::Waiting };
+            self.slots.push_back(Slot { event, is_first_of_stream, state });
         }
-        if self.slots.is_empty() { epoch.recorder.reach(page.upto).await } else { Ok(()) }
+
+        // Without a slot, no event will be processed that could move the cursor.
+        if self.slots.is_empty() {
+            epoch.recorder.reach(page.upto).await?;
+        }
+        Ok(())
     }
 
-    /// The index of a wanted slot that is the first of its stream and of its effect.
-    fn next(&self, wants: fn(&Slot, usize) -> bool) -> Option<usize> {
-        let mut before = Offset::ZERO;
-        self.slots.iter().enumerate().position(|(index, slot)| {
+    /// The index of the earliest slot that `is_wanted`, among those that are the first of both their stream and their
+    /// effect. `is_wanted` gets a slot and its index.
+    fn next_in_order(&self, is_wanted: fn(&Slot, usize) -> bool) -> Option<usize> {
+        let mut previous_offset = Offset::ZERO;
+        for (index, slot) in self.slots.iter().enumerate() {
             let offset = slot.event.meta.position.offset;
-            mem::replace(&mut before, offset) < offset && slot.is_first && wants(slot, index)
-        })
+            let is_first_of_effect = previous_offset < offset;
+            if is_first_of_effect && slot.is_first_of_stream && is_wanted(slot, index) {
+                return Some(index);
+            }
+            previous_offset = offset;
+        }
+        None
     }
 
-    /// Hands the result of a slot to the owner. After an error the slot stays, so that no gap includes its event.
+    /// Lets the owner process the event of a slot, and removes the slot.
+    ///
+    /// After an error the slot stays. Otherwise its event would fall into a gap, and count as processed.
     async fn process(
         &mut self,
         index: usize,
         epoch: &mut OwnershipEpoch<'_>,
     ) -> Result<(), StopReason> {
         let gap = self.gap_around(index);
-        let mut failures = None;
         let slot = &mut self.slots[index];
-        if let State::Ended(mut it) = mem::replace(&mut slot.state, State::Barred) {
-            if let Err(Unhandled::Failed(DeliveryError::Postponed { wait, .. })) = &mut it.handled {
-                *wait = wait.saturating_sub(epoch.owner.host().now() - it.ended);
-            }
-            failures = Some(it.failures);
-            epoch.retries.ended = Some((it.handled, it.ended - it.began));
+
+        // The owner takes the result of the task in place of its own first run of the subscriber.
+        let mut failures = None;
+        if let SlotState::Ended(attempted) = mem::replace(&mut slot.state, SlotState::Barred) {
+            failures = Some(attempted.failures);
+            epoch.retries.from_window = Some(attempted.into_finished_run(epoch.owner));
         }
         let processed = epoch.process(&slot.event, gap, failures).await;
-        epoch.retries.ended = None;
+        // The result is unused if the event was parked. It must not be taken for that of another event.
+        epoch.retries.from_window = None;
         processed?;
-        if let Some(successor) = self.ready_successor(index) {
-            successor.is_first = true;
+
+        if let Some(next) = self.ready_next_of_stream(index) {
+            next.is_first_of_stream = true;
         }
         self.slots.remove(index);
         epoch.recorder.record_if_due().await
     }
 
-    /// The events between the neighbours of a slot.
+    /// The gap that the slot at `index` leaves when it is removed: all events between its two neighbours.
     fn gap_around(&self, index: usize) -> ProcessedRange {
-        let position = |index| self.slots.get(index).map(|it| EventPosition::of(&it.event));
-        let before = |it: EventPosition| Cursor { done: it.index, ..Cursor::after(it) };
-        ProcessedRange {
-            after: index.checked_sub(1).and_then(position).map_or(Offset::ZERO, |it| it.offset),
-            end: position(index + 1).map_or(Cursor::at(self.read_upto), before),
-        }
+        let position_at = |index| self.slots.get(index).map(|slot| EventPosition::of(&slot.event));
+        let after = match index.checked_sub(1).and_then(position_at) {
+            Some(previous) => previous.offset,
+            None => Offset::ZERO,
+        };
+        let end = match position_at(index + 1) {
+            Some(next) => Cursor::before(next),
+            None => Cursor::at(self.read_upto),
+        };
+        ProcessedRange { after, end }
     }
 
-    /// Lets the next event of the same stream begin, and returns its slot.
-    fn ready_successor(&mut self, index: usize) -> Option<&mut Slot> {
+    /// Finds the next slot with the same stream as the slot at `index`, lets its event begin, and returns it.
+    fn ready_next_of_stream(&mut self, index: usize) -> Option<&mut Slot> {
         let mut slots = self.slots.range_mut(index..);
         let stream = &slots.next()?.event.meta.stream;
-        let successor = slots.find(|it| it.event.meta.stream == *stream)?;
-        if matches!(successor.state, State::Waiting) {
-            successor.state = State::Ready;
+        let next = slots.find(|slot| slot.event.meta.stream == *stream)?;
+        if matches!(next.state, SlotState::Waiting) {
+            next.state = SlotState::Ready;
         }
-        Some(successor)
-    }
-}
-
-impl Slot {
-    fn result(&self) -> Option<&Handled> {
-        if let State::Ended(attempted) = &self.state { Some(&attempted.handled) } else { None }
+        Some(next)
     }
 
-    /// True if it has succeeded, and has nothing to commit.
-    fn lets_next_begin(&self) -> bool {
-        matches!(self.result(), Some(Ok(None)))
-    }
-
-    /// True if the owner can process it. It pauses at an event only after all earlier ones.
-    fn is_decided(&self, index: usize) -> bool {
-        match self.result() {
-            Some(Err(Unhandled::Failed(DeliveryError::Unreadable(_)))) => index == 0,
-            result => result.is_some() || matches!(self.state, State::Barred),
-        }
-    }
-}
-
-/// Attempts `event` until it has succeeded, or the owner must decide about it.
-async fn first_attempts(owner: Owner, event: RecordedEvent) -> Attempted {
-    let mut counted = 0;
-    let started = owner.host().now();
-    let concurrency = owner.subscription.concurrency.as_ref();
-    let at = EventPosition::of(&event);
-    if concurrency.is_some_and(|it| it.unrecorded.lock().contains(&at)) {
-        return Attempted { handled: Ok(None), failures: 0, began: started, ended: started };
-    }
-    loop {
-        let failures = counted;
-        let began = owner.host().now();
-        let handled = handle(&owner, &event, failures + 1, Rerun::default()).await;
-        if let Err(Unhandled::Failed(DeliveryError::Failed(error))) = &handled
-            && let Some(wait) = in_line_wait(&owner, error, &mut counted, started)
-        {
-            owner.subscription.retrying(&event, failures + 1, error);
-            if owner.sleep(wait).await.is_ok() {
-                continue;
-            }
-        }
-        return Attempted { handled, failures, began, ended: owner.host().now() };
+    /// Notes in [`Concurrency::unrecorded`] the successes that are left in the window when it finishes.
+    fn remember_unrecorded(&self, epoch: &OwnershipEpoch<'_>) {
+        let Some(Concurrency { unrecorded, .. }) = &epoch.owner.subscription.concurrency else {
+            return;
+        };
+        let succeeded = self.slots.iter().filter(|slot| slot.lets_next_begin());
+        unrecorded.lock().retain(|position| epoch.recorder.progress.is_due(*position));
+        unrecorded.lock().extend(succeeded.map(|slot| EventPosition::of(&slot.event)));
     }
 }

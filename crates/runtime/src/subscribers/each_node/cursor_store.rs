@@ -1,5 +1,18 @@
-//! The files with the cursors of subscribers with `each = "node"`: a cursor goes in, and comes out only for the same
-//! subscriber and journal.
+//! Reads and writes the files in which a node keeps the cursors of its subscribers with `each = "node"`.
+//!
+//! With the directory `cursors`, the subscriber `mail` has up to three files:
+//!
+//! | file                        | content                                                                    |
+//! |-----------------------------|----------------------------------------------------------------------------|
+//! | `cursors/mail.cursor`       | the cursor, which is overwritten in place                                  |
+//! | `cursors.known/mail.known`  | a marker that `mail` has had a cursor, and the offset after which it began |
+//! | `cursors.known/mail.former` | the [`FormerNames`], if another subscriber was handed over to `mail`       |
+//!
+//! The marker tells a lost cursor from a new subscriber. Since it is in a second directory, it also survives the loss
+//! of the whole directory `cursors`.
+//!
+//! Each file also names the incarnation of the journal, which changes with a restore. A file from another incarnation
+//! is not used, and neither is a cursor that was written for another subscriber.
 
 #[cfg(test)]
 mod fuzz;
@@ -23,7 +36,7 @@ const LOG_TARGET: &str = "catga_runtime::read::subscription::cursor_store";
 
 const EXTENSION: &str = ".cursor";
 
-/// The layout of a cursor within its file.
+/// The version of the format that [`encode`] writes.
 const LAYOUT: u32 = 1;
 
 /// Stores the cursors of subscribers with `each = "node"` in a directory, one file for each subscriber.
@@ -32,11 +45,13 @@ const LAYOUT: u32 = 1;
 /// and a power loss those of the last second or two.
 #[derive(Clone, Debug)]
 pub struct CursorStore {
+    /// The `.cursor` files.
     cursors: NamedFiles,
-    /// The incarnation in which each subscriber has had a cursor, which tells a lost file from a new subscriber.
-    /// The position of the file is the offset after which the subscriber began.
+    /// The `.known` files, which mark the subscribers that have had a cursor. The payload of a file is the incarnation
+    /// of the journal. The position in its header is the offset after which the subscriber began.
     known: NamedFiles,
-    /// The former names of each successor. The position of the file is the incarnation.
+    /// The `.former` files. The payload of a file is the [`FormerNames`] of a subscriber. The position in its header is
+    /// the incarnation of the journal.
     former: NamedFiles,
 }
 
@@ -48,16 +63,19 @@ pub(crate) struct CursorKey {
     pub(crate) incarnation: u64,
 }
 
+/// The open file of one cursor.
 #[derive(Debug)]
 pub(crate) struct CursorFile {
     key: CursorKey,
     slots: SlotFile,
-    /// The journal's stamp at the cursor that the file had when it was opened; none in files of earlier releases.
+    /// The [stamp](crate::base::stamp) that the file had when it was opened. It identifies the history of the journal
+    /// up to the cursor. None in files that earlier releases of Catga wrote.
     pub(super) stamp: Option<u64>,
 }
 
 impl CursorStore {
-    /// A store in the directory `dir`, which is created with the first cursor. `dir.known` beside it lists the cursors.
+    /// A store in the directory `dir`, which is created with the first cursor. A second directory beside it,
+    /// `dir.known`, lists the subscribers that have had a cursor.
     pub fn new(files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
         let dir: PathBuf = dir.into();
         let known = NamedFiles::new(files.clone(), dir.with_extension("known"), ".known");
@@ -65,18 +83,22 @@ impl CursorStore {
         Self { cursors: NamedFiles::new(files, dir, EXTENSION), known, former }
     }
 
-    /// The offset after which `key` began, or zero if that is unknown. None if it has had no cursor. Blocks.
+    /// Reads the marker of the subscriber of `key`, and returns the offset after which the subscriber began, or zero if
+    /// that offset is unknown. None if the subscriber has had no cursor in this incarnation. Blocks the thread.
     pub(crate) fn began(&self, key: CursorKey) -> Result<Option<Offset>, SegmentError> {
         match read_whole(&*self.known.files, &self.known.path(key.subscriber), FileKind::Cursor) {
-            Ok(Some((began, of))) if *of == key.incarnation.to_le_bytes() => {
+            Ok(Some((began, incarnation))) if *incarnation == key.incarnation.to_le_bytes() => {
                 Ok(Some(Offset(began)))
             }
+            // The marker may be intact, so it must not count as missing.
             Err(error) if may_pass(&error) => Err(error),
+            // The marker is missing, damaged, or from another incarnation.
             _ => Ok(None),
         }
     }
 
-    /// Notes that `key` has a durable cursor. Blocks.
+    /// Writes the marker which says that the subscriber of `key` has a durable cursor, and began after the offset
+    /// `began`. An existing marker stays as it is. Blocks the thread.
     pub(super) async fn remember(&self, key: CursorKey, began: Offset) -> Result<(), WriteError> {
         if self.began(key)?.is_none() {
             self.known.create_dir().await?;
@@ -87,7 +109,8 @@ impl CursorStore {
         Ok(())
     }
 
-    /// Empty unless a cursor was handed over to `subscriber` in this `incarnation`. Blocks.
+    /// Reads the former names of `subscriber`. They are empty unless another subscriber was handed over to it in this
+    /// `incarnation`. Blocks the thread.
     pub(crate) fn former_names(
         &self,
         subscriber: &str,
@@ -97,16 +120,21 @@ impl CursorStore {
         let found = match read {
             Ok(found) => found,
             Err(error) if may_pass(&error) => return Err(error),
+            // The file is damaged for good. That changes only idempotency keys, so the subscriber can still run.
             Err(error) => {
                 tracing::warn!(target: LOG_TARGET, subscriber, %error, "events that were handed over get the keys of the new name");
                 None
             }
         };
-        let own = found.filter(|(of, _)| *of == incarnation);
-        Ok(own.and_then(|(_, names)| FormerNames::decode(names).ok()).unwrap_or_default())
+        match found {
+            Some((written_in, names)) if written_in == incarnation => {
+                Ok(FormerNames::decode(names).unwrap_or_default())
+            }
+            _ => Ok(FormerNames::default()),
+        }
     }
 
-    /// The `names` are durable when this returns. Blocks.
+    /// Replaces the former names of the subscriber of `key`. They are durable when this returns. Blocks the thread.
     pub(super) async fn write_former_names(
         &self,
         key: CursorKey,
@@ -119,7 +147,7 @@ impl CursorStore {
         Ok(())
     }
 
-    /// Opens the file of `key`; none if it does not exist. Blocks.
+    /// Opens the cursor file of `key`, and reads the cursor. None if the file does not exist. Blocks the thread.
     pub(crate) async fn open(
         &self,
         key: CursorKey,
@@ -131,7 +159,7 @@ impl CursorStore {
         Ok(Some((CursorFile { key, slots, stamp }, cursor)))
     }
 
-    /// Creates or replaces the file of `key`. The cursor is durable when this returns. Blocks.
+    /// Creates or replaces the cursor file of `key`. The cursor is durable when this returns. Blocks the thread.
     pub(super) async fn create(
         &self,
         key: CursorKey,
@@ -145,14 +173,15 @@ impl CursorStore {
         Ok(CursorFile { key, slots: slots.await?, stamp })
     }
 
-    /// The files of subscribers other than `names`, by the name of their subscriber. Blocks.
+    /// The cursor files of all subscribers other than `names`, by the name of their subscriber. Blocks the thread.
     pub(crate) fn others(&self, names: &[&str]) -> Result<VecMap<String, PathBuf>, SegmentError> {
-        let dir = self.cursors.path("");
-        let named = |file: String| (name_of(&file), dir.with_file_name(&file));
-        Ok(self.cursors.others(names)?.into_iter().map(named).collect())
+        let any_file_in_dir = self.cursors.path("");
+        let files = self.cursors.others(names)?;
+        let name_and_path = |file: String| (name_of(&file), any_file_in_dir.with_file_name(&file));
+        Ok(files.into_iter().map(name_and_path).collect())
     }
 
-    /// Reads the cursor of `subscriber` from the file at `path`. Blocks.
+    /// Reads the cursor of `subscriber` from the file at `path`. None if the file does not exist. Blocks the thread.
     pub(crate) fn read(
         &self,
         path: &Path,
@@ -160,11 +189,15 @@ impl CursorStore {
         incarnation: u64,
     ) -> Result<Option<Cursor>, ReadError> {
         let record = SlotFile::read(&*self.cursors.files, path, FileKind::Cursor)?;
-        record.map(|record| Ok(decode(record, subscriber, incarnation)?.0)).transpose()
+        let Some(record) = record else { return Ok(None) };
+        let (cursor, _stamp) = decode(record, subscriber, incarnation)?;
+        Ok(Some(cursor))
     }
 
-    /// Deletes the cursor of `subscriber` at `path`, if it exists. One that `is_handed_over` stays known, so that it
-    /// pauses after a rollback. Blocks.
+    /// Deletes the files of `subscriber`, whose cursor is at `path`. A missing file is no error. Blocks the thread.
+    ///
+    /// If the subscriber `is_handed_over`, its marker stays. When a rollback runs the subscriber again, it then finds
+    /// that its cursor is missing, and pauses instead of beginning anew.
     pub(crate) fn remove(
         &self,
         path: &Path,
@@ -182,25 +215,34 @@ impl CursorStore {
         remove(path)
     }
 
+    /// The path of the cursor file of `key`, whether or not the file exists.
     pub(crate) fn path(&self, key: CursorKey) -> PathBuf {
         self.cursors.path(key.subscriber)
     }
 }
 
 impl CursorFile {
-    /// Writes `cursor`, which then survives a crash of the process. Blocks.
+    /// Writes `cursor`, which then survives a crash of the process, but not yet a power loss. Blocks the thread.
     pub(crate) fn write(&mut self, cursor: Cursor, stamp: Option<u64>) -> Result<(), WriteError> {
         Ok(self.slots.write(&encode(cursor, stamp, self.key))?)
     }
 
-    /// Makes the last written cursor durable. Blocks.
+    /// Makes the last written cursor durable. Blocks the thread.
     pub(crate) async fn sync(&mut self) -> Result<(), WriteError> {
         Ok(self.slots.sync().await?)
     }
 }
 
-/// Encodes, in little-endian: the layout (u32), the processed events in the next effect (u32), the hash of the name
-/// (u64), the incarnation (u64), the offset (u64) and, if it is known, the journal's stamp there (u64).
+/// Encodes the content of a cursor file. All numbers are little-endian.
+///
+/// | type | content                                                        |
+/// |------|----------------------------------------------------------------|
+/// | u32  | [`LAYOUT`]                                                     |
+/// | u32  | the number of processed events in the effect after the offset  |
+/// | u64  | the hash of the subscriber's name                              |
+/// | u64  | the incarnation of the journal                                 |
+/// | u64  | the offset up to which all events are processed                |
+/// | u64  | the stamp of the journal at that offset; omitted if unknown    |
 fn encode(cursor: Cursor, stamp: Option<u64>, key: CursorKey) -> Vec<u8> {
     let mut record = Vec::with_capacity(40);
     record.put_u32_le(LAYOUT);
@@ -208,15 +250,18 @@ fn encode(cursor: Cursor, stamp: Option<u64>, key: CursorKey) -> Vec<u8> {
     record.put_u64_le(payload_hash(key.subscriber.as_bytes()));
     record.put_u64_le(key.incarnation);
     record.put_u64_le(cursor.upto.0);
-    stamp.into_iter().for_each(|stamp| record.put_u64_le(stamp));
+    if let Some(stamp) = stamp {
+        record.put_u64_le(stamp);
+    }
     record
 }
 
-/// Returns the cursor and its stamp, if it belongs to `subscriber` in the `expected` incarnation.
+/// Decodes a cursor and its stamp. Fails if the cursor was written for another subscriber than `subscriber`, or in
+/// another incarnation than `expected_incarnation`.
 fn decode(
     mut record: Bytes,
     subscriber: &str,
-    expected: u64,
+    expected_incarnation: u64,
 ) -> Result<(Cursor, Option<u64>), ReadError> {
     check_layout(&mut record, LAYOUT)?;
     let done = record.try_get_u32_le()?;
@@ -224,18 +269,22 @@ fn decode(
         return Err(ReadError::OtherName("another subscriber".to_owned()));
     }
     let incarnation = record.try_get_u64_le()?;
-    if incarnation != expected {
+    if incarnation != expected_incarnation {
         return Err(ReadError::OtherIncarnation(incarnation));
     }
     let upto = Offset(record.try_get_u64_le()?);
-    Ok((Cursor { upto, done }, record.try_get_u64_le().ok()))
+    let stamp = record.try_get_u64_le().ok();
+    Ok((Cursor { upto, done }, stamp))
 }
 
-/// The name of the subscriber whose cursor is in `file`. The name of a file has only the start of a very long name.
+/// Recovers the name of a subscriber from the percent-encoded name of its cursor `file`: `%4Dail.cursor` yields `Mail`.
+///
+/// A very long name cannot be recovered in full, since the name of the file has only its start.
 fn name_of(file: &str) -> String {
     let mut parts = file.strip_suffix(EXTENSION).unwrap_or(file).split('%');
     let mut name = Vec::from(parts.next().unwrap_or_default());
     for part in parts {
+        // Each further part followed a `%`, and so begins with the two hex digits of one byte.
         let (hex, rest) = part.split_at_checked(2).unwrap_or(("", part));
         name.extend(u8::from_str_radix(hex, 16).ok());
         name.extend_from_slice(rest.as_bytes());

@@ -1,3 +1,21 @@
+//! The cursor of one subscriber with `each = "node"`: its position in memory, and the state of its file.
+//!
+//! Deliveries move the cursor in memory, and a [background thread](super::node_cursors) saves it. If the file cannot be
+//! written, deliveries continue, and the health has a finding.
+//!
+//! When the node starts, the file decides where the subscriber begins. A second file, the *marker*, shows whether the
+//! subscriber has had a cursor on this node before.
+//!
+//! | the start finds                                    | the subscriber                            |
+//! |----------------------------------------------------|-------------------------------------------|
+//! | a usable cursor                                    | continues after it                        |
+//! | neither a cursor nor a marker                      | is new, and begins as its `from` says     |
+//! | a cursor from before a restore of the journal      | begins anew, as its `from` says           |
+//! | a marker, but no cursor                            | pauses                                    |
+//! | a damaged cursor                                   | pauses                                    |
+//! | that the journal has lost effects up to the cursor | pauses                                    |
+//! | an I/O error that may be temporary                 | does not run: the start of the node fails |
+
 use std::mem;
 use std::sync::Arc;
 
@@ -16,7 +34,8 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::read::subscription::node_cursor";
 
-/// The maximum number of effects without a matching event before the cursor is written. The next start rereads them.
+/// How many effects without an event for the subscriber the cursor may pass before it asks to be written. Until it is
+/// written, a restart reads these effects again.
 const SKIPPED_MAX: u64 = 65_536;
 
 /// The cursor of a subscriber with `each = "node"`, in memory and in its file.
@@ -25,40 +44,59 @@ pub(crate) struct NodeCursor {
     store: CursorStore,
     journal: Arc<dyn Journal>,
     pub(crate) key: CursorKey,
-    /// True if the start has found no usable file.
+    /// True if the node found no usable cursor in the file when it started.
     is_new: bool,
+    /// The cursor in memory. This lock is never held during I/O, so a delivery does not wait for the disk.
     current: Mutex<CursorState>,
+    /// The cursor on disk. The lock is asynchronous, because it is held during a write and a sync.
     file: AsyncMutex<FileState>,
     /// Wakes the task that writes the cursors.
     moved: Arc<Notify>,
 }
 
+/// How far [`NodeCursor::save`] goes.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum SaveMode {
+    /// The cursor survives a crash of the process.
+    WriteOnly,
+    /// The cursor also survives a power loss.
+    WriteAndSync,
+}
+
+/// The cursor in memory.
 #[derive(Debug)]
 struct CursorState {
-    /// None while the file is unreadable. It is not replaced before the subscriber is resumed.
+    /// None while the stored cursor is unusable. The file is then left as it is, until an operator resumes the
+    /// subscriber or hands another one over to it.
     cursor: Option<Cursor>,
-    /// The cursor's offset when the writer was last notified.
+    /// The cursor's offset when the task that writes the cursors was last woken.
     notified: Offset,
     /// Why the file cannot be read or written.
     error: Option<String>,
-    /// True if a handover has set the cursor, until the subscriber continues there.
+    /// True from a handover until the loop that delivers events has [taken](NodeCursor::take_inherited) the new cursor.
+    /// Meanwhile that loop is still at its old position, and must not move the cursor.
     is_inherited: bool,
+    /// The ranges of events whose idempotency keys derive from the name of a subscriber that was handed over.
     former_names: FormerNames,
 }
 
+/// The cursor on disk.
 #[derive(Debug, Default)]
 struct FileState {
     /// None until the file is created.
     file: Option<CursorFile>,
+    /// The cursor that was written last. None after a failed sync, which may have lost that write.
     written: Option<Cursor>,
+    /// The latest cursor that is known to be durable.
     synced: Option<Cursor>,
 }
 
 impl NodeCursor {
-    /// Reads the cursor, or creates its file with `beginning`. Blocks.
+    /// Reads the cursor from its file. For a new subscriber, creates the file with the cursor `beginning`. Blocks the
+    /// thread.
     ///
     /// # Errors
-    /// When a file may be intact and cannot be read.
+    /// When a file cannot be read, although it may be intact.
     pub(crate) async fn open(
         store: CursorStore,
         journal: Arc<dyn Journal>,
@@ -69,7 +107,7 @@ impl NodeCursor {
         let subscriber = key.subscriber;
         let offset = beginning.upto;
         let mut error = None;
-        let mut state = FileState::default();
+        let mut file_state = FileState::default();
         let mut is_new = true;
         let cursor = match store.open(key).await {
             Ok(Some((file, cursor))) if !has_history(&*journal, cursor.upto, file.stamp).await => {
@@ -80,13 +118,14 @@ impl NodeCursor {
             Ok(Some((file, cursor))) => {
                 tracing::info!(target: LOG_TARGET, subscriber, offset = %cursor.upto, "the subscriber continues after its cursor");
                 is_new = false;
-                // Otherwise the file is created again: its name may not be durable, and no sync makes up for a failed one.
+                // Only the marker proves that the file was created durably. Without it, a sync of the file's name may
+                // have failed, and a second sync would not make up for that. So `save` then creates the file again.
                 if store.began(key)?.is_some() {
-                    state =
-                        FileState { file: Some(file), written: Some(cursor), synced: Some(cursor) };
+                    file_state = FileState::durable(file, cursor);
                 }
                 Some(cursor)
             }
+            // The marker shows that the subscriber has had a cursor.
             Ok(None) if store.began(key)?.is_some() => {
                 error = Some(format!(
                     "{} is missing; if it was handed over, hand the successor back",
@@ -102,13 +141,15 @@ impl NodeCursor {
                 tracing::warn!(target: LOG_TARGET, subscriber, %offset, %error, "the subscriber starts again: its cursor is not used");
                 Some(beginning)
             }
-            // A node starts on a full disk.
+            // The error may be temporary, so the start fails and can be repeated. A full disk is the exception: a node
+            // must be able to start on one, so only the subscriber pauses.
             Err(ReadError::File(why)) if may_pass(&why) && !why.is_full() => return Err(why),
             Err(why) => {
                 error = Some(format!("{}: {why}", store.path(key).display()));
                 None
             }
         };
+
         let current = CursorState {
             cursor,
             notified: cursor.unwrap_or_default().upto,
@@ -116,11 +157,14 @@ impl NodeCursor {
             is_inherited: false,
             former_names: store.former_names(subscriber, key.incarnation)?,
         };
-        let began = cursor.filter(|_| is_new).unwrap_or_default().upto;
         let current = Mutex::new(current);
-        let file = AsyncMutex::new(state);
+        let file = AsyncMutex::new(file_state);
         let this = Self { store, journal, key, is_new, current, file, moved };
-        if this.save(true).await
+
+        // The marker is written after the cursor. In the other order, a crash in between would look like a lost cursor.
+        // An existing cursor does not show where its subscriber began, and zero stands for that.
+        let began = if is_new { cursor.unwrap_or_default().upto } else { Offset::ZERO };
+        if this.save(SaveMode::WriteAndSync).await
             && let Err(error) = this.store.remember(key, began).await
         {
             tracing::warn!(target: LOG_TARGET, subscriber, %error, "cannot note that the subscriber has a cursor; the next start tries again");
@@ -128,71 +172,89 @@ impl NodeCursor {
         Ok(this)
     }
 
+    /// The cursor in memory.
+    ///
     /// # Errors
-    /// Why the cursor cannot be read.
+    /// When the stored cursor is unusable. The text says why.
     pub(crate) fn get(&self) -> Result<Cursor, String> {
         let current = self.current.lock();
         current.cursor.ok_or_else(|| current.error.clone().unwrap_or_default())
     }
 
-    /// The cursor with which the next start begins; none if it is not on disk.
+    /// The latest durable cursor: a restart begins there or later. None if no cursor is on disk.
     ///
-    /// It is written again if it is before the offset up to which events are `to_forget`. Otherwise the next start could
-    /// not tell whether the subscriber has missed them.
+    /// Retention is about to forget events up to the offset `to_forget`. If the durable cursor is before that offset,
+    /// this also asks for the current cursor to be written. Otherwise the next start could not tell whether the
+    /// subscriber has missed the forgotten events.
     pub(crate) async fn synced(&self, to_forget: Offset) -> Option<Cursor> {
         let synced = self.file.lock().await.synced;
-        if synced.is_some_and(|it| it.upto < to_forget) {
+        if synced.is_some_and(|cursor| cursor.upto < to_forget) {
             self.moved.notify_one();
         }
         synced
     }
 
-    /// Moves the cursor past a processed event, and never back. False if a handover has set it meanwhile.
+    /// Moves the cursor forward to `cursor`, after an event was processed. It never moves back.
+    ///
+    /// Returns false and moves nothing if a handover has set the cursor meanwhile. The caller must then continue at
+    /// [that cursor](Self::take_inherited).
     pub(crate) fn advance(&self, cursor: Cursor) -> bool {
         let mut current = self.current.lock();
         if current.is_inherited {
             return false;
         }
-        (current.cursor, current.notified) = (current.cursor.max(Some(cursor)), cursor.upto);
+        current.cursor = current.cursor.max(Some(cursor));
+        current.notified = cursor.upto;
         drop(current);
         self.moved.notify_one();
         true
     }
 
-    /// Sets the cursor to that of `predecessor`, whose name stays in the keys of the events that only it may have
-    /// attempted. Blocks.
+    /// Replaces this cursor with the `cursor` of the subscriber `predecessor`, in a handover. Blocks the thread.
+    ///
+    /// Suppose `mail` stopped at offset 90, and its successor `confirmations` began at 100. Only `mail` may have
+    /// attempted the events in between, so their idempotency keys keep deriving from the name `mail`.
     pub(crate) async fn inherit(
         &self,
         predecessor: &str,
         cursor: Cursor,
     ) -> Result<(), WriteError> {
-        let until = match self.get() {
+        let predecessor_ran_until = match self.get() {
             Ok(_) => self.store.began(self.key)?.unwrap_or_default(),
-            // It has paused since a rollback.
+            // This subscriber has been paused without a cursor, as after a rollback. So only the predecessor may have
+            // attempted the events up to now.
             Err(_) => self.journal.applied().get(),
         };
+
+        // The names are made durable first, so that no event is delivered from the new cursor with a wrong key.
         let mut names = self.current.lock().former_names.clone();
         names.append(self.store.former_names(predecessor, self.key.incarnation)?);
-        names.add(predecessor, ProcessedRange { after: cursor.upto, end: Cursor::at(until) });
+        let end = Cursor::at(predecessor_ran_until);
+        names.add(predecessor, ProcessedRange { after: cursor.upto, end });
         self.store.write_former_names(self.key, &names).await?;
+
         let mut current = self.current.lock();
-        (current.cursor, current.notified) = (Some(cursor), cursor.upto);
-        (current.is_inherited, current.former_names) = (true, names);
+        current.cursor = Some(cursor);
+        current.notified = cursor.upto;
+        current.is_inherited = true;
+        current.former_names = names;
         Ok(())
     }
 
-    /// None unless a handover has brought `event`.
+    /// The name from which the idempotency key of `event` derives, if the event came to this subscriber in a handover.
     pub(super) fn former_name_of(&self, event: &RecordedEvent) -> Option<&'static str> {
         self.current.lock().former_names.name_of(event)
     }
 
-    /// The cursor that a handover has set since the last call.
+    /// The cursor that a handover has set since the last call, if any. After this call, the cursor can be moved again.
     pub(super) fn take_inherited(&self) -> Option<Cursor> {
         let mut current = self.current.lock();
-        mem::take(&mut current.is_inherited).then_some(current.cursor).flatten()
+        let was_inherited = mem::take(&mut current.is_inherited);
+        if was_inherited { current.cursor } else { None }
     }
 
-    /// Moves the cursor past effects without a matching event. Such moves are written less often.
+    /// Moves the cursor to `upto`, past effects that have no event for the subscriber. Losing such a move repeats no
+    /// delivery, so it asks for a write only after [`SKIPPED_MAX`] effects.
     pub(super) fn skip_to(&self, upto: Offset) {
         let mut current = self.current.lock();
         if current.is_inherited {
@@ -206,17 +268,22 @@ impl NodeCursor {
         }
     }
 
-    /// Why the subscriber has no file yet, so that the next start would take it for new again.
+    /// Why the file of a new subscriber could not be created, if that is the case. Without the file, the next start
+    /// would take the subscriber for new again.
     pub(super) async fn creation_error(&self) -> Option<String> {
         let has_file = self.file.lock().await.file.is_some();
         let current = self.current.lock();
-        current.error.clone().filter(|_| current.cursor.is_some() && self.is_new && !has_file)
+        // Without a cursor in memory, the error is about reading the file, not about creating it.
+        let lacks_first_file = current.cursor.is_some() && self.is_new && !has_file;
+        if lacks_first_file { current.error.clone() } else { None }
     }
 
-    /// Why the file cannot be written, while the subscriber continues.
+    /// The finding `cursor-unwritten`, if the subscriber keeps running although its file cannot be written.
     pub(crate) fn warning(&self) -> Option<Finding> {
         let current = self.current.lock();
-        let (Some(_), Some(error)) = (current.cursor, &current.error) else { return None };
+        // A subscriber without a usable cursor is paused, which has a finding of its own.
+        current.cursor?;
+        let error = current.error.as_ref()?;
         let message = format!(
             "cannot write the cursor of subscriber `{}`, so that after the next start it may get \
              events again or miss some: {error}",
@@ -225,29 +292,34 @@ impl NodeCursor {
         Some(FindingCode::CursorUnwritten.finding(message).with("subscriber", self.key.subscriber))
     }
 
-    /// Writes the cursor if it has moved, and syncs it if `syncs`. Returns true if it is durable. Blocks.
-    pub(crate) async fn save(&self, syncs: bool) -> bool {
+    /// Writes the cursor if it has moved, and syncs it if `mode` says so. Returns true if nothing is left to make
+    /// durable. Blocks the thread.
+    pub(crate) async fn save(&self, mode: SaveMode) -> bool {
         let Some(cursor) = self.current.lock().cursor else { return true };
         let mut state = self.file.lock().await;
         if state.synced == Some(cursor) {
             return true;
         }
-        // Creating the file is retried only with each sync.
-        if state.file.is_none() && !syncs {
+        // Creating the file includes a sync, so it is tried only when a sync is due.
+        if state.file.is_none() && mode == SaveMode::WriteOnly {
             return false;
         }
-        // Sync the journal even before an unsynced write of the cursor, which may reach the disk at any time.
+
+        // The cursor on disk must never be ahead of what the journal has durably applied. So the journal is synced even
+        // before an unsynced write of the cursor, since that write may reach the disk at any time.
         let saved = match self.journal.sync_applied().await {
             Ok(()) => {
-                let stamped = (cursor, stamp(&*self.journal, cursor.upto).await);
-                state.save(&self.store, self.key, stamped, syncs).await
+                let stamp = stamp(&*self.journal, cursor.upto).await;
+                state.save(&self.store, self.key, cursor, stamp, mode).await
             }
             Err(fault) => Err(fault.to_string()),
         };
+
+        // Only the first failure and the recovery are logged, not each retry.
         let error = saved.as_ref().err().cloned();
-        let former = mem::replace(&mut self.current.lock().error, error.clone());
+        let previous_error = mem::replace(&mut self.current.lock().error, error.clone());
         let subscriber = self.key.subscriber;
-        match (error, former) {
+        match (error, previous_error) {
             (Some(error), None) => tracing::warn!(target: LOG_TARGET,
                 subscriber,
                 error,
@@ -263,28 +335,38 @@ impl NodeCursor {
 }
 
 impl FileState {
+    /// The state of a `file` in which `cursor` is durable.
+    fn durable(file: CursorFile, cursor: Cursor) -> Self {
+        Self { file: Some(file), written: Some(cursor), synced: Some(cursor) }
+    }
+
+    /// Writes `cursor` to the file, or creates the file with it. Returns true if the cursor is durable.
     async fn save(
         &mut self,
         store: &CursorStore,
         key: CursorKey,
-        (cursor, stamp): (Cursor, Option<u64>),
-        syncs: bool,
+        cursor: Cursor,
+        stamp: Option<u64>,
+        mode: SaveMode,
     ) -> Result<bool, String> {
         let Some(file) = &mut self.file else {
             let file = store.create(key, cursor, stamp).await.map_err(|error| error.to_string())?;
-            *self = Self { file: Some(file), written: Some(cursor), synced: Some(cursor) };
+            *self = Self::durable(file, cursor);
             return Ok(true);
         };
         if self.written != Some(cursor) {
             file.write(cursor, stamp).map_err(|error| error.to_string())?;
             self.written = Some(cursor);
         }
-        if syncs {
-            // After a failed sync the cursor must be written again.
-            let written = self.written.take();
-            file.sync().await.map_err(|error| error.to_string())?;
-            (self.written, self.synced) = (written, written);
+        if mode == SaveMode::WriteOnly {
+            return Ok(false);
         }
-        Ok(syncs)
+
+        // A failed sync may lose the write. `written` then stays empty, so that the next save writes the cursor again.
+        let written = self.written.take();
+        file.sync().await.map_err(|error| error.to_string())?;
+        self.written = written;
+        self.synced = written;
+        Ok(true)
     }
 }

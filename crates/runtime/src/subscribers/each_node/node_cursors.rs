@@ -1,3 +1,9 @@
+//! Opens the cursors of all subscribers with `each = "node"` when the node starts, and keeps their files up to date.
+//!
+//! A delivery never waits for the disk: it only moves its [`NodeCursor`] in memory. One background thread writes the
+//! moved cursors within milliseconds, after which they survive a crash of the process. The thread syncs them about a
+//! second later, after which they also survive a power loss. A shutdown writes and syncs them a last time.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,20 +15,21 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::cursor_store::{CursorKey, CursorStore};
-use super::node_cursor::NodeCursor;
+use super::node_cursor::{NodeCursor, SaveMode};
 use crate::subscribers::Subscription;
 
 const LOG_TARGET: &str = "catga_runtime::read::subscription::node_cursors";
 
+/// The minimum time between two writes, so that a burst of deliveries causes few of them.
 const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The time from a write to its sync.
+/// The time from a write to its sync, and between the retries after a failure.
 const SYNC_AFTER: Duration = Duration::from_secs(1);
 
 /// How long a stopping node waits for the last write.
 const FINAL_WRITE_WAIT: Duration = Duration::from_secs(10);
 
-/// Writes the cursors of all subscribers with `each = "node"` to disk.
+/// The stored cursors of all subscribers with `each = "node"`, including the cursors of their past names.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeCursors {
     pub(crate) all: Vec<Arc<NodeCursor>>,
@@ -31,7 +38,12 @@ pub(crate) struct NodeCursors {
 }
 
 impl NodeCursors {
-    /// Reads the cursors of `subscriptions`, each on a thread of its own. The journal is at `now`.
+    /// Opens the cursors of `subscriptions`, on one thread for each subscriber. `now` is the head of the journal, where
+    /// a new subscriber with `from = "now"` begins.
+    ///
+    /// # Errors
+    /// When a file may be intact but cannot be read, or when the file of a new subscriber with `from = "now"` cannot be
+    /// created. The node must not start then.
     pub(crate) async fn open<'a>(
         subscriptions: impl Iterator<Item = &'a Arc<Subscription>>,
         host: &Arc<dyn Host>,
@@ -40,8 +52,8 @@ impl NodeCursors {
     ) -> Result<Self, Fault> {
         let failure = Arc::new(Mutex::new(None));
         let moved = Arc::<Notify>::default();
+
         let mut opening = Vec::new();
-        let mut all = Vec::new();
         for subscription in subscriptions {
             let subscription = subscription.clone();
             let store = store.clone();
@@ -51,7 +63,7 @@ impl NodeCursors {
                 let journal = journal.clone();
                 let failure = failure.clone();
                 async move {
-                    match subscription.open_cursors(&store, (&journal, now), &moved).await {
+                    match subscription.open_cursors(&store, &journal, now, &moved).await {
                         Ok(cursors) => _ = subscription.node_cursors.set(cursors),
                         Err(error) => *failure.lock() = Some(unreadable(&error)),
                     }
@@ -59,9 +71,15 @@ impl NodeCursors {
             };
             opening.push((subscription, host.spawn_thread("cursor", Box::pin(open))));
         }
+
+        // All threads are awaited, also after a failure.
+        let mut all = Vec::new();
         for (subscription, task) in opening {
             task.await;
-            let Some(cursor) = subscription.node_cursor_of(None) else { continue };
+            // If the subscriber has no cursor, its thread has set `failure`.
+            let Some(cursor) = subscription.own_node_cursor() else { continue };
+            // Without a file, a subscriber with `from = "now"` would be new again at the next start, and would skip the
+            // events in between. A subscriber with `from = "start"` would only repeat events.
             if subscription.from == StartFrom::Now
                 && let Some(error) = cursor.creation_error().await
             {
@@ -74,20 +92,31 @@ impl NodeCursors {
             }
             all.extend_from_slice(subscription.node_cursors());
         }
-        failure.lock().take().map_or(Ok(Self { all, moved }), Err)
+
+        match failure.lock().take() {
+            Some(fault) => Err(fault),
+            None => Ok(Self { all, moved }),
+        }
     }
 
-    /// Writes the cursors as they move and syncs them [later](SYNC_AFTER). Blocks.
+    /// Writes the cursors as they move, and syncs them [later](SYNC_AFTER). It never returns and it blocks, so it needs
+    /// a thread of its own.
     pub(crate) async fn run(self, host: Arc<dyn Host>) {
+        // When the next sync is due. None while all cursors are durable.
         let mut sync_at: Option<Duration> = None;
         loop {
             let now = host.now();
-            let syncs = sync_at.is_some_and(|at| at <= now);
-            sync_at = match self.save(syncs).await {
-                true => None,
-                false if syncs => Some(now + SYNC_AFTER),
-                false => sync_at.or(Some(now + SYNC_AFTER)),
-            };
+            let is_sync_due = sync_at.is_some_and(|at| at <= now);
+            let mode = if is_sync_due { SaveMode::WriteAndSync } else { SaveMode::WriteOnly };
+            let all_durable = self.save(mode).await;
+            if all_durable {
+                sync_at = None;
+            } else if is_sync_due || sync_at.is_none() {
+                // A sync has failed, or this is the first write since the last sync. Further writes do not postpone the
+                // sync, or a busy subscriber would never get one.
+                sync_at = Some(now + SYNC_AFTER);
+            }
+
             host.sleep(WRITE_INTERVAL).await;
             let moved = self.moved.notified();
             match sync_at {
@@ -97,13 +126,14 @@ impl NodeCursors {
         }
     }
 
-    /// Makes the last cursors durable, once the subscribers have stopped.
+    /// Makes the final cursors durable, once the subscribers have stopped. It gives up after [`FINAL_WRITE_WAIT`], so
+    /// that a hanging disk cannot prevent the shutdown.
     pub(crate) async fn finish(&self, host: &Arc<dyn Host>) {
         if self.all.is_empty() {
             return;
         }
-        let last = self.clone();
-        let save = async move { _ = last.save(true).await };
+        let cursors = self.clone();
+        let save = async move { _ = cursors.save(SaveMode::WriteAndSync).await };
         let mut saved = host.spawn_thread("cursors", Box::pin(save));
         if timeout(&**host, FINAL_WRITE_WAIT, &mut saved).await.is_err() {
             tracing::warn!(target: LOG_TARGET,
@@ -114,28 +144,31 @@ impl NodeCursors {
         }
     }
 
-    /// Writes the cursors that have moved, and syncs them if `syncs`. Returns true if all are durable.
-    async fn save(&self, syncs: bool) -> bool {
-        let mut durable = true;
+    /// Saves the cursors that have moved. Returns true if all cursors are durable.
+    async fn save(&self, mode: SaveMode) -> bool {
+        let mut all_durable = true;
         for cursor in &self.all {
-            durable &= cursor.save(syncs).await;
+            all_durable &= cursor.save(mode).await;
         }
-        durable
+        all_durable
     }
 }
 
 impl Subscription {
-    /// Opens its own cursor, and those of its past names that this node has. Blocks.
+    /// Opens the subscriber's own cursor, and then the cursor of each `past_name` that has a file on this node. Blocks
+    /// the thread.
     async fn open_cursors(
         &self,
         store: &CursorStore,
-        (journal, now): (&Arc<dyn Journal>, Offset),
+        journal: &Arc<dyn Journal>,
+        now: Offset,
         moved: &Arc<Notify>,
     ) -> Result<Vec<Arc<NodeCursor>>, SegmentError> {
         let mut cursors = Vec::new();
         let beginning = self.beginning(now);
         for subscriber in self.cursor_names() {
             let key = CursorKey { subscriber, incarnation: journal.incarnation() };
+            // No file is created for a past name. If it has none, its methods use the subscriber's own cursor.
             if subscriber == self.name || !matches!(store.open(key).await, Ok(None)) {
                 let store = store.clone();
                 let journal = journal.clone();
@@ -147,18 +180,25 @@ impl Subscription {
         Ok(cursors)
     }
 
+    /// The subscriber's own cursor, followed by those of its past names. Empty if the node stores no cursors.
     pub(crate) fn node_cursors(&self) -> &[Arc<NodeCursor>] {
         self.node_cursors.get().map_or(&[], Vec::as_slice)
     }
 
-    /// The stored cursor that decides about the events of a method with this `past_name`.
+    /// The cursor under the subscriber's own name. None if the node stores no cursors.
+    pub(crate) fn own_node_cursor(&self) -> Option<&Arc<NodeCursor>> {
+        self.node_cursors().first()
+    }
+
+    /// The cursor that tracks the events of a method with this `past_name`: the cursor of the past name if this node
+    /// has one, and otherwise the subscriber's own.
     pub(crate) fn node_cursor_of(&self, past_name: Option<&str>) -> Option<&Arc<NodeCursor>> {
-        let all = self.node_cursors();
-        all.iter().find(|it| Some(it.key.subscriber) == past_name).or(all.first())
+        let mut cursors = self.node_cursors().iter();
+        cursors.find(|cursor| Some(cursor.key.subscriber) == past_name).or(self.own_node_cursor())
     }
 }
 
-/// The fault of a start that cannot read a file of the cursors.
+/// The fault that ends the start of a node if a file or the directory of the cursors cannot be read.
 pub(crate) fn unreadable(error: &SegmentError) -> Fault {
     let message = format!(
         "cannot read {error}; a subscriber could repeat or miss events, so start again, or move the file \

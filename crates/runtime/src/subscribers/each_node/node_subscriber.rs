@@ -1,13 +1,23 @@
-//! A subscriber with `each = "node"`: each node delivers all events and has a cursor of its own.
+//! Delivers the events of the journal to a subscriber with `each = "node"`, one at a time and in order.
+//!
+//! Every node runs this loop, with a cursor of its own. Such a subscriber has no dead letters, so a failing event holds
+//! up all later ones. What follows an attempt depends on its result:
+//!
+//! | result of the attempt                             | next step                                               |
+//! |---------------------------------------------------|---------------------------------------------------------|
+//! | success                                           | the cursor moves past the event                         |
+//! | failure, with attempts left                       | a retry after a backoff                                 |
+//! | postponed, as during an outage of a called system | a retry after a wait; the attempt does not count        |
+//! | failure of the last attempt, or a permanent one   | a pause, until an operator resumes or skips the event   |
 
 use std::convert::Infallible;
 
 use catga_core::{Offset, RecordedEvent};
 use catga_journal::Filter;
 
-use crate::base::error_marks::Marks;
 use crate::base::race::{race, unless};
 use crate::base::supervisor::{BACKOFF, Work};
+use crate::base::work_error::WorkError;
 use crate::command::Commands;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::delivery::pause::{HELD, resting};
@@ -16,12 +26,14 @@ use crate::subscribers::{DRAINING, PAGE, Subscription};
 use crate::views::projections::is_outage_of_reads;
 use crate::views::provenance::ForgottenEvents;
 
-/// The node drains, or the journal has closed.
+/// The subscriber must stop, because the node is shutting down or the journal has closed.
 struct Stopped;
 
+/// A running subscriber with `each = "node"`.
 pub(crate) struct NodeSubscriber<'a> {
     subscription: &'a Subscription,
     commands: &'a Commands,
+    /// Reports progress and failures to the supervisor.
     work: Work,
 }
 
@@ -33,60 +45,78 @@ impl<'a> NodeSubscriber<'a> {
         let Err(Stopped) = subscriber.deliver_until_stopped(now).await;
     }
 
+    /// Reads the journal page by page, and delivers the events of each page.
     async fn deliver_until_stopped(&self, now: Offset) -> Result<Infallible, Stopped> {
         let Self { subscription, commands, work } = self;
         let host = &*commands.node.host;
         let journal = &*commands.node.journal;
-        let stored = subscription.node_cursors();
+        // The subscriber's own cursor comes first, and then those of its past names.
+        let stored_cursors = subscription.node_cursors();
         let mut cursor = self.first_cursor(now).await?;
         let filter = Filter::Names(subscription.events);
-        let mut check = commands.node.misses.check_of("subscriber", subscription.name);
+        let mut miss_check = commands.node.misses.check_of("subscriber", subscription.name);
         let forgotten = ForgottenEvents::of(subscription.categories);
         'pages: loop {
-            cursor = stored.first().and_then(|stored| stored.take_inherited()).unwrap_or(cursor);
+            // An operator may have handed another subscriber over to this one, which replaces the cursor.
+            let inherited = stored_cursors.first().and_then(|own| own.take_inherited());
+            cursor = inherited.unwrap_or(cursor);
             subscription.status.lock().cursor = cursor.upto;
-            let effect = journal.applied().reach(cursor.upto.next());
-            let more = unless(subscription.resumed.notified(), effect);
-            let is_open = match journal.applied().get() > cursor.upto {
-                true => race(self.stopped(), more).await?,
-                false => race(self.stopped(), resting(work, more)).await?,
+
+            // The subscriber tells the supervisor that it is resting only if it has caught up with the journal.
+            let next_effect = journal.applied().reach(cursor.upto.next());
+            let wait = unless(subscription.resumed.notified(), next_effect);
+            let has_next_effect = if journal.applied().get() > cursor.upto {
+                race(self.stopped(), wait).await?
+            } else {
+                race(self.stopped(), resting(work, wait)).await?
             };
-            match is_open {
+            match has_next_effect {
                 Some(true) => work.set_waiting(true),
+                // The journal has closed.
                 Some(false) => return Err(Stopped),
+                // `resumed` has ended the wait, as it does after a handover.
                 None => continue,
             }
+
             match commands.releases.page(journal, cursor.upto, &filter, PAGE).await {
                 Ok(page) => {
+                    // Raises a finding if retention has forgotten events of this page before they were delivered.
                     let wants = |event: &RecordedEvent| {
                         filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
                     };
                     let range = (cursor.upto, page.upto);
                     let may_be_own =
                         async { forgotten.any(journal, range, &wants).await.unwrap_or(true) };
-                    check.subscribed_page(&commands.node, range, &wants, may_be_own).await;
+                    miss_check.subscribed_page(&commands.node, range, &wants, may_be_own).await;
+
                     for event in &page.events {
                         let position = EventPosition::of(event);
+                        // The cursor may be in the middle of the page's first effect.
                         if cursor.is_past(position) {
                             continue;
                         }
-                        // The effects before it may be forgotten during a pause.
-                        let before = Cursor::after(position).upto;
-                        if before > cursor.upto {
-                            stored.iter().for_each(|it| it.skip_to(before));
+                        // The delivery may pause for long, and retention may meanwhile forget the effects before this
+                        // event. The stored cursors pass them now, so that a restart does not report them as missed.
+                        let previous_effect = Cursor::after(position).upto;
+                        if previous_effect > cursor.upto {
+                            self.skip_stored_cursors_to(previous_effect);
                         }
+
                         self.deliver_or_pause(event).await?;
                         work.advanced();
                         cursor = Cursor::after(position);
                         subscription.status.lock().cursor = cursor.upto;
-                        if !stored.iter().all(|it| it.advance(cursor)) {
+                        if !stored_cursors.iter().all(|stored| stored.advance(cursor)) {
+                            // A handover has replaced the cursor during the delivery, so this page is obsolete.
                             continue 'pages;
                         }
                     }
+
                     cursor = Cursor::at(page.upto);
                     work.advanced();
-                    stored.iter().for_each(|it| it.skip_to(page.upto));
+                    self.skip_stored_cursors_to(page.upto);
                 }
+                // An outage ends by itself, so the read is retried. Any other fault needs an operator.
                 Err(fault) if is_outage_of_reads(&fault) => {
                     race(self.stopped(), host.sleep(work.failed(&fault))).await?;
                 }
@@ -97,7 +127,17 @@ impl<'a> NodeSubscriber<'a> {
         }
     }
 
-    /// The earliest stored cursor of a method, or the initial cursor if the node stores none.
+    /// Moves all stored cursors to `upto`, past effects that have no event for the subscriber.
+    fn skip_stored_cursors_to(&self, upto: Offset) {
+        for stored in self.subscription.node_cursors() {
+            stored.skip_to(upto);
+        }
+    }
+
+    /// The cursor at which the deliveries begin: the earliest stored cursor that a method uses. If the node stores no
+    /// cursors, the subscriber begins as a new one.
+    ///
+    /// For each stored cursor that is unusable, this first pauses until an operator resumes the subscriber.
     async fn first_cursor(&self, now: Offset) -> Result<Cursor, Stopped> {
         let Self { subscription, work, .. } = self;
         let beginning = subscription.beginning(now);
@@ -112,88 +152,120 @@ impl<'a> NodeSubscriber<'a> {
                      once resumed, it begins with {begins}: {error}"
                 );
                 race(self.stopped(), subscription.pause(work, why)).await?;
+                // If a handover has ended the pause, this changes nothing, and the inherited cursor stays.
                 stored.advance(beginning);
             }
         }
+
         let methods = subscription.methods().iter();
-        let stored = methods.filter_map(|it| subscription.node_cursor_of(it.past_name)?.get().ok());
-        Ok(stored.min().unwrap_or(beginning))
+        let in_use = methods.filter_map(|method| subscription.node_cursor_of(method.past_name));
+        let earliest = in_use.filter_map(|stored| stored.get().ok()).min();
+        Ok(earliest.unwrap_or(beginning))
     }
 
-    /// Delivers one event. Retries with backoff, and pauses after the last attempt until the subscriber is
-    /// resumed or the event is skipped.
+    /// Delivers one event, and returns once it is processed or an operator has skipped it.
+    ///
+    /// A failed attempt is retried with backoff. After the last attempt the subscriber pauses, and a resume gives the
+    /// event a full set of attempts again.
     async fn deliver_or_pause(&self, event: &RecordedEvent) -> Result<(), Stopped> {
         let Self { subscription, commands, work } = self;
         let host = &*commands.node.host;
-        let attempts = commands.node.limits.delivery_attempts;
+        let attempts_max = commands.node.limits.delivery_attempts;
+
+        // The loop reads from the earliest cursor of all methods, so the cursor of this event's method may be ahead.
         let past_name = subscription.past_name_of(event);
         let stored = subscription.node_cursor_of(past_name);
-        if stored.is_some_and(|it| it.get().is_ok_and(|it| it.is_past(EventPosition::of(event)))) {
+        let method_cursor = stored.and_then(|stored| stored.get().ok());
+        if method_cursor.is_some_and(|cursor| cursor.is_past(EventPosition::of(event))) {
             return Ok(());
         }
-        let name = stored.and_then(|it| it.former_name_of(event)).or(past_name);
-        let origin = (name.unwrap_or(subscription.name), subscription.origin(event));
+
+        // The idempotency key derives from the name under which the event may have been attempted first.
+        let former_name = stored.and_then(|stored| stored.former_name_of(event));
+        let key_name = former_name.or(past_name).unwrap_or(subscription.name);
+        let origin = (key_name, subscription.origin(event));
+
         let mut attempt = 1;
         loop {
             if subscription.is_paused_by_operator(commands) {
                 race(self.stopped(), subscription.until_resumed(commands, work)).await?;
             }
-            let seen = subscription.interruptions.get();
-            if seen >= DRAINING {
+            let interruptions_seen = subscription.interruptions.get();
+            if interruptions_seen >= DRAINING {
+                // The node is shutting down, so no further attempt begins.
                 return Err(Stopped);
             }
-            let interrupted = || subscription.interruptions.reach(seen.next());
+
+            // The wait for a retry ends early at a shutdown, at an operator's pause, or at a request to retry at once.
+            let interrupted = || subscription.interruptions.reach(interruptions_seen.next());
             let sleep =
                 |wait| unless(interrupted(), unless(subscription.woken(), host.sleep(wait)));
+
             let delivery = async move {
                 let Some(target) = subscription.target_of(event)? else { return Ok(()) };
                 target.deliver(event, origin, attempt, None).await
             };
-            let delivered = match commands.node.supervisor.is_held() {
-                true => Err(DeliveryError::Permanent(HELD.to_owned())),
-                false => subscription.attempt((commands, work), (event, attempt), delivery).await,
+            let delivered = if commands.node.supervisor.is_held() {
+                // The node was started with its jobs held, so the subscriber pauses without an attempt.
+                Err(DeliveryError::Permanent(WorkError::plain(HELD)))
+            } else {
+                subscription.attempt((commands, work), (event, attempt), delivery).await
             };
-            let delivered = delivered.map_err(|error| match error {
-                DeliveryError::Failed(error) if Marks::of(&error).outage().is_some() => {
-                    let wait = work.failed(&error).max(Marks::of(&error).wait);
-                    DeliveryError::Postponed { error, wait, has_called: false }
-                }
-                error => error,
-            });
-            let why = match delivered {
+            let delivered = delivered.map_err(|error| self.postpone_if_outage(error));
+
+            let reason_to_pause = match delivered {
                 Ok(()) => {
                     subscription.running();
                     return Ok(());
                 }
-                Err(DeliveryError::Failed(error)) if attempt < attempts => {
-                    subscription.retrying(event, attempt, &error);
-                    // All later events wait, as during an outage.
+                Err(DeliveryError::Failed(error)) if attempt < attempts_max => {
+                    subscription.retrying(event, attempt, &error.text);
+                    // All later events wait for this one, so the supervisor treats the failure like an outage.
                     work.failed(&error);
                     let wait = BACKOFF.delay(attempt - 1, host.random());
-                    sleep(wait.max(Marks::of(&error).wait)).await;
+                    sleep(wait.max(error.hints.wait())).await;
                     attempt += 1;
                     continue;
                 }
                 Err(DeliveryError::Postponed { error, wait, .. }) => {
-                    let postponed = subscription.postpone(attempt - 1, &error, sleep(wait));
-                    if race(self.stopped(), postponed).await? {
+                    let postponed = subscription.postpone(attempt - 1, &error.text, sleep(wait));
+                    let is_skipped = race(self.stopped(), postponed).await?;
+                    if is_skipped {
                         subscription.running();
                         return Ok(());
                     }
+                    // A postponed attempt does not count.
                     continue;
                 }
                 Err(DeliveryError::Failed(error)) => {
                     format!("it failed {attempt} times; last error: {error}")
                 }
-                Err(DeliveryError::Permanent(error) | DeliveryError::Unreadable(error)) => error,
+                Err(DeliveryError::Permanent(error) | DeliveryError::Unreadable(error)) => {
+                    error.text
+                }
             };
-            if race(self.stopped(), subscription.pause_at(work, event, &why)).await? {
+
+            let pause = subscription.pause_at(work, event, &reason_to_pause);
+            let is_skipped = race(self.stopped(), pause).await?;
+            if is_skipped {
                 return Ok(());
             }
             attempt = 1;
         }
     }
 
+    /// Turns a failure that an outage has caused into a postponement, which uses up no attempt.
+    fn postpone_if_outage(&self, error: DeliveryError) -> DeliveryError {
+        match error {
+            DeliveryError::Failed(error) if error.hints.outage().is_some() => {
+                let wait = self.work.failed(&error).max(error.hints.wait());
+                DeliveryError::Postponed { error, wait, has_called: false }
+            }
+            error => error,
+        }
+    }
+
+    /// Ready once the node is shutting down.
     async fn stopped(&self) -> Stopped {
         self.subscription.interruptions.reach(DRAINING).await;
         Stopped

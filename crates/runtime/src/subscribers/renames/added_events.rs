@@ -1,7 +1,13 @@
-//! Reports the events that a subscriber takes in this release, and that an owner with another release passes over.
+//! Warns when a subscriber misses events because its owner runs a release that does not take their type.
 //!
-//! They are not delivered afterwards, since later events of their streams have been. Nor does the owner wait at them: a
-//! canary would stop the subscriber, and so would an old node while a release removes an event type.
+//! Suppose a rolling release adds the event `order.shipped` to the subscriber `confirmations`. The owner, which is the
+//! node that delivers the events, may still run the old release. It then moves the cursor past each `order.shipped`
+//! without delivering it. Every node with the new release watches the cursor, and reports these events in the finding
+//! `events-passed-over`.
+//!
+//! The missed events are not delivered afterwards, since later events of their streams have been delivered already.
+//! Nor does the owner wait at such an event: a single canary that adds a type would then stop the subscriber, and so
+//! would a single old node while a release removes a type.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -19,77 +25,97 @@ use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::cursors::records::RecordKeys;
 use crate::subscribers::{PAGE, Subscription};
 
+/// The wait after a check that could not read the journal.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What this node knows about the owners of a subscriber.
+/// Compares the events that a subscriber takes on this node with the events that its owner takes.
 struct Watcher<'a> {
     subscription: &'a Subscription,
     node: &'a NodeContext,
     keys: RecordKeys,
-    /// The events of the last owner.
-    names: EventNames,
+    /// The types of events that the latest known owner takes.
+    owner_events: EventNames,
+    /// The events up to here have been checked.
     checked: Cursor,
-    /// By the name of the event.
-    passed: VecMap<Arc<str>, Passed>,
+    /// The events that an owner has passed over, by the name of their type.
+    passed_over: VecMap<Arc<str>, PassedOver>,
 }
 
-/// The events of one name that were passed over.
-struct Passed {
+/// The positions between which owners have passed over the events of one type.
+struct PassedOver {
     first: Position,
-    /// None once it is reported.
+    /// None if the latest such event has been reported.
     last: Option<Position>,
 }
 
-/// Checks the events after `now`, the head of the journal when the node started.
+/// Watches the cursor of `subscription` until the future is dropped. Only the events after `now` are checked, which is
+/// the head of the journal when the node started.
 pub(crate) async fn watch(
     subscription: &Subscription,
     node: &NodeContext,
     now: Offset,
 ) -> Infallible {
-    let keys = RecordKeys::of(subscription.name);
-    let names = EventNames::default();
-    let checked = Cursor::at(now);
-    let passed = VecMap::new();
-    let mut watcher = Watcher { subscription, node, keys, names, checked, passed };
+    let mut watcher = Watcher {
+        subscription,
+        node,
+        keys: RecordKeys::of(subscription.name),
+        owner_events: EventNames::default(),
+        checked: Cursor::at(now),
+        passed_over: VecMap::new(),
+    };
     loop {
-        // Each write of the names is one of the cursor too.
-        let lacks_any = watcher.lacks_any();
-        let key = if lacks_any { &watcher.keys.cursor } else { &watcher.keys.events };
+        // Moves of the cursor matter only while the owner lacks a type. One watch is enough even then, because each
+        // effect that writes the names of the events also writes the cursor.
+        let watches_cursor = watcher.owner_lacks_a_type();
+        let key = if watches_cursor { &watcher.keys.cursor } else { &watcher.keys.events };
         let writes = node.journal.watch_records(key.as_str());
+
         match watcher.check().await {
-            Ok(()) if watcher.lacks_any() == lacks_any => writes.changed().await,
+            Ok(()) if watcher.owner_lacks_a_type() == watches_cursor => writes.changed().await,
+            // The check has found an owner with other types of events, so the other record must be watched.
             Ok(()) => {}
-            // The journal or the owner has a finding.
+            // The fault needs no report here: the journal or the subscriber's owner raises a finding for it.
             Err(_) => node.host.sleep(RETRY_INTERVAL).await,
         }
     }
 }
 
 impl Watcher<'_> {
-    fn lacks_any(&self) -> bool {
-        self.subscription.events.iter().any(|it| self.names.lacks(it) && !self.has_past_name(it))
+    /// True if the subscriber takes a type of event on this node that the owner's release does not deliver at all.
+    fn owner_lacks_a_type(&self) -> bool {
+        let mut events = self.subscription.events.iter();
+        events.any(|event| self.owner_events.lacks(event) && !self.has_past_name(event))
     }
 
-    /// True if the former release delivers `event` under another name.
+    /// True if the method for `event` has a `past_name`. The former release then delivers the event to the subscriber
+    /// of that name, so the event is not missed.
     fn has_past_name(&self, event: &str) -> bool {
         let mut methods = self.subscription.methods().iter();
-        methods.any(|it| it.past_name.is_some() && it.events.contains(&event))
+        methods.any(|method| method.past_name.is_some() && method.events.contains(&event))
     }
 
+    /// Checks the events that the cursor has passed since the last check, and reports the missed ones.
     async fn check(&mut self) -> Result<(), Fault> {
         let journal = &*self.node.journal;
         let subscriber = self.subscription.name;
-        // In this order, so that no move of the cursor counts for an earlier owner.
-        let Some(record) = journal.record(&self.keys.cursor).await? else { return Ok(()) };
-        let names = EventNames::read(journal, subscriber).await?;
-        if EventNames::recorded_at(journal, subscriber).await? < Some(record.offset) {
-            self.names.clone_from(&names);
+
+        // The cursor is read before the names of the events. In the other order, a new owner could begin between the
+        // two reads, and its moves of the cursor would be blamed on the previous owner.
+        let Some(cursor_record) = journal.record(&self.keys.cursor).await? else { return Ok(()) };
+        let latest_events = EventNames::read(journal, subscriber).await?;
+
+        // If the cursor was written after the names, the latest owner has moved it. Otherwise that owner has only just
+        // begun, and the moves are judged by the names of the previous owner.
+        if EventNames::recorded_at(journal, subscriber).await? < Some(cursor_record.offset) {
+            self.owner_events.clone_from(&latest_events);
         }
-        let cursor = self.keys.decode_cursor(&record.value)?.cursor;
-        if self.lacks_any() {
+        let cursor = self.keys.decode_cursor(&cursor_record.value)?.cursor;
+        if self.owner_lacks_a_type() {
             self.scan(cursor).await?;
         }
-        (self.names, self.checked) = (names, self.checked.max(cursor));
+
+        self.owner_events = latest_events;
+        self.checked = self.checked.max(cursor);
         self.report();
         Ok(())
     }
@@ -100,15 +126,14 @@ impl Watcher<'_> {
         let filter = Filter::Names(self.subscription.events);
         while self.checked < cursor && self.checked.upto < journal.applied().get() {
             let page = journal.page(self.checked.upto, &filter, PAGE).await?;
-            for event in page.events.iter().filter(|it| !self.names.includes(it)) {
+            for event in page.events.iter().filter(|event| !self.owner_events.includes(event)) {
                 let at = EventPosition::of(event);
-                let position = event.meta.position;
-                if cursor.is_past(at)
-                    && !self.checked.is_past(at)
-                    && !self.has_past_name(&event.name)
-                {
-                    let passed = self.passed.entry(event.name.clone());
-                    passed.or_insert(Passed { first: position, last: None }).last = Some(position);
+                let is_newly_passed = cursor.is_past(at) && !self.checked.is_past(at);
+                if is_newly_passed && !self.has_past_name(&event.name) {
+                    let position = event.meta.position;
+                    let entry = self.passed_over.entry(event.name.clone());
+                    let passed_over = entry.or_insert(PassedOver { first: position, last: None });
+                    passed_over.last = Some(position);
                 }
             }
             self.checked = cursor.min(Cursor::at(page.upto));
@@ -117,11 +142,16 @@ impl Watcher<'_> {
         Ok(())
     }
 
+    /// Raises a finding for each type with missed events that have not been reported yet.
     fn report(&mut self) {
         let subscriber = self.subscription.name;
-        for (event, Passed { first, last }) in self.passed.iter_mut() {
-            // The owner may have the newer release. That is ruled out once an owner takes the event again.
-            let Some(last) = last.take_if(|_| !self.names.has_dropped(event)) else { continue };
+        for (event, PassedOver { first, last }) in self.passed_over.iter_mut() {
+            // If the subscriber once took this type, the owner may have a newer release that drops the type on purpose.
+            // So the report waits until an owner takes the type again.
+            if self.owner_events.has_dropped(event) {
+                continue;
+            }
+            let Some(last) = last.take() else { continue };
             let message = format!(
                 "`{subscriber}` has passed over `{event}` from {first} to {last}, since its owner had a release \
                  without that event; if these are needed, deliver them under a new name that begins at the start"

@@ -1,7 +1,11 @@
-//! The events that a subscriber takes, and those that it took in earlier releases.
+//! The record of the types of events that a subscriber takes, and of the types that it took in earlier releases.
 //!
-//! An event of a former name that was recorded before the change is still owed to the subscriber. It fails, so that an
-//! operator decides about it.
+//! The node that delivers a subscriber's events (its owner) writes this record to the journal. Other releases learn
+//! from it what a subscriber did, even if their program lacks that subscriber.
+//!
+//! The record also keeps a release from dropping events unnoticed. Suppose the subscriber `mail` stops taking
+//! `order.placed` at offset 100, while its cursor is at 90. The events of that type between 90 and 100 are still owed
+//! to `mail`. Their deliveries fail, so that an operator decides whether to retry or to discard them.
 
 use std::collections::BTreeMap;
 
@@ -14,129 +18,158 @@ use crate::subscribers::Subscription;
 use crate::subscribers::bridges::{Inbox, TakenTopic};
 use crate::subscribers::cursors::records::{RecordKeys, unreadable};
 
-/// The content of the record. Earlier builds neither read nor write it.
+/// The types of events of one subscriber, by their names, as the journal stores them.
+///
+/// Earlier builds of Catga neither read nor write this record, so it may be missing for an existing subscriber.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct EventNames {
+    /// The types that the subscriber takes.
     #[prost(string, repeated, tag = "1")]
     current: Vec<String>,
-    /// The offset up to which it took each former name.
+    /// The types that the subscriber has dropped, each with the offset up to which it took them.
     #[prost(btree_map = "string, uint64", tag = "2")]
     former: BTreeMap<String, u64>,
-    /// The subscribers that are not this one under another name, sorted.
+    /// The subscribers that are known not to be this subscriber under another name. Sorted, for a binary search.
     #[prost(string, repeated, tag = "3")]
     distinct_from: Vec<String>,
-    /// Only the inbox of a topic has it.
+    /// The topic and the commands of an inbox that reads a topic. None for all other subscribers.
     #[prost(message, optional, tag = "4")]
     pub(super) topic: Option<TakenTopic>,
 }
 
 impl EventNames {
+    /// The names as this release declares them for `subscription`, without anything from earlier releases.
     pub(crate) fn of(subscription: &Subscription) -> Self {
-        let current = subscription.events.iter().map(|it| (*it).to_owned()).collect();
+        let current = subscription.events.iter().map(|name| (*name).to_owned()).collect();
         let topic = subscription.target.inbox().and_then(Inbox::topic);
         let mut names = Self { current, topic, ..Self::default() };
-        let siblings = subscription.siblings().iter();
-        siblings.filter(|it| *it != subscription.name).for_each(|it| names.add_distinct(it));
+
+        // Two subscribers of the same program cannot be one subscriber before and after a rename.
+        for sibling in subscription.siblings() {
+            if sibling != subscription.name {
+                names.add_distinct(sibling);
+            }
+        }
         names
     }
 
+    /// Reads the record of `subscriber`. A missing record reads as an empty one.
     pub(crate) async fn read(journal: &dyn Journal, subscriber: &str) -> Result<Self, Fault> {
         let key = RecordKeys::of(subscriber).events;
-        let value = journal.record(&key).await?.map(|it| it.value).unwrap_or_default();
+        let value = journal.record(&key).await?.map(|record| record.value).unwrap_or_default();
         Self::decode(value).map_err(|error| unreadable(&key, error))
     }
 
-    /// The offset since which `subscriber` has run as recorded; none if it has had no owner.
+    /// The offset at which the record of `subscriber` was last written: since then, the subscriber has run as the
+    /// record says. None if no owner has written the record.
     pub(super) async fn recorded_at(
         journal: &dyn Journal,
         subscriber: &str,
     ) -> Result<Option<Offset>, Fault> {
-        Ok(journal.record(&RecordKeys::of(subscriber).events).await?.map(|it| it.offset))
+        Ok(journal.record(&RecordKeys::of(subscriber).events).await?.map(|record| record.offset))
     }
 
+    /// The writes that store these names as the record of `subscriber`.
     pub(crate) fn writes(&self, subscriber: &str) -> Writes {
         let mut writes = Writes::default();
         writes.put(RecordKeys::of(subscriber).events, self.encode_to_vec().into());
         writes
     }
 
-    /// Adds the names of an earlier release or of a predecessor, which is replaced at the offset `now`.
+    /// Adds the record `earlier`, which is from an earlier release or from a subscriber that was handed over to this
+    /// one. A type that `earlier` takes, and this subscriber does not, counts as dropped at the offset `now`.
     pub(crate) fn inherit(&mut self, earlier: &Self, now: Offset) {
-        earlier.distinct_from.iter().for_each(|it| self.add_distinct(it));
-        let names = earlier.current.iter().map(|name| (name, &now.0)).chain(&earlier.former);
-        for (name, upto) in names.filter(|(name, _)| !self.current.contains(name)) {
-            let known = self.former.entry(name.clone()).or_default();
-            *known = (*known).max(*upto);
+        for subscriber in &earlier.distinct_from {
+            self.add_distinct(subscriber);
+        }
+
+        let taken_until_now = earlier.current.iter().map(|name| (name, &now.0));
+        for (name, upto) in taken_until_now.chain(&earlier.former) {
+            if !self.current.contains(name) {
+                let taken_upto = self.former.entry(name.clone()).or_default();
+                *taken_upto = (*taken_upto).max(*upto);
+            }
         }
     }
 
-    /// True if the subscriber takes `event`, or took it when it was recorded.
+    /// True if the subscriber takes the type of `event`, or still took it when the event was recorded.
     pub(crate) fn includes(&self, event: &RecordedEvent) -> bool {
         let name: &str = &event.name;
-        self.current.iter().any(|it| it == name)
+        self.takes(name)
             || self.former.get(name).is_some_and(|upto| event.meta.position.offset.0 <= *upto)
     }
 
-    /// The events about which the cursor of this name decides.
+    /// The types whose delivery this subscriber's own cursor tracks. A type that the cursor of a `past_name` tracks is
+    /// [left out](Self::leave_out).
     pub(crate) fn current(&self) -> impl Iterator<Item = &str> {
         self.current.iter().map(String::as_str)
     }
 
+    /// True if `name` is one of the [current](Self::current) types.
     pub(crate) fn takes(&self, name: &str) -> bool {
-        self.current().any(|it| it == name)
+        self.current().any(|current| current == name)
     }
 
-    /// Leaves the event `name` of one method to the cursor of its past name.
+    /// Removes the type `name` for a method with a `past_name`, because the cursor of the past name tracks that type.
+    /// If a second method takes the same type, the entry of the second method stays.
     pub(super) fn leave_out(&mut self, name: &str) {
-        if let Some(at) = self.current.iter().position(|it| it == name) {
-            self.current.remove(at);
+        if let Some(index) = self.current.iter().position(|current| current == name) {
+            self.current.remove(index);
         }
     }
 
-    /// True if the subscriber is known not to take the event `name` now.
+    /// True if the subscriber is known not to take the type `name`. An empty record may be a missing one, and so
+    /// proves nothing.
     pub(super) fn lacks(&self, name: &str) -> bool {
         !self.current.is_empty() && !self.takes(name)
     }
 
+    /// True if the subscriber once took the type `name`, and has stopped taking it.
     pub(super) fn has_dropped(&self, name: &str) -> bool {
         self.former.contains_key(name)
     }
 
+    /// True if the subscriber takes, or once took, one of the types `events`.
     pub(super) fn takes_any(&self, events: &[&str]) -> bool {
-        self.current.iter().chain(self.former.keys()).any(|it| events.contains(&it.as_str()))
+        self.current.iter().chain(self.former.keys()).any(|name| events.contains(&name.as_str()))
     }
 
+    /// True if the subscriber takes every type that `other` takes or once took.
     pub(super) fn takes_all_of(&self, other: &Self) -> bool {
-        other.current.iter().chain(other.former.keys()).all(|it| self.current.contains(it))
+        other.current.iter().chain(other.former.keys()).all(|name| self.current.contains(name))
     }
 
-    /// True if the subscriber `own`, which has these names, shares an event with `other` and may be the same one.
-    pub(super) fn may_be_renamed(&self, own: &str, (other, names): (&str, &Self)) -> bool {
+    /// True if the subscribers `own` and `other` may be one subscriber under two names: they share a type of event, and
+    /// neither is known to be distinct from the other. `self` is the record of `own`.
+    pub(super) fn may_be_renamed(&self, own: &str, other: &str, other_events: &Self) -> bool {
         !self.is_distinct_from(other)
-            && !names.is_distinct_from(own)
-            && self.current.iter().any(|it| names.takes_any(&[it.as_str()]))
+            && !other_events.is_distinct_from(own)
+            && self.current().any(|name| other_events.takes_any(&[name]))
     }
 
+    /// Notes that `subscriber` is not this subscriber under another name.
     pub(super) fn add_distinct(&mut self, subscriber: &str) {
-        if let Err(at) = self.distinct_from.binary_search_by_key(&subscriber, String::as_str) {
-            self.distinct_from.insert(at, subscriber.to_owned());
+        if let Err(index) = self.distinct_from.binary_search_by_key(&subscriber, String::as_str) {
+            self.distinct_from.insert(index, subscriber.to_owned());
         }
     }
 
-    /// True if one program has had both subscribers, or an operator has said that they differ.
+    /// True if one program has had both this subscriber and `subscriber`, or if an operator has said that they differ.
     pub(super) fn is_distinct_from(&self, subscriber: &str) -> bool {
         self.distinct_from.binary_search_by_key(&subscriber, String::as_str).is_ok()
     }
 
-    /// True if events of a former name may follow `offset`.
+    /// True if events of a dropped type may still be owed to the subscriber after `offset`.
     pub(crate) fn has_former_after(&self, offset: Offset) -> bool {
         self.former.values().any(|upto| offset.0 < *upto)
     }
 }
 
 impl Subscription {
+    /// Checks that the subscriber takes `event` in this release.
+    ///
     /// # Errors
-    /// When this release does not take `event`.
+    /// When the subscriber has dropped the type of `event`. The text tells an operator what to do.
     pub(crate) fn check_taken(&self, event: &RecordedEvent) -> Result<(), String> {
         if self.events.contains(&&*event.name) {
             return Ok(());

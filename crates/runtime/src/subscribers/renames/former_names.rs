@@ -1,5 +1,9 @@
-//! The name under which each event was first attempted. The keys and the ids of a delivery derive from it, so a
-//! handover changes none of them.
+//! Remembers under which name a renamed subscriber first attempted each event.
+//!
+//! The idempotency key and the ids of a delivery derive from the name of the subscriber. Suppose `mail` has attempted
+//! an event, and is then handed over to `confirmations`. The retry must have the key of the first attempt, or the
+//! called system would send a second mail. So `confirmations` stores the ranges of events whose keys derive from
+//! `mail`.
 
 use catga_core::sorted::VecSet;
 use catga_core::{Fault, Offset, RecordedEvent};
@@ -11,21 +15,27 @@ use crate::command::commit::Writes;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition, ProcessedRange};
 use crate::subscribers::cursors::records::{RecordKeys, unreadable};
 
-/// The content of the record, which a handover or a [turn](super::turns) writes. Earlier builds neither read nor write it.
-/// With `each = "node"` it is in a [file](crate::subscribers::each_node::cursor_store).
+/// Ranges of a subscriber's events, each with the name from which the keys of its events derive.
+///
+/// With `each = "cluster"`, this is a record in the journal. A handover writes it, and so does a subscriber that
+/// [takes the turn](super::turns). Earlier builds of Catga neither read nor write the record. With `each = "node"`, the
+/// ranges are in a [file](crate::subscribers::each_node::cursor_store).
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct FormerNames {
-    /// The first one that contains an event counts.
+    /// The ranges may overlap. The first range that contains an event decides its name.
     #[prost(message, repeated, tag = "1")]
     ranges: Vec<NamedRange>,
 }
 
+/// The name of a subscriber, and the stored form of a [`ProcessedRange`] of events.
 #[derive(Clone, PartialEq, Message)]
 struct NamedRange {
     #[prost(string, tag = "1")]
     name: String,
+    /// The range begins after this offset.
     #[prost(uint64, tag = "2")]
     after: u64,
+    /// With `done`, the [`Cursor`] at which the range ends.
     #[prost(uint64, tag = "3")]
     upto: u64,
     #[prost(uint32, tag = "4")]
@@ -33,45 +43,57 @@ struct NamedRange {
 }
 
 impl FormerNames {
+    /// Reads the record of `subscriber`. A missing record reads as an empty one.
     pub(crate) async fn read(journal: &dyn Journal, subscriber: &str) -> Result<Self, Fault> {
         let key = RecordKeys::of(subscriber).former_names;
-        let value = journal.record(&key).await?.map(|it| it.value).unwrap_or_default();
+        let value = journal.record(&key).await?.map(|record| record.value).unwrap_or_default();
         Self::decode(value).map_err(|error| unreadable(&key, error))
     }
 
+    /// The writes that store these ranges as the record of `subscriber`.
     pub(crate) fn writes(&self, subscriber: &str) -> Writes {
         let mut writes = Writes::default();
         writes.put(RecordKeys::of(subscriber).former_names, self.encode_to_vec().into());
         writes
     }
 
-    /// Gives `name` to the events in this range that have none yet.
-    pub(crate) fn add(&mut self, name: &str, ProcessedRange { after, end }: ProcessedRange) {
-        let name = name.to_owned();
-        let after = after.0;
-        self.ranges.push(NamedRange { name, after, upto: end.upto.0, done: end.done });
+    /// Gives `name` to the events in `range` that have no name yet.
+    pub(crate) fn add(&mut self, name: &str, range: ProcessedRange) {
+        self.ranges.push(NamedRange {
+            name: name.to_owned(),
+            after: range.after.0,
+            upto: range.end.upto.0,
+            done: range.end.done,
+        });
     }
 
+    /// Adds the ranges of `other`. Events that have a name already keep it.
     pub(crate) fn append(&mut self, other: Self) {
         self.ranges.extend(other.ranges);
     }
 
-    /// None for an event after the last handover.
+    /// The name from which the keys of `event` derive. None if no range contains the event, as with an event after the
+    /// last handover. The caller then uses the subscriber's own name.
     pub(crate) fn name_of(&self, event: &RecordedEvent) -> Option<&'static str> {
-        let contains = |it: &&NamedRange| {
-            let end = Cursor { upto: Offset(it.upto), done: it.done };
-            ProcessedRange { after: Offset(it.after), end }.contains(EventPosition::of(event))
-        };
-        self.ranges.iter().find(contains).map(|it| interned(&it.name))
+        let range = self.ranges.iter().find(|range| range.contains(event))?;
+        Some(interned(&range.name))
     }
 }
 
-/// A delivery has a static name. Programs have declared these names, so there are few.
+impl NamedRange {
+    fn contains(&self, event: &RecordedEvent) -> bool {
+        let end = Cursor { upto: Offset(self.upto), done: self.done };
+        ProcessedRange { after: Offset(self.after), end }.contains(EventPosition::of(event))
+    }
+}
+
+/// Returns `name` as a `&'static str`, which a delivery needs. Each distinct name is leaked once. That costs little,
+/// since all these names were once declared in a program.
 fn interned(name: &str) -> &'static str {
     static NAMES: Mutex<VecSet<&'static str>> = Mutex::new(VecSet::new());
     let mut names = NAMES.lock();
-    let name =
-        names.iter().copied().find(|it| *it == name).unwrap_or_else(|| name.to_owned().leak());
+    let known = names.iter().copied().find(|known| *known == name);
+    let name = known.unwrap_or_else(|| name.to_owned().leak());
     names.insert(name);
     name
 }

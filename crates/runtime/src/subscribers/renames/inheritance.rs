@@ -1,4 +1,8 @@
-//! What a successor takes from its predecessor in a [handover](super::handover).
+//! Merges the records of a predecessor into those of its successor, in a [handover](super::handover).
+//!
+//! When the subscriber `mail` is handed over to `confirmations`, both may have processed events already. Afterwards an
+//! event counts as processed if either of them has processed it. `confirmations` also gets the dead letters of `mail`,
+//! the types of events that `mail` took, and the ranges of events whose idempotency keys derive from the name `mail`.
 
 use std::sync::Arc;
 
@@ -19,47 +23,62 @@ use crate::subscribers::dead_letters::queue::StreamEntry;
 use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
 
-/// The records of a predecessor.
+/// What a predecessor has left in the journal.
 pub(super) struct Inheritance {
-    pub(crate) name: String,
-    /// The offset at which its cursor was last written.
+    /// The name of the predecessor.
+    pub(super) name: String,
+    /// The offset at which the predecessor's cursor was last written.
     pub(super) cursor_at: Offset,
-    pub(crate) progress: SubscriberProgress,
+    /// The predecessor's cursor and dead letters.
+    pub(super) progress: SubscriberProgress,
 }
 
 impl Inheritance {
-    /// The offset up to which the predecessor may have run, if its successor has run at `since`.
-    fn ran_until(&self, journal: &dyn Journal, since: Offset) -> Offset {
-        if self.cursor_at > since { journal.applied().get() } else { since }
+    /// The offset up to which the predecessor may have run, given that the successor has run since `successor_since`.
+    ///
+    /// Usually the successor has replaced the predecessor at that offset. But if the predecessor has written its cursor
+    /// later, it may have run until now.
+    fn ran_until(&self, journal: &dyn Journal, successor_since: Offset) -> Offset {
+        if self.cursor_at > successor_since { journal.applied().get() } else { successor_since }
     }
 
-    /// The first event that is owed to the predecessor, that `successor` does not take, and that it `has_passed`.
+    /// Finds the first event that a handover to `successor` would lose.
+    ///
+    /// An event is lost if the predecessor has yet to deliver it, and the successor has passed it without taking its
+    /// type. `has_passed` says whether the successor has passed a position.
     pub(super) async fn first_passed_over(
         &self,
         journal: &dyn Journal,
         successor: &str,
         has_passed: &(dyn Fn(EventPosition) -> bool + Sync),
     ) -> Result<Option<RecordedEvent>, Fault> {
-        let former = EventNames::read(journal, &self.name).await?;
-        let own = EventNames::read(journal, successor).await?;
-        let Some(since) = EventNames::recorded_at(journal, successor).await? else {
+        let predecessor_events = EventNames::read(journal, &self.name).await?;
+        let successor_events = EventNames::read(journal, successor).await?;
+        let Some(successor_since) = EventNames::recorded_at(journal, successor).await? else {
+            // No owner has run the successor yet.
             return Ok(None);
         };
-        let after = self.progress.cursor.upto;
-        let until = self.ran_until(journal, since);
+        if successor_events.takes_all_of(&predecessor_events) {
+            return Ok(None);
+        }
+
+        let until = self.ran_until(journal, successor_since);
         let is_passed_over = |event: &RecordedEvent| {
             let position = EventPosition::of(event);
             let is_owed = position.offset <= until
-                && former.includes(event)
+                && predecessor_events.includes(event)
                 && self.progress.is_due(position);
-            is_owed && !own.includes(event) && has_passed(position)
+            is_owed && !successor_events.includes(event) && has_passed(position)
         };
-        let range = (after, if own.takes_all_of(&former) { after } else { until });
-        Ok(find_event(journal, range, (&Filter::All, PAGE), &is_passed_over).await?.0)
+        let range = (self.progress.cursor.upto, until);
+        let (found, _) = find_event(journal, range, (&Filter::All, PAGE), &is_passed_over).await?;
+        Ok(found)
     }
 
-    /// Moves the successor past what the predecessor has processed: the cursor in `next`, or the offsets of an inbox in
-    /// the returned writes.
+    /// Moves the subscriber of `owner` past everything that the predecessor has processed.
+    ///
+    /// This usually changes the cursor in `next`, and returns no writes. The position of an inbox consists of its
+    /// offsets in a topic instead, and the returned writes move these offsets.
     pub(super) async fn take_position(
         &self,
         owner: &Owner,
@@ -74,8 +93,9 @@ impl Inheritance {
         Ok(inbox.offsets_ahead(journal, &self.name, topic.as_ref()).await?.writes)
     }
 
-    /// Merges everything into `next`, and returns the writes that must be recorded with it.
-    pub(crate) async fn merge(
+    /// Merges the predecessor into the subscriber of `recorder`, whose new progress is `next`. Returns the writes that
+    /// must be committed together with `next`.
+    pub(super) async fn merge(
         &self,
         recorder: &mut Recorder<'_>,
         next: &mut SubscriberProgress,
@@ -83,45 +103,70 @@ impl Inheritance {
         let owner @ Owner { subscription, commands, .. } = recorder.owner;
         let journal = &*commands.node.journal;
         let successor = subscription.name;
-        let since = EventNames::recorded_at(journal, successor).await?.unwrap_or_default();
-        let names = EventNames::read(journal, &self.name).await?;
-        recorder.names.inherit(&names, self.ran_until(journal, since));
+
+        let successor_since =
+            EventNames::recorded_at(journal, successor).await?.unwrap_or_default();
+        let predecessor_events = EventNames::read(journal, &self.name).await?;
+        recorder.names.inherit(&predecessor_events, self.ran_until(journal, successor_since));
         let mut writes = recorder.names.writes(successor);
-        writes.append(self.former_names(recorder).await?.writes(successor));
-        // An inbox passes over the failed messages of other inboxes.
+        writes.append(self.merged_former_names(recorder).await?.writes(successor));
+
+        // An inbox records each failed message as an event, and makes it a dead letter when its cursor gets there. It
+        // ignores the failed messages of other inboxes. So the successor must get those of the predecessor here, even
+        // if its cursor has passed them.
         let is_inbox = subscription.target.inbox().is_some();
         let mut inherited = self.progress.queue().clone();
         if is_inbox {
-            let unlisted = unlisted_failures(journal, &self.name, self.progress.cursor).await?;
-            unlisted.into_iter().for_each(|change| inherited.apply(change));
+            for change in unlisted_failures(journal, &self.name, self.progress.cursor).await? {
+                inherited.apply(change);
+            }
         }
+
+        // The successor inherits no dead letter or parked event that it has processed or queued itself.
         for entry in &mut inherited.entries {
             let StreamEntry { stream, dead_letter, parked, .. } = Arc::make_mut(entry);
-            let is_missing =
-                |it| (is_inbox || !next.has_processed(it)) && !next.queue().contains(stream, it);
-            dead_letter.take_if(|event| !is_missing(event.position));
-            *parked = parked.filtered(recorder, stream, is_missing).await?;
+            let is_needed = |position| {
+                let is_processed = !is_inbox && next.has_processed(position);
+                !is_processed && !next.queue().contains(stream, position)
+            };
+            dead_letter.take_if(|letter| !is_needed(letter.position));
+            *parked = parked.filtered(recorder, stream, is_needed).await?;
         }
         next.queue_mut().inherit(inherited);
+
+        // The position comes last, because the loop above needs to know what the successor alone has processed.
         writes.append(self.take_position(owner, next).await?);
         Ok(writes)
     }
 
-    /// The failed events of the successor keep its name. What the predecessor may have attempted keeps that one's.
-    async fn former_names(&self, recorder: &Recorder<'_>) -> Result<FormerNames, Fault> {
+    /// The names from which the keys of events derive after the handover.
+    ///
+    /// A failed event of the successor keeps the successor's name. Any other event that the predecessor may have
+    /// attempted keeps the predecessor's name. The order of the steps matters, since an event keeps its first name.
+    async fn merged_former_names(&self, recorder: &Recorder<'_>) -> Result<FormerNames, Fault> {
         let Owner { subscription, commands, .. } = recorder.owner;
         let journal = &*commands.node.journal;
         let successor = subscription.name;
-        let own = &recorder.progress;
+        let successor_progress = &recorder.progress;
+
         let mut names = FormerNames::read(journal, successor).await?;
-        for end in own.queue().failed().map(|it| Cursor::after(it.position)) {
+        for failed in successor_progress.queue().failed() {
+            let end = Cursor::after(failed.position);
             names.add(successor, ProcessedRange { after: end.upto, end });
         }
+
+        // The predecessor may have had predecessors itself.
         names.append(FormerNames::read(journal, &self.name).await?);
+
+        // The predecessor's range ends at the latest of three positions: its last possible attempt, the beginning of
+        // the successor, and its last processed event.
+        let attempted_until = turns::attempted_until(recorder, &self.name, &self.progress).await?;
+        let successor_began = successor_progress.coverage.began;
+        let mut end = Cursor::at(attempted_until.max(successor_began).unwrap_or_default());
+        for processed in self.progress.ranges() {
+            end = end.max(processed.end);
+        }
         let after = self.progress.coverage.began.unwrap_or_default();
-        let attempted = turns::attempted_until(recorder, (&self.name, &self.progress)).await?;
-        let end = Cursor::at(attempted.max(own.coverage.began).unwrap_or_default());
-        let end = self.progress.ranges().iter().fold(end, |end, it| end.max(it.end));
         names.add(&self.name, ProcessedRange { after, end });
         Ok(names)
     }

@@ -1,10 +1,14 @@
-//! Pauses a subscriber before it repeats what it may have done under another name.
+//! Pauses a subscriber before it repeats work that it may have done under another name.
 //!
-//! Nothing relates the two names of a renamed subscriber until its handover. So each ownerless subscriber that has
-//! processed an event ahead of the cursor counts as such a name, unless one program has had both.
+//! Suppose a release renames the subscriber `mail` to `confirmations`. Until an operator hands `mail` over, nothing in
+//! the journal relates the two names. So `confirmations` suspects every subscriber that has a cursor in the journal and
+//! is missing from its program, unless one program has had both names. If such a subscriber may have processed an event
+//! that `confirmations` would get, `confirmations` pauses. An operator ends the pause by handing `mail` over, by
+//! removing it, or by resuming `confirmations`.
 //!
-//! On balanced nodes both names can run at once, so the newer one pauses before its first event, unless the other one
-//! belongs to another program. An inbox pauses if it has a command in common with the other one.
+//! On balanced nodes, two releases can run both names at once. There the newer name pauses before its first event,
+//! unless the older name belongs to another program. An inbox on such a node pauses if the other inbox takes one of its
+//! commands from the same topic.
 
 use std::time::Duration;
 
@@ -29,12 +33,14 @@ use crate::subscribers::delivery::pause::resting;
 /// How often a paused subscriber looks for a handover or a removal.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns once an operator has decided about each name under which the subscriber may have run.
+/// Pauses the subscriber of `recorder` until an operator has decided about each name whose work it might repeat. Then
+/// [records](turns::take) that this subscriber delivers from now on.
 pub(crate) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason> {
     let owner @ Owner { subscription, commands, work, .. } = recorder.owner;
     let name = subscription.name;
     let recorded = recorded_subscribers(&*commands.node.journal).await?;
     for other in &recorded {
+        // A handover or a removal ends this loop by deleting the cursor of `other`.
         while other != name && would_repeat(recorder, other).await? {
             subscription.pause_once(format!(
                 "`{other}`, which this program lacks, may have processed what `{name}` would get; if the subscriber was \
@@ -42,12 +48,15 @@ pub(crate) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason
             ));
             let wait =
                 unless(subscription.resumed.notified(), commands.node.host.sleep(POLL_INTERVAL));
-            if race(owner.stopped(), resting(work, wait)).await?.is_none() {
+            let is_resumed = race(owner.stopped(), resting(work, wait)).await?.is_none();
+            if is_resumed {
+                // The operator says that the two are unrelated. That is recorded, so that no later owner pauses again.
                 recorder.names.add_distinct(other);
                 let writes = recorder.names.writes(name);
                 recorder.record_with(writes, recorder.progress.clone()).await?;
             }
-            // On balanced nodes the other name runs during the pause.
+
+            // On balanced nodes `other` keeps running during the pause, and may have attempted any event up to now.
             recorder.idle_until = commands.node.journal.applied().get();
             take_over(recorder).await?;
         }
@@ -58,59 +67,81 @@ pub(crate) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason
     turns::take(recorder, &recorded).await
 }
 
-/// True if `other` may be the subscriber of `recorder`, and has processed an event that this one would get.
+/// True if `other` may be another name of the subscriber of `recorder`, and may have processed an event or a message
+/// that this subscriber would get.
 async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Fault> {
     let Owner { subscription, commands, .. } = recorder.owner;
     let journal = &*commands.node.journal;
-    let own = &recorder.progress;
+    let own_progress = &recorder.progress;
     if recorder.names.is_distinct_from(other) {
         return Ok(false);
     }
-    let names = EventNames::read(journal, other).await?;
+
+    let other_events = EventNames::read(journal, other).await?;
     let balance = commands.balancer.balance.as_ref();
-    let is_run = runs_on_balanced_node(commands, other);
-    let is_newer = EventNames::recorded_at(journal, other).await?
+    let other_runs = runs_on_balanced_node(commands, other);
+    let other_is_older = EventNames::recorded_at(journal, other).await?
         < EventNames::recorded_at(journal, subscription.name).await?;
+
+    // Two inboxes are compared by their offsets in a topic.
     if let Some(inbox) = subscription.target.inbox() {
-        // The offsets outlast a removal.
-        if names.is_distinct_from(subscription.name)
+        // The offsets of a removed inbox stay in the journal. Only its missing cursor shows the removal.
+        if other_events.is_distinct_from(subscription.name)
             || journal.record(&RecordKeys::of(other).cursor).await?.is_none()
         {
             return Ok(false);
         }
-        let ahead = inbox.offsets_ahead(journal, other, names.topic.as_ref()).await?;
-        let may_be_same = match &names.topic {
+        let other_topic = other_events.topic.as_ref();
+        let ahead = inbox.offsets_ahead(journal, other, other_topic).await?;
+        let may_be_same = match other_topic {
+            // On balanced nodes, different programs may read one topic, each for its own commands.
             Some(topic) => balance.is_none() || topic.shares_command(inbox),
-            None => ahead.is_new && !is_run,
+            // An earlier build of Catga has not recorded the topic. Then only an inbox without offsets is suspected.
+            None => ahead.is_new && !other_runs,
         };
-        // Another node may wait for the first message too, before the directory shows that.
-        let may_compete = balance.is_some() && names.topic.is_some() && ahead.is_new && is_newer;
-        return Ok(may_be_same && (may_compete || !ahead.writes.records.is_empty()));
+        // Neither inbox may have read a message yet. Another balanced node may then be waiting for the first message as
+        // `other`, even before this node learns of it. So the newer inbox pauses.
+        let may_compete =
+            balance.is_some() && other_topic.is_some() && ahead.is_new && other_is_older;
+        let other_is_ahead = !ahead.writes.records.is_empty();
+        return Ok(may_be_same && (may_compete || other_is_ahead));
     }
-    if balance.is_some_and(|it| !own.is_at_beginning() || it.directory.is_of_another_program(other))
-        || !recorder.names.may_be_renamed(subscription.name, (other, &names))
+
+    // On a balanced node, a subscriber pauses only before its first event, and never for another program.
+    if let Some(balance) = balance
+        && (!own_progress.is_at_beginning() || balance.directory.is_of_another_program(other))
     {
         return Ok(false);
     }
-    let Some((_, progress)) = read_progress(journal, other).await? else { return Ok(false) };
+    if !recorder.names.may_be_renamed(subscription.name, other, &other_events) {
+        return Ok(false);
+    }
+    let Some((_, other_progress)) = read_progress(journal, other).await? else { return Ok(false) };
     if balance.is_some() {
-        return Ok(!progress.is_at_beginning() || is_newer);
+        // `other` may still be running, so any future event could be repeated. If neither name has moved its cursor,
+        // only the newer one pauses.
+        return Ok(!other_progress.is_at_beginning() || other_is_older);
     }
-    let mut ranges = progress.ranges();
-    // It may have attempted events after its cursor, which must keep their keys.
-    if let Some(until) = turns::attempted_until(recorder, (other, &progress)).await? {
-        ranges.push(ProcessedRange { after: progress.cursor.upto, end: Cursor::at(until) });
+
+    // `other` may also have attempted events after its cursor. Only a handover lets those keep their idempotency keys.
+    let mut other_ranges = other_progress.ranges();
+    if let Some(until) = turns::attempted_until(recorder, other, &other_progress).await? {
+        let after = other_progress.cursor.upto;
+        other_ranges.push(ProcessedRange { after, end: Cursor::at(until) });
     }
-    for range in ranges {
+    for range in other_ranges {
         let is_repeated = |event: &RecordedEvent| {
             let position = EventPosition::of(event);
-            own.is_due(position) && range.contains(position) && names.includes(event)
+            own_progress.is_due(position)
+                && range.contains(position)
+                && other_events.includes(event)
         };
-        let after = range.after.max(own.cursor.upto);
-        let upto = range.end.upto.next();
-        let searched = (after, upto.min(journal.applied().get()));
+        let after = range.after.max(own_progress.cursor.upto);
+        // The range may end within the effect after `end.upto`.
+        let upto = range.end.upto.next().min(journal.applied().get());
         let filter = Filter::Names(subscription.events);
-        if find_event(journal, searched, (&filter, PAGE), &is_repeated).await?.0.is_some() {
+        let (found, _) = find_event(journal, (after, upto), (&filter, PAGE), &is_repeated).await?;
+        if found.is_some() {
             return Ok(true);
         }
     }

@@ -1,41 +1,51 @@
-//! Reports a subscriber of a balanced node that gets the events which an ownerless one has processed.
+//! Reports a subscriber on a balanced node that may be repeating the work of a subscriber that no node runs.
 //!
-//! The ownerless one may belong to another program that is down, so this is no reason to [pause](super::other_names).
+//! Suppose `confirmations` gets events that `mail` has processed, and no node runs `mail` any more. Perhaps `mail` was
+//! renamed, and customers get two mails. But balanced nodes can run different programs, so `mail` may also belong to
+//! another program that is down. Therefore `confirmations` does not [pause](super::other_names), and the health only
+//! has the finding `subscribers-overlap`.
 
 use catga_core::Fault;
 use catga_journal::Journal;
 
 use super::event_names::EventNames;
+use crate::subscribers::cursors::cursor::Cursor;
 use crate::subscribers::cursors::records::{RecordKeys, StoredCursor};
 use crate::{Finding, FindingCode};
 
-/// Two subscribers of one event, which no program has had together.
+/// Two subscribers that take the same type of event, and that have never been in one program together.
 #[derive(Debug)]
 pub(super) struct Overlap {
-    pub(crate) own: String,
-    pub(crate) other: String,
+    /// The subscriber that this node has.
+    pub(super) own: String,
+    /// The subscriber that this node lacks.
+    pub(super) other: String,
 }
 
 impl Overlap {
-    /// None unless both have advanced after the later beginning.
-    pub(crate) async fn find(
+    /// Returns the overlap of `own` and `other`, if they may be one subscriber under two names, and both cursors have
+    /// passed a common part of the journal.
+    pub(super) async fn find(
         journal: &dyn Journal,
         own: &str,
         other: &str,
     ) -> Result<Option<Self>, Fault> {
-        let names = EventNames::read(journal, own).await?;
-        if !names.may_be_renamed(own, (other, &EventNames::read(journal, other).await?)) {
+        let own_events = EventNames::read(journal, own).await?;
+        let other_events = EventNames::read(journal, other).await?;
+        if !own_events.may_be_renamed(own, other, &other_events) {
             return Ok(None);
         }
-        let ours = cursor(journal, own).await?;
-        let theirs = cursor(journal, other).await?;
-        let began = ours.coverage.began.max(theirs.coverage.began).unwrap_or_default();
-        let overlaps =
-            [ours, theirs].iter().all(|it| (it.cursor.upto, it.cursor.done) > (began, 0));
+
+        // A common part can only start where the later of the two subscribers began.
+        let ours = read_cursor(journal, own).await?;
+        let theirs = read_cursor(journal, other).await?;
+        let later_beginning = ours.coverage.began.max(theirs.coverage.began).unwrap_or_default();
+        let common_start = Cursor::at(later_beginning);
+        let overlaps = ours.cursor > common_start && theirs.cursor > common_start;
         Ok(overlaps.then(|| Self { own: own.to_owned(), other: other.to_owned() }))
     }
 
-    pub(crate) fn finding(&self) -> Finding {
+    pub(super) fn finding(&self) -> Finding {
         let Self { own, other } = self;
         let message = format!(
             "subscriber `{own}` gets events that `{other}`, which no node runs, has processed; if it was renamed, it \
@@ -46,8 +56,9 @@ impl Overlap {
     }
 }
 
-async fn cursor(journal: &dyn Journal, subscriber: &str) -> Result<StoredCursor, Fault> {
+/// Reads the cursor of `subscriber`, without its dead letters.
+async fn read_cursor(journal: &dyn Journal, subscriber: &str) -> Result<StoredCursor, Fault> {
     let keys = RecordKeys::of(subscriber);
-    let value = journal.record(&keys.cursor).await?.map(|it| it.value).unwrap_or_default();
+    let value = journal.record(&keys.cursor).await?.map(|record| record.value).unwrap_or_default();
     keys.decode_cursor(&value)
 }

@@ -1,4 +1,11 @@
-//! Finds the subscribers that have a cursor and that no node runs, as after a release has renamed or dropped one.
+//! Finds and reports ownerless subscribers: those that have a cursor, but that no node runs.
+//!
+//! When a release drops the subscriber `mail`, or renames it to `confirmations`, the cursor and the dead letters of
+//! `mail` stay in the journal. Its events are then not delivered, and retention keeps them. So the health has the
+//! finding `subscriber-without-owner` until `mail` runs again, or an operator hands it over or removes it.
+//!
+//! The finding is built without reading the journal. For that, a background task keeps a list of the cursors whose
+//! subscribers this node lacks, in [`ForeignCursors`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,63 +26,68 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::read::subscription::ownerless";
 
-/// The minimum time between two reads of the records, which change with each delivery.
+/// The minimum time between two reads of all cursors. Without it, each recorded delivery would cause such a read.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A subscriber or a bridge that has a cursor, and that no node runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OwnerlessSubscriber {
-    /// Its name.
+    /// The name of the subscriber or the bridge.
     pub name: String,
-    /// Whether its cursor is in the journal, or on the disk of this node.
+    /// Where the cursor is: in the journal with [`Each::Cluster`], and on the disk of this node with [`Each::Node`].
     pub each: Each,
-    /// The number of events that it has failed to process.
+    /// The number of events that the subscriber has failed to process.
     pub dead_letters: usize,
-    /// The number of events that wait behind them.
+    /// The number of events that wait behind the dead letters.
     pub parked: usize,
 }
 
-/// The subscribers with a cursor in the journal that this node lacks, as last read.
+/// The subscribers that have a cursor in the journal and are missing from this node's program, as last read.
 #[derive(Debug, Default)]
 pub(crate) struct ForeignCursors {
-    all: Mutex<Vec<OwnerlessSubscriber>>,
-    /// Empty unless the node is balanced.
+    /// Not all of these are ownerless: another balanced node may run some of them.
+    subscribers: Mutex<Vec<OwnerlessSubscriber>>,
+    /// Their overlaps with the subscribers of this node. Empty unless the node is balanced.
     overlaps: Mutex<Vec<Overlap>>,
 }
 
 impl SubscriberAdmin<'_> {
+    /// Lists the ownerless subscribers in the current journal, and those on this node's disk.
     pub(crate) async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
         let journal = self.commands.node.current_journal().await?;
         let subscriptions = self.subscriptions;
-        let is_run = |name: &str| {
+        // The cursor of a `past_name` is in use too, although no subscriber has that name.
+        let is_in_use = |name: &str| {
             subscriptions.is_run(name, self.commands)
-                || subscriptions.recorded_names().any(|it| it == name)
+                || subscriptions.recorded_names().any(|own| own == name)
         };
-        let mut ownerless = read_others(journal, &is_run).await?;
+        let mut ownerless = read_subscribers_except(journal, &is_in_use).await?;
         subscriptions.add_ownerless_on_disk(&mut ownerless);
         Ok(ownerless)
     }
 }
 
 impl ForeignCursors {
-    /// Reads the records after each change. `own` are the subscribers of this node.
+    /// Updates the lists whenever a record of any subscriber has changed, and never returns. `own` are this node's
+    /// subscribers with `each = "cluster"`.
     pub(crate) async fn follow(
         self: Arc<Self>,
         commands: Arc<Commands>,
         own: Vec<Arc<Subscription>>,
     ) {
         let watch = commands.node.journal.watch_records(PREFIX);
-        let is_own = |name: &str| own.iter().any(|own| own.cursor_names().contains(&name));
+        let is_own =
+            |name: &str| own.iter().any(|subscription| subscription.cursor_names().contains(&name));
         loop {
-            match read_others(&*commands.node.journal, &is_own).await {
-                Ok(others) => {
-                    let overlaps = Box::pin(overlaps(&commands, &own, &others)).await;
+            match read_subscribers_except(&*commands.node.journal, &is_own).await {
+                Ok(foreign) => {
+                    let overlaps = Box::pin(find_overlaps(&commands, &own, &foreign)).await;
                     *self.overlaps.lock() = overlaps;
-                    *self.all.lock() = others;
+                    *self.subscribers.lock() = foreign;
                     watch.changed().await;
                 }
-                // The journal has a finding of its own.
+                // A debug line is enough, since a journal that cannot be read raises a finding itself.
                 Err(fault) => {
                     tracing::debug!(target: LOG_TARGET, %fault, "cannot list the cursors of subscribers")
                 }
@@ -91,73 +103,86 @@ impl Subscriptions {
         self.has_cluster_wide(name) || runs_on_balanced_node(commands, name)
     }
 
-    /// The kind, the name and the key of the cursor of each subscriber with `each = "cluster"`.
+    /// For each subscriber with `each = "cluster"`: its kind, its name, and the key of the record with its cursor.
     pub(crate) fn cursor_keys(&self) -> impl Iterator<Item = (WorkKind, &str, StreamName)> {
-        self.cluster_wide().map(|it| {
-            let kind = match it.target {
+        self.cluster_wide().map(|subscription| {
+            let kind = match subscription.target {
                 SubscriptionTarget::Subscriber(_) => WorkKind::Subscriber,
                 SubscriptionTarget::Inbox(_) => WorkKind::Inbox,
                 SubscriptionTarget::Outbox(_) => WorkKind::Outbox,
             };
-            (kind, it.name, RecordKeys::of(it.name).cursor)
+            (kind, subscription.name, RecordKeys::of(subscription.name).cursor)
         })
     }
 
-    /// Only the leader reports the cursors in the journal: unless nodes are balanced, no other node runs a subscriber.
+    /// The findings about ownerless subscribers, and about their [overlaps](Overlap) with subscribers that run here.
     pub(crate) fn ownerless_findings(&self, commands: &Commands) -> Vec<Finding> {
-        let mut ownerless = self.foreign.all.lock().clone();
-        ownerless.retain(|it| commands.node.leads() && !self.is_run(&it.name, commands));
+        // Only the leader reports cursors in the journal. Unless the nodes are balanced, the leader runs all
+        // subscribers with such a cursor, so it does not matter which ones a follower lacks.
+        let mut ownerless = self.foreign.subscribers.lock().clone();
+        ownerless.retain(|foreign| commands.node.leads() && !self.is_run(&foreign.name, commands));
         self.add_ownerless_on_disk(&mut ownerless);
-        let mut found = Vec::new();
-        for OwnerlessSubscriber { name, each, dead_letters, parked } in &ownerless {
-            let (each, state) = match each {
-                Each::Cluster => (
-                    "cluster",
-                    format!(
-                        "a cursor, {dead_letters} dead letters and {parked} events behind them, and no node runs it"
-                    ),
-                ),
-                _ => ("node", "a cursor on this node, which does not run it".to_owned()),
-            };
-            let message = format!(
-                "subscriber `{name}` has {state}: run a release that has it with `each = \"{each}\"`, use `subscribers hand-over` to \
-                 such a subscriber, or drop its undelivered events with `subscribers remove`; if its module is moving out, \
-                 run `imports hand-over` before that"
-            );
-            let finding = FindingCode::SubscriberWithoutOwner.finding(message);
-            found.push(finding.with("subscriber", name).with("each", each));
-        }
-        for it in &*self.foreign.overlaps.lock() {
-            let is_owned = commands.balancer.owns(Workload::Subscriber(&it.own));
-            if is_owned && !self.is_run(&it.other, commands) {
-                found.push(it.finding());
+        let mut findings: Vec<_> = ownerless.iter().map(OwnerlessSubscriber::finding).collect();
+
+        for overlap in &*self.foreign.overlaps.lock() {
+            let delivers_here = commands.balancer.owns(Workload::Subscriber(&overlap.own));
+            if delivers_here && !self.is_run(&overlap.other, commands) {
+                findings.push(overlap.finding());
             }
         }
-        found
+        findings
     }
 
-    fn add_ownerless_on_disk(&self, all: &mut Vec<OwnerlessSubscriber>) {
-        for name in self.ownerless_files.as_ref().map(|files| files.names()).unwrap_or_default() {
-            all.push(OwnerlessSubscriber { name, each: Each::Node, dead_letters: 0, parked: 0 });
+    /// Adds the ownerless subscribers with `each = "node"`. Such subscribers never have dead letters.
+    fn add_ownerless_on_disk(&self, ownerless: &mut Vec<OwnerlessSubscriber>) {
+        let Some(files) = &self.ownerless_files else { return };
+        for name in files.names() {
+            let each = Each::Node;
+            ownerless.push(OwnerlessSubscriber { name, each, dead_letters: 0, parked: 0 });
         }
     }
 }
 
-async fn overlaps(
+impl OwnerlessSubscriber {
+    fn finding(&self) -> Finding {
+        let Self { name, dead_letters, parked, .. } = self;
+        let is_cluster_wide = self.each == Each::Cluster;
+        let each = if is_cluster_wide { "cluster" } else { "node" };
+        let state = if is_cluster_wide {
+            format!(
+                "a cursor, {dead_letters} dead letters and {parked} events behind them, and no node runs it"
+            )
+        } else {
+            "a cursor on this node, which does not run it".to_owned()
+        };
+        let message = format!(
+            "subscriber `{name}` has {state}: run a release that has it with `each = \"{each}\"`, use `subscribers hand-over` to \
+             such a subscriber, or drop its undelivered events with `subscribers remove`; if its module is moving out, \
+             run `imports hand-over` before that"
+        );
+        let finding = FindingCode::SubscriberWithoutOwner.finding(message);
+        finding.with("subscriber", name).with("each", each)
+    }
+}
+
+/// Finds the overlaps between this node's `own` subscribers and the `foreign` ones, which this node lacks.
+async fn find_overlaps(
     commands: &Commands,
     own: &[Arc<Subscription>],
-    others: &[OwnerlessSubscriber],
+    foreign: &[OwnerlessSubscriber],
 ) -> Vec<Overlap> {
     let mut overlaps = Vec::new();
     for subscription in own {
-        // These pause instead.
+        // An inbox, and any subscriber on a node that is not balanced, pauses before it repeats work.
         if commands.balancer.balance.is_none() || subscription.target.inbox().is_some() {
             continue;
         }
-        for other in others {
+        for other in foreign {
             let found = Overlap::find(&*commands.node.journal, subscription.name, &other.name);
-            // An unreadable record must not hide the other findings.
-            overlaps.extend(found.await.ok().flatten());
+            // An error is ignored, because one unreadable record must not hide the other findings.
+            if let Ok(Some(overlap)) = found.await {
+                overlaps.push(overlap);
+            }
         }
     }
     overlaps
@@ -165,33 +190,43 @@ async fn overlaps(
 
 /// The names of all subscribers that have a cursor in the journal.
 pub(crate) async fn recorded_subscribers(journal: &dyn Journal) -> Result<Vec<String>, Fault> {
-    Ok(read_others(journal, &|_| false).await?.iter().map(|it| it.name.clone()).collect())
+    let all = read_subscribers_except(journal, &|_| false).await?;
+    Ok(all.iter().map(|subscriber| subscriber.name.clone()).collect())
 }
 
-/// Reads the subscribers with a cursor in the journal, except the `known` ones.
-async fn read_others(
+/// Reads the subscribers that have a cursor in the journal, except those whose name `is_excluded`.
+async fn read_subscribers_except(
     journal: &dyn Journal,
-    known: &(dyn Fn(&str) -> bool + Sync),
+    is_excluded: &(dyn Fn(&str) -> bool + Sync),
 ) -> Result<Vec<OwnerlessSubscriber>, Fault> {
-    // A journal without journal time reads no ranges of records.
-    let mut others = Vec::new();
-    let mut next = journal.time_ms().map(|_| PREFIX.to_owned());
-    while let Some(from) = next {
+    let mut found = Vec::new();
+    // A backend that implements no journal time cannot list records by their prefix either.
+    if journal.time_ms().is_none() {
+        return Ok(found);
+    }
+
+    let mut next_page = Some(PREFIX.to_owned());
+    while let Some(from) = next_page {
         let page = journal.records(PREFIX, &from, PAGE).await?;
         for (key, _) in page.records {
-            let Some(name) = RecordKeys::subscriber_of(&key).filter(|it| !known(it)) else {
+            // Each subscriber has several records, and only the key of its cursor yields a name.
+            let Some(name) = RecordKeys::subscriber_of(&key) else { continue };
+            if is_excluded(&name) {
                 continue;
-            };
+            }
+            // A subscriber whose dead letters cannot be read is still listed, with counts of zero.
             let queue = read_queue(journal, &name).await.ok().flatten().unwrap_or_default();
             let dead_letters = queue.failed().count();
             let parked = queue.parked();
-            others.push(OwnerlessSubscriber { name, each: Each::Cluster, dead_letters, parked });
+            found.push(OwnerlessSubscriber { name, each: Each::Cluster, dead_letters, parked });
         }
-        next = page.next;
+        next_page = page.next;
     }
-    Ok(others)
+    Ok(found)
 }
 
+/// True if this node is balanced, and a reachable peer has the subscriber `name`.
 pub(crate) fn runs_on_balanced_node(commands: &Commands, name: &str) -> bool {
-    commands.balancer.balance.as_ref().is_some_and(|it| it.directory.has_subscriber(name))
+    let balance = commands.balancer.balance.as_ref();
+    balance.is_some_and(|balance| balance.directory.has_subscriber(name))
 }

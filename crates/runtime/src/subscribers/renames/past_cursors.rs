@@ -1,8 +1,15 @@
-//! Continues the subscribers that methods name as their `past_name`, with `each = "cluster"`.
+//! Joins several subscribers with `each = "cluster"` into one, whose methods name them as their `past_name`.
 //!
-//! Each name keeps its cursor in the journal, which decides about the events of its methods. The owner reads from the
-//! earliest one. Each of its effects moves all cursors that it has reached, on condition that none has changed. So a
-//! former release can own its subscribers again at any time. Only the dead letters move to the new name.
+//! Suppose `mail` takes `order.placed`, and `tracking` takes `order.shipped`. A release joins them into the subscriber
+//! `confirmations`, whose two methods have `past_name = "mail"` and `past_name = "tracking"`.
+//!
+//! Unlike in a handover, `mail` and `tracking` keep their cursors in the journal, and each cursor still says which
+//! events of its method are processed. The node that delivers the events (the owner) reads from the earliest cursor,
+//! and skips an event if the cursor of its method has passed it. Each effect of the owner advances all cursors that the
+//! owner has caught up with, on condition that no cursor has changed.
+//!
+//! So a node with the former release can run `mail` and `tracking` again at any time, as in a rolling release or after
+//! a rollback. Only their dead letters move to `confirmations`.
 
 use std::mem;
 
@@ -21,59 +28,80 @@ use crate::subscribers::delivery::methods::Method;
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::{SIGNALLED, Subscription};
 
-/// The type of [`join`].
+/// A pointer to [`join`]. Only a method with a `past_name` has one, so other programs do not contain that code.
 pub(crate) type Join =
     for<'a> fn(&'a mut Recorder<'_>, &'a EventNames) -> BoxFuture<'a, Result<(), Fault>>;
 
-/// The past names that have a cursor. The methods of the others use that of the subscriber.
+/// The cursors of a subscriber's past names.
 #[derive(Default)]
 pub(crate) struct PastCursors {
+    /// The past names that have a cursor in the journal. A method whose past name has none uses the subscriber's own
+    /// cursor.
     all: Vec<PastCursor>,
-    /// The progress of the subscriber's own name, while that of the recorder is [shared](Self::share).
+    /// The progress of the subscriber's own name. It is kept here while the recorder's progress is
+    /// [shared](Self::share) by all names, and is none otherwise.
     own: Option<SubscriberProgress>,
 }
 
+/// The cursor of one past name.
 struct PastCursor {
     name: &'static str,
     keys: RecordKeys,
-    /// The offset at which its record was last written.
+    /// The offset at which the cursor was last written. Each effect requires that the cursor is unchanged since then.
     fence: Offset,
     progress: SubscriberProgress,
 }
 
-/// Gives `recorder` the cursors and the dead letters of its past names. The last owner has recorded the `stored` names.
+/// Reads the cursors of the subscriber's past names into `recorder`, and moves their dead letters to the subscriber.
+/// `stored` has the types of events that the previous owner recorded under the subscriber's own name.
+///
+/// This changes only memory. The next effect of the recorder stores the changes.
 pub(crate) fn join<'a>(
     recorder: &'a mut Recorder<'_>,
     stored: &'a EventNames,
 ) -> BoxFuture<'a, Result<(), Fault>> {
     Box::pin(async move {
         let owner @ Owner { subscription, .. } = recorder.owner;
+        // The first name is the subscriber's own.
         for name in subscription.cursor_names().into_iter().skip(1) {
             let Some((fence, progress)) = read_progress(owner.journal(), name).await? else {
                 continue;
             };
             let mut past = PastCursor { name, keys: RecordKeys::of(name), fence, progress };
-            let names = EventNames::read(owner.journal(), name).await?;
-            if let Some(why) = past.obstacle(recorder, &names) {
+            let past_events = EventNames::read(owner.journal(), name).await?;
+            if let Some(why) = past.obstacle(recorder, &past_events) {
+                // The start of the node must not wait for a cursor that this owner will not record.
                 subscription.cursor_recorded.advance(SIGNALLED);
                 let message = format!("`{}` cannot continue `{name}`: {why}", subscription.name);
                 return Err(Fault::new(FaultCode::WrongState, message));
             }
-            // Each event stays in the record of one name, so that a later release cannot drop it unnoticed.
-            past.events(subscription)
-                .filter(|it| !names.lacks(it))
-                .for_each(|it| recorder.names.leave_out(it));
+
+            // Each type of event stays in the record of one name, so that a later release cannot drop the type
+            // unnoticed. That name is the past name, unless its record is known to lack the type.
+            for event in past.events(subscription) {
+                if !past_events.lacks(event) {
+                    recorder.names.leave_out(event);
+                }
+            }
+
+            // The previous owner may have had a release without this `past_name`, and have delivered these types with
+            // the subscriber's own cursor. The past cursor then catches up, or those events would be repeated.
             let own = &mut recorder.progress;
-            // A release without the past name has delivered its events.
-            if past.events(subscription).any(|it| stored.takes(it) && !recorder.names.takes(it)) {
+            let has_left_own_cursor = |event| stored.takes(event) && !recorder.names.takes(event);
+            if past.events(subscription).any(has_left_own_cursor) {
                 past.progress.inherit(own);
             }
+
             if !past.progress.queue().is_empty() {
+                // `requests_upto` is not kept current while the queue is empty. Requests to retry or discard the moved
+                // dead letters count from the start of this owner on.
                 if own.queue().is_empty() {
                     own.requests_upto = recorder.idle_until;
                 }
                 own.queue_mut().merge(mem::take(past.progress.queue_mut()));
             }
+
+            // The past name may once have been the successor in a handover, whose events keep their keys.
             let former_names = FormerNames::read(owner.journal(), name).await?;
             owner.former_names.lock().insert(name, former_names);
             recorder.past.all.push(past);
@@ -83,68 +111,92 @@ pub(crate) fn join<'a>(
 }
 
 impl PastCursor {
+    /// The types of events of those methods of `subscription` that have this past name.
     fn events(&self, subscription: &Subscription) -> impl Iterator<Item = &'static str> {
-        let methods = subscription.methods().iter().filter(|it| it.past_name == Some(self.name));
-        methods.flat_map(|it| it.events).copied()
+        let methods = subscription.methods().iter();
+        let continuing = methods.filter(|method| method.past_name == Some(self.name));
+        continuing.flat_map(|method| method.events).copied()
     }
 
-    /// Why the subscriber of `recorder` cannot continue this one, which has recorded `names`.
-    fn obstacle(&self, recorder: &Recorder<'_>, names: &EventNames) -> Option<String> {
+    /// Why the subscriber of `recorder` cannot continue this past name, or none if it can. `past_events` are the types
+    /// of events that are recorded for the past name.
+    fn obstacle(&self, recorder: &Recorder<'_>, past_events: &EventNames) -> Option<String> {
         let Owner { subscription, commands, .. } = recorder.owner;
         if runs_on_balanced_node(commands, self.name) {
             return Some("another node still runs it; start the same release there".to_owned());
         }
-        // A range would include the events of the other names.
+
+        // A long queue stores the events that wait behind a dead letter as ranges of a stream. After the join, such a
+        // range would also include the events of the other names. If one effect wrote both cursors, the names have been
+        // joined already.
         let has_ranges =
             self.progress.queue().has_ranges() || recorder.progress.queue().has_ranges();
-        if has_ranges && recorder.fence != Some(self.fence) {
+        let is_joined_already = recorder.fence == Some(self.fence);
+        if has_ranges && !is_joined_already {
             let why = "more than `limits.parked` events wait behind dead letters; retry or discard those with the \
                        former release";
             return Some(why.to_owned());
         }
-        let left = names.current().find(|name| self.events(subscription).all(|it| it != *name))?;
+
+        // If the past name took a type that no method continues, its cursor would pass those events undelivered.
+        let is_continued = |name: &str| self.events(subscription).any(|event| event == name);
+        let dropped = past_events.current().find(|name| !is_continued(name))?;
         Some(format!(
-            "no method with that `past_name` takes its event `{left}`; keep such a method until a release has \
+            "no method with that `past_name` takes its event `{dropped}`; keep such a method until a release has \
              dropped the option"
         ))
     }
 }
 
 impl PastCursors {
+    /// The number of past names that have a cursor.
     pub(crate) fn count(&self) -> usize {
         self.all.len()
     }
 
-    /// Turns the `progress` of the subscriber's own name into that of all names.
+    /// Turns `progress`, which is that of the subscriber's own name, into the shared progress of all names. The shared
+    /// cursor begins at the earliest cursor that one of the `methods` uses.
     pub(crate) fn share(&mut self, progress: &mut SubscriberProgress, methods: &[Method]) {
         if self.all.is_empty() {
             return;
         }
         self.own = Some(progress.clone());
-        let used = methods.iter().filter_map(|it| self.of(it.past_name));
-        progress.cursor = used.clone().map(|it| it.cursor).min().unwrap_or_default();
+
+        let in_use = methods.iter().filter_map(|method| self.progress_of(method.past_name));
+        progress.cursor = in_use.clone().map(|used| used.cursor).min().unwrap_or_default();
+        // What one name has processed ahead says nothing about the events of other names, so the shared cursor must not
+        // jump over it. `has_passed` skips those events one by one instead.
         progress.coverage.ahead.clear();
-        used.for_each(|it| progress.skips_until(it.end()));
+        for used in in_use {
+            progress.skips_until(used.end());
+        }
     }
 
-    /// Reverses [`share`](Self::share), since a handover concerns only the subscriber's own name.
+    /// Reverses [`share`](Self::share): each name catches up with the shared `progress`, which then is that of the
+    /// subscriber's own name again. A handover needs this, since it concerns only the own name.
     pub(crate) fn unshare(&mut self, progress: &mut SubscriberProgress) {
         let Some(mut own) = self.own.take() else { return };
-        self.all.iter_mut().for_each(|past| past.progress.follow(progress));
+        for past in &mut self.all {
+            past.progress.follow(progress);
+        }
         own.follow(progress);
         progress.swap_position(&mut own);
     }
 
-    /// True if the cursor that decides about `event` had passed it before this owner began.
+    /// True if the cursor of the method for `event` had already passed the event before this owner began to deliver.
     pub(crate) fn has_passed(&self, subscription: &Subscription, event: &RecordedEvent) -> bool {
-        let progress = self.of(subscription.past_name_of(event));
-        progress.is_some_and(|it| !it.is_due(EventPosition::of(event)))
+        let progress = self.progress_of(subscription.past_name_of(event));
+        progress.is_some_and(|progress| !progress.is_due(EventPosition::of(event)))
     }
 
-    /// The writes that record `next` under the subscriber's `keys` and all past names, with a condition for each of
-    /// the latter.
+    /// The writes that record the progress `next` under the subscriber's own `keys`, and under all past names. A cursor
+    /// that is ahead of `next` stays where it is.
+    ///
+    /// The writes have one condition for each past name: that its cursor is unchanged.
     pub(crate) fn writes(&self, next: &mut SubscriberProgress, keys: &RecordKeys) -> Writes {
         let mut writes = if let Some(mut own) = self.own.clone() {
+            // The subscriber's records need the dead letters of `next`, but the position of the own name. So `next` has
+            // that position while the writes are built.
             own.follow(next);
             next.swap_position(&mut own);
             let writes = next.take_writes(keys);
@@ -153,9 +205,11 @@ impl PastCursors {
         } else {
             next.take_writes(keys)
         };
+
+        let is_shared = self.own.is_some();
         for past in &self.all {
             let mut progress = past.progress.clone();
-            if self.own.is_some() {
+            if is_shared {
                 progress.follow(next);
             }
             writes.append(progress.take_writes(&past.keys));
@@ -164,17 +218,20 @@ impl PastCursors {
         writes
     }
 
-    /// Notes that the effect at `offset` has the [writes](Self::writes).
+    /// Notes that the effect at `offset` has committed the [writes](Self::writes).
     pub(crate) fn adopt(&mut self, offset: Offset) {
         for past in &mut self.all {
             past.fence = offset;
-            // So its queue is deleted only once.
+            // This marks the progress as recorded, which `writes` did only for a copy. Otherwise each later effect
+            // would delete the moved dead letters of the past name again.
             past.progress.take_writes(&past.keys);
         }
     }
 
-    fn of(&self, past_name: Option<&str>) -> Option<&SubscriberProgress> {
-        let past = self.all.iter().find(|it| Some(it.name) == past_name);
-        past.map(|it| &it.progress).or(self.own.as_ref())
+    /// The progress for a method with this `past_name`: that of the past name if it has a cursor, and otherwise that of
+    /// the subscriber's own name. The latter is none unless the progress is shared.
+    fn progress_of(&self, past_name: Option<&str>) -> Option<&SubscriberProgress> {
+        let past = self.all.iter().find(|past| Some(past.name) == past_name);
+        past.map(|past| &past.progress).or(self.own.as_ref())
     }
 }

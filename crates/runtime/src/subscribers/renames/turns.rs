@@ -1,7 +1,12 @@
-//! Which of two names has delivered last, and so may have attempted events that no cursor shows.
+//! Records which of two names of a subscriber has delivered last.
 //!
-//! An owner alone proves nothing, since it may have paused. So a subscriber takes the turn before it delivers the events
-//! of another name: it writes its [former names](super::former_names) again, and the offsets of those records decide.
+//! A cursor shows only finished deliveries. When `mail` is renamed to `confirmations`, `mail` may have been stopped in
+//! the middle of an event after its cursor, and that event must keep its idempotency key. After a rollback, the same
+//! holds for `confirmations`. So a handover must know which name has delivered last.
+//!
+//! That a name has been started proves nothing, since it may have paused at once. Instead, a subscriber *takes the
+//! turn* just before it delivers events that another name takes too: it writes its record of
+//! [former names](super::former_names) again, unchanged. The name whose record has the higher offset has the turn.
 
 use catga_core::{Fault, Offset};
 use catga_journal::Journal;
@@ -14,7 +19,9 @@ use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::delivery::target::SubscriptionTarget;
 
-/// Records that the subscriber of `recorder` delivers from now on, unless that is known for all of the `recorded` names.
+/// Takes the turn for the subscriber of `recorder`. `recorded` are all subscribers with a cursor in the journal.
+///
+/// Nothing is written if none of them is a [rival](is_rival), or if this subscriber has the turn already.
 pub(crate) async fn take(
     recorder: &mut Recorder<'_>,
     recorded: &[String],
@@ -22,12 +29,18 @@ pub(crate) async fn take(
     let Owner { subscription, commands, former_names, .. } = recorder.owner;
     let journal = &*commands.node.journal;
     let name = subscription.name;
-    let siblings = subscription.siblings();
-    for other in recorded.iter().filter(|it| *it != name && !siblings.contains(it)) {
+    for other in recorded {
+        // Another subscriber of the same program is not this subscriber under another name.
+        if other == name || subscription.siblings().contains(other) {
+            continue;
+        }
+        // A node with an outdated release delivers nothing, so it must not claim the turn. The offsets are equal if
+        // neither name has taken the turn yet.
         if commands.releases.outdated().is_none()
             && is_rival(recorder.owner, other).await?
-            && taken_at(journal, other).await? >= taken_at(journal, name).await?
+            && turn_taken_at(journal, other).await? >= turn_taken_at(journal, name).await?
         {
+            // One write takes the turn from all rivals.
             let writes = former_names.lock().entry(name).or_default().writes(name);
             return recorder.record_with(writes, recorder.progress.clone()).await;
         }
@@ -35,41 +48,57 @@ pub(crate) async fn take(
     Ok(())
 }
 
-/// The offset up to which `other` may have attempted events; none if the subscriber of `recorder` has delivered since.
+/// The offset up to which the subscriber `other` may have attempted events that its cursor does not show.
+///
+/// None if `other` is no [rival](is_rival), or if the subscriber of `recorder` has delivered after `other` did.
 pub(super) async fn attempted_until(
     recorder: &Recorder<'_>,
-    (other, progress): (&str, &SubscriberProgress),
+    other: &str,
+    other_progress: &SubscriberProgress,
 ) -> Result<Option<Offset>, Fault> {
     let Owner { subscription, commands, .. } = recorder.owner;
     let journal = &*commands.node.journal;
     let name = subscription.name;
-    let own = &recorder.progress;
+    let own_progress = &recorder.progress;
     if !is_rival(recorder.owner, other).await? {
         return Ok(None);
     }
-    let was_last = match (taken_at(journal, other).await?, taken_at(journal, name).await?) {
-        // On balanced nodes the cursor moves during the turn of the other name too.
-        (Some(theirs), ours) => {
-            Some(theirs) > ours && (own.is_at_beginning() || own.cursor.upto < theirs)
+
+    let other_turn = turn_taken_at(journal, other).await?;
+    let own_turn = turn_taken_at(journal, name).await?;
+    let other_was_last = match (other_turn, own_turn) {
+        (Some(other_turn), own_turn) => {
+            // On balanced nodes both names can run at once. So this subscriber may have delivered during the turn of
+            // `other`, which shows in a cursor that has moved to that turn or beyond.
+            let has_delivered_since =
+                !own_progress.is_at_beginning() && own_progress.cursor.upto >= other_turn;
+            Some(other_turn) > own_turn && !has_delivered_since
         }
         (None, Some(_)) => false,
-        // The first of the two names had no reason to take the turn.
+        // The first of the two names had no rival, and so delivered without taking the turn. `other` was that first
+        // name if this subscriber has not moved its cursor, and `other` is older or has moved its cursor.
         (None, None) => {
-            let is_older = EventNames::recorded_at(journal, other).await?
+            let other_is_older = EventNames::recorded_at(journal, other).await?
                 < EventNames::recorded_at(journal, name).await?;
-            own.is_at_beginning() && (is_older || !progress.is_at_beginning())
+            own_progress.is_at_beginning() && (other_is_older || !other_progress.is_at_beginning())
         }
     };
-    Ok(was_last.then_some(recorder.idle_until))
+    // `other` may have run for as long as this subscriber was not delivering.
+    Ok(other_was_last.then_some(recorder.idle_until))
 }
 
-/// True if an owner of `other` has taken an event for which `owner` has another key.
+/// True if `other` is a *rival* of the subscriber of `owner`: it has run with one of the subscriber's types of events,
+/// so the two would deliver the same event with different keys. An inbox or an outbox has no rivals.
 async fn is_rival(owner: &Owner, other: &str) -> Result<bool, Fault> {
     let Owner { subscription, commands, .. } = owner;
-    Ok(matches!(subscription.target, SubscriptionTarget::Subscriber(_))
-        && EventNames::read(&*commands.node.journal, other).await?.takes_any(subscription.events))
+    if !matches!(subscription.target, SubscriptionTarget::Subscriber(_)) {
+        return Ok(false);
+    }
+    let other_events = EventNames::read(&*commands.node.journal, other).await?;
+    Ok(other_events.takes_any(subscription.events))
 }
 
-async fn taken_at(journal: &dyn Journal, subscriber: &str) -> Result<Option<Offset>, Fault> {
-    Ok(journal.record(&RecordKeys::of(subscriber).former_names).await?.map(|it| it.offset))
+/// The offset at which `subscriber` last took the turn, or took over another subscriber. None if it has done neither.
+async fn turn_taken_at(journal: &dyn Journal, subscriber: &str) -> Result<Option<Offset>, Fault> {
+    Ok(journal.record(&RecordKeys::of(subscriber).former_names).await?.map(|record| record.offset))
 }

@@ -1,4 +1,9 @@
-//! Pauses a subscriber that gains the events of an ownerless one, and does not name that as a `past_name`.
+//! Pauses a subscriber that seems to continue another one, but does not declare it as a `past_name`.
+//!
+//! Suppose a release drops the subscriber `tracking`, and moves its method for `order.shipped` into `confirmations`,
+//! which has other methods too. Without `past_name = "tracking"`, the moved method would continue at the cursor of
+//! `confirmations`. It would miss events if `tracking` was behind that cursor, and repeat events if `tracking` was
+//! ahead. So `confirmations` pauses until a release adds [the option](super::past_cursors), or an operator resumes it.
 
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Filter;
@@ -14,64 +19,85 @@ use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::{PAGE, SIGNALLED};
 
-/// Returns once an operator has decided about each such subscriber. The last owner has recorded the `stored` names.
+/// Pauses the subscriber of `recorder` once for each subscriber that it seems to continue, each time until an operator
+/// resumes it. `stored` has the types of events that the subscriber took before, as the journal has recorded them.
 pub(crate) async fn check(
     recorder: &mut Recorder<'_>,
     stored: &EventNames,
 ) -> Result<(), StopReason> {
     let owner @ Owner { subscription, work, .. } = recorder.owner;
-    let fence = recorder.fence;
+    // Saved before the loop, because a pause writes the cursor again.
+    let own_cursor_at = recorder.fence;
     for other in recorded_subscribers(owner.journal()).await? {
         if subscription.siblings().contains(&other)
-            || !differs(recorder, (stored, fence), &other).await?
+            || !is_undeclared_join(recorder, stored, own_cursor_at, &other).await?
         {
             continue;
         }
-        // Without the names, so that the next owner pauses too.
+
+        // This records the cursor, for which the start of the node waits, but not the new types of events. If the pause
+        // ends in a restart or a failover, the types therefore still look new, and the subscriber pauses again.
         recorder.record().await?;
         subscription.cursor_recorded.advance(SIGNALLED);
+
         let why = format!(
             "`{other}`, which this program lacks, has taken some of these events; to continue its work, add \
              `past_name = \"{other}\"` to their methods; if it is unrelated, use `subscribers resume {}`",
             subscription.name
         );
         race(owner.stopped(), subscription.pause(work, why)).await?;
+        // By resuming the subscriber, the operator has said that `other` is unrelated.
         recorder.names.add_distinct(&other);
     }
     Ok(())
 }
 
-/// True if the subscriber of `recorder` gains events of `other`, and one might be missed or repeated. The last
-/// owner has written its cursor at `fence`.
-async fn differs(
+/// True if the subscriber of `recorder` gains a type of event from `other`, and might miss or repeat such an event.
+///
+/// Before this release, the subscriber took the types in `stored`, and last wrote its cursor at `own_cursor_at`.
+async fn is_undeclared_join(
     recorder: &Recorder<'_>,
-    (stored, fence): (&EventNames, Option<Offset>),
+    stored: &EventNames,
+    own_cursor_at: Option<Offset>,
     other: &str,
 ) -> Result<bool, Fault> {
     let owner @ Owner { subscription, commands, .. } = recorder.owner;
     let journal = owner.journal();
-    let own = &recorder.progress;
-    let names = EventNames::read(journal, other).await?;
-    let is_gained = |it: &str| names.takes(it) && recorder.names.takes(it) && !stored.takes(it);
-    let balance = commands.balancer.balance.as_ref();
-    // With the same events it may be renamed, which a handover settles.
-    if !names.current().any(is_gained)
-        || subscription.methods().iter().all(|it| names.takes_any(it.events))
-        || balance.is_some_and(|it| it.directory.is_of_another_program(other))
-    {
+    let own_progress = &recorder.progress;
+
+    let other_events = EventNames::read(journal, other).await?;
+    let is_gained =
+        |name: &str| other_events.takes(name) && recorder.names.takes(name) && !stored.takes(name);
+    if !other_events.current().any(is_gained) {
         return Ok(false);
     }
-    let Some((their_fence, theirs)) = read_progress(journal, other).await? else {
+    // If `other` took the events of every method, this may be a plain rename, for which a handover is the remedy.
+    if subscription.methods().iter().all(|method| other_events.takes_any(method.events)) {
+        return Ok(false);
+    }
+    let balance = commands.balancer.balance.as_ref();
+    if balance.is_some_and(|balance| balance.directory.is_of_another_program(other)) {
+        return Ok(false);
+    }
+    let Some((other_cursor_at, other_progress)) = read_progress(journal, other).await? else {
         return Ok(false);
     };
-    let is_affected = |event: &RecordedEvent| {
+
+    // Only a release with the `past_name` writes both cursors in one effect. If no such release ran last, the release
+    // with `other` may lead again and repeat events. That calls for a pause even if the cursors agree now.
+    let was_joined = own_cursor_at == Some(other_cursor_at);
+    if !was_joined || runs_on_balanced_node(commands, other) {
+        return Ok(true);
+    }
+
+    // This release drops the `past_name`. That is safe unless only one of the two cursors has passed a gained event.
+    let is_disputed = |event: &RecordedEvent| {
         let position = EventPosition::of(event);
-        is_gained(&event.name) && own.is_due(position) != theirs.is_due(position)
+        is_gained(&event.name) && own_progress.is_due(position) != other_progress.is_due(position)
     };
-    let range = (own.cursor.min(theirs.cursor).upto, journal.applied().get());
+    let earlier_cursor = own_progress.cursor.min(other_progress.cursor);
+    let range = (earlier_cursor.upto, journal.applied().get());
     let filter = Filter::Names(subscription.events);
-    // Only an owner with the past name writes both cursors at once. Without one, `other` may lead again.
-    Ok(fence != Some(their_fence)
-        || runs_on_balanced_node(commands, other)
-        || find_event(journal, range, (&filter, PAGE), &is_affected).await?.0.is_some())
+    let (disputed, _) = find_event(journal, range, (&filter, PAGE), &is_disputed).await?;
+    Ok(disputed.is_some())
 }

@@ -1,7 +1,10 @@
-//! Replaces the views that a starting node would leave incomplete, by those of its backup or of a member.
+//! Gives a starting node the views that it cannot rebuild completely.
 //!
-//! It runs before the views resume, so an adopted copy passes the same checks as the node's own files. Without a copy,
-//! the view is rebuilt and has the finding `view-incomplete`, and the next start tries again.
+//! The start tries two sources of copies: first the backup that was just restored, and then the other members. To
+//! *adopt* a copy is to make it the node's stored view. All this happens before the views resume, so an adopted copy
+//! passes the same checks as the node's own files.
+//!
+//! If no copy is found, the view is rebuilt and has the finding `view-incomplete`. The next start tries again.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,7 +15,7 @@ use catga_host::BoxFuture;
 use catga_journal::WholeBackup;
 use catga_journal::observed::Probe;
 
-use super::need::Need;
+use super::need::CopyNeed;
 use crate::base::context::NodeContext;
 use crate::views::projections::{ProjectionFiles, Projector};
 use crate::views::provenance::Proof;
@@ -24,12 +27,14 @@ use crate::{StartFault, ViewStore};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::view_copies::recovery";
 
-/// How long a start waits for silent members. It is bounded, since they may be starting and waiting too.
+/// How long a start waits for members that do not answer. It is bounded, since those members may be starting too, and
+/// waiting for this node.
 const MEMBERS_WAIT: Duration = Duration::from_secs(15);
 
-/// The stored views of a starting node.
+/// The stored views of a starting node, which copies may replace.
 pub(crate) struct Recovery {
     node: Arc<NodeContext>,
+    /// None if the node has no data directory. It then adopts nothing.
     data_dir: Option<PathBuf>,
     projections: Vec<Arc<ProjectionFiles>>,
     tables: Vec<Arc<TableFile>>,
@@ -38,99 +43,134 @@ pub(crate) struct Recovery {
 /// Where copies come from.
 #[derive(Clone, Copy)]
 enum Supply {
+    /// The files that a restore has left in the data directory.
     Backup,
+    /// The other members. Those that do not answer are asked again until `wait_until`.
     Members { wait_until: Duration },
 }
 
-type Recovered<'a> = BoxFuture<'a, Result<(), Vec<StartFault>>>;
+/// One step of the recovery. An error prevents the start.
+type RecoveryStep<'a> = BoxFuture<'a, Result<(), Vec<StartFault>>>;
 
 impl Recovery {
+    /// Collects the views that have files. Projections have files only with a `store`, and tables only with a `backend`
+    /// and a `data_dir`.
     pub(crate) fn new(
         node: &Arc<NodeContext>,
         data_dir: Option<&Path>,
         (projectors, store): (&[Projector], Option<&ViewStore>),
         (tables, backend): (&[Arc<TableState>], Option<&Arc<dyn TableBackend>>),
     ) -> Self {
-        let of_projection = |projector: &Projector| {
-            let node = node.clone();
-            let projector = projector.clone();
-            Some(Arc::new(ProjectionFiles { node, projector, store: store?.clone() }))
+        let files_of_projection = |projector: &Projector| {
+            Some(Arc::new(ProjectionFiles {
+                node: node.clone(),
+                projector: projector.clone(),
+                store: store?.clone(),
+            }))
         };
-        let of_table = |table: &Arc<TableState>| {
-            let node = node.clone();
-            let table = table.clone();
-            let backend = backend?.clone();
-            Some(Arc::new(TableFile { node, table, backend, data_dir: data_dir?.to_owned() }))
+        let file_of_table = |table: &Arc<TableState>| {
+            Some(Arc::new(TableFile {
+                node: node.clone(),
+                table: table.clone(),
+                backend: backend?.clone(),
+                data_dir: data_dir?.to_owned(),
+            }))
         };
         Self {
             node: node.clone(),
             data_dir: data_dir.map(Path::to_owned),
-            projections: projectors.iter().filter_map(of_projection).collect(),
-            tables: tables.iter().filter_map(of_table).collect(),
+            projections: projectors.iter().filter_map(files_of_projection).collect(),
+            tables: tables.iter().filter_map(file_of_table).collect(),
         }
     }
 
+    /// Ends the recovery, and returns the views for the running node to copy.
     pub(crate) fn into_views(self) -> Vec<Arc<dyn StoredView>> {
-        let projections = self.projections.into_iter().map(|it| it as Arc<dyn StoredView>);
-        projections.chain(self.tables.into_iter().map(|it| it as Arc<dyn StoredView>)).collect()
+        let projections = self.projections.into_iter().map(|files| files as Arc<dyn StoredView>);
+        let tables = self.tables.into_iter().map(|file| file as Arc<dyn StoredView>);
+        projections.chain(tables).collect()
     }
 
-    /// Adopts the views that a restore has left. Those that this release cannot use stay for another one.
+    /// Adopts the copies that a restore has left in the data directory. A copy that this release of the program cannot
+    /// use stays there, for another release.
     pub(crate) fn adopt_restored<'a>(
         &'a self,
-        tables: &'a mut Vec<TableProjector>,
-    ) -> Recovered<'a> {
+        table_projectors: &'a mut Vec<TableProjector>,
+    ) -> RecoveryStep<'a> {
         Box::pin(async {
             let Some(data_dir) = &self.data_dir else { return Ok(()) };
-            self.recover(Supply::Backup, data_dir.join(WholeBackup::VIEWS_DIR), tables).await
+            let dir = data_dir.join(WholeBackup::VIEWS_DIR);
+            self.recover(Supply::Backup, dir, table_projectors).await
         })
     }
 
-    /// Fetches views from members. The node has withdrawn its report, so no further event is forgotten.
-    pub(crate) fn fetch<'a>(&'a self, tables: &'a mut Vec<TableProjector>) -> Recovered<'a> {
+    /// Downloads copies from other members, and adopts them.
+    ///
+    /// The node must have withdrawn the report of its readers' progress. Retention then forgets no further event, so a
+    /// copy cannot become outdated during its download.
+    pub(crate) fn fetch<'a>(
+        &'a self,
+        table_projectors: &'a mut Vec<TableProjector>,
+    ) -> RecoveryStep<'a> {
         Box::pin(async {
             let Some(data_dir) = &self.data_dir else { return Ok(()) };
             let dir = data_dir.join(SCRATCH_DIR);
             let wait_until = self.node.host.now() + MEMBERS_WAIT;
+            // An earlier process may have left files here.
             remove_copies(&*self.node.host.files(), &dir, "");
-            self.recover(Supply::Members { wait_until }, dir, tables).await
+            self.recover(Supply::Members { wait_until }, dir, table_projectors).await
         })
     }
 
-    /// `tables` has the projector of each table, in their order.
+    /// Adopts a copy from `supply` for each view that needs one. The copies are in `dir`, or are downloaded into it.
+    ///
+    /// `table_projectors` has the projector of each of `self.tables`, in the same order. If a table adopts a copy, its
+    /// projector is replaced.
     async fn recover(
         &self,
         supply: Supply,
         dir: PathBuf,
-        tables: &mut Vec<TableProjector>,
+        table_projectors: &mut Vec<TableProjector>,
     ) -> Result<(), Vec<StartFault>> {
         let host = &*self.node.host;
         for files in &self.projections {
-            if self.may_get(&**files, supply, &dir).await? {
-                let adopted = self.recover_projection(files, supply, &dir).await;
-                self.conclude(&**files, supply, &dir, adopted)?;
+            if self.may_have_copy(&**files, supply, &dir).await? {
+                let is_adopted = self.recover_projection(files, supply, &dir).await;
+                self.conclude(&**files, supply, &dir, is_adopted)?;
             }
         }
+
         for (index, file) in self.tables.iter().enumerate() {
-            let own = TableFile::own(&tables[index]);
-            // Rows of effects that the journal has lost may be their last trace.
-            if !self.may_get(&**file, supply, &dir).await? || !self.fits(own.as_ref()).await {
+            let own = TableFile::own(&table_projectors[index]);
+            if !self.may_have_copy(&**file, supply, &dir).await? {
                 continue;
             }
-            let mut adopted = self.find(file.clone(), own, supply, &dir).await;
-            if let Ok(true) = adopted {
-                let this = file.clone();
-                let projector = tables.remove(index);
-                let from = dir.clone();
-                let adopt = async move { this.adopt(projector, &from).map(|()| true) };
-                adopted = on_thread(host, Box::pin(adopt)).await;
-                tables.insert(index, file.reopen().await?.remove(0));
+            // A table with effects that the journal has lost is never replaced: its rows may be their last trace.
+            if !self.fits_journal(own.as_ref()).await {
+                continue;
             }
-            self.conclude(&**file, supply, &dir, adopted)?;
+
+            let is_adopted = match self.get_copy_if_needed(file.clone(), own, supply, &dir).await {
+                Ok(true) => {
+                    // The adoption consumes the projector, to close its database. So the table is opened again
+                    // afterwards, even if the adoption has failed.
+                    let table_file = file.clone();
+                    let projector = table_projectors.remove(index);
+                    let copy_dir = dir.clone();
+                    let adopt =
+                        async move { table_file.adopt(projector, &copy_dir).map(|()| true) };
+                    let is_adopted = on_thread(host, Box::pin(adopt)).await;
+                    table_projectors.insert(index, file.reopen().await?.remove(0));
+                    is_adopted
+                }
+                not_adopted => not_adopted,
+            };
+            self.conclude(&**file, supply, &dir, is_adopted)?;
         }
         Ok(())
     }
 
+    /// Adopts a copy of one projection. Returns false if the projection needs none.
     async fn recover_projection(
         &self,
         files: &Arc<ProjectionFiles>,
@@ -138,19 +178,24 @@ impl Recovery {
         dir: &Path,
     ) -> Result<bool, CopyError> {
         let host = &*self.node.host;
-        let this = files.clone();
-        let own = on_thread(host, Box::pin(async move { this.own() })).await?;
-        let own = if self.fits(own.as_ref()).await { own } else { None };
-        if !self.find(files.clone(), own, supply, dir).await? {
+        let files_to_read = files.clone();
+        let own = on_thread(host, Box::pin(async move { files_to_read.own_contents() })).await?;
+        // The start would not use a checkpoint with effects that the journal has lost, so that counts as no checkpoint.
+        let own = if self.fits_journal(own.as_ref()).await { own } else { None };
+        if !self.get_copy_if_needed(files.clone(), own, supply, dir).await? {
             return Ok(false);
         }
-        let this = files.clone();
+
+        let files = files.clone();
         let dir = dir.to_owned();
-        on_thread(host, Box::pin(async move { this.adopt(&dir).await.map(|()| true) })).await
+        on_thread(host, Box::pin(async move { files.adopt(&dir).await.map(|()| true) })).await
     }
 
-    /// False if `supply` has nothing for the view. An ordinary start then reads no file twice.
-    async fn may_get(
+    /// False if `supply` certainly has no useful copy of `view`.
+    ///
+    /// This check is cheap and comes first. It spares an ordinary start from reading each stored view twice: once to
+    /// see whether it needs a copy, and once to resume it.
+    async fn may_have_copy(
         &self,
         view: &dyn StoredView,
         supply: Supply,
@@ -158,34 +203,35 @@ impl Recovery {
     ) -> Result<bool, Vec<StartFault>> {
         let node = &*self.node;
         let provenance = view.provenance();
-        if let Supply::Members { .. } = supply {
-            return Ok(node.peers.is_some()
+        match supply {
+            Supply::Members { .. } => Ok(node.peers.is_some()
                 && provenance.needs_forgotten
                 && provenance.forgotten.may_exist(&*node.journal).await
-                && !view.file_names().is_empty());
-        }
-        match node.host.files().list(dir) {
-            Ok(found) if found.is_empty() => Ok(false),
-            Ok(found) => Ok(view.file_names().iter().any(|name| found.contains(name))),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
-            Err(error) => Err(not_adopted(view, dir, &error)),
+                && !view.file_names().is_empty()),
+            Supply::Backup => match node.host.files().list(dir) {
+                Ok(found) if found.is_empty() => Ok(false),
+                Ok(found) => Ok(view.file_names().iter().any(|name| found.contains(name))),
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
+                Err(error) => Err(cannot_adopt(view, dir, &error)),
+            },
         }
     }
 
-    async fn fits(&self, own: Option<&Contents>) -> bool {
+    /// True if the journal has all effects that this node's stored view has, or if nothing is stored.
+    async fn fits_journal(&self, own: Option<&Contents>) -> bool {
         let Some(own) = own else { return true };
         Proof::fits(own.proof.as_ref(), &*self.node.journal, own.offset).await
     }
 
-    /// True if `dir` has a copy to adopt now, and false if the view needs none.
-    async fn find(
+    /// Returns false if `view` needs no copy. Otherwise ensures that `dir` has a usable copy, and returns true.
+    async fn get_copy_if_needed(
         &self,
         view: Arc<dyn StoredView>,
         own: Option<Contents>,
         supply: Supply,
         dir: &Path,
     ) -> Result<bool, CopyError> {
-        let Some(need) = Need::of(&self.node, view, own).await else { return Ok(false) };
+        let Some(need) = CopyNeed::of(&self.node, view, own).await else { return Ok(false) };
         match supply {
             Supply::Backup => need.check_restored(dir).await?,
             Supply::Members { wait_until } => need.fetch(dir, wait_until).await?,
@@ -193,41 +239,47 @@ impl Recovery {
         Ok(true)
     }
 
+    /// Logs the result for one view, and removes the view's files from `dir` unless they may still be needed. Returns
+    /// an error if the node must not start. `is_adopted` is `Ok(false)` if the view needed no copy.
     fn conclude(
         &self,
         view: &dyn StoredView,
         supply: Supply,
         dir: &Path,
-        adopted: Result<bool, CopyError>,
+        is_adopted: Result<bool, CopyError>,
     ) -> Result<(), Vec<StartFault>> {
         let name = view.provenance();
-        match (adopted, supply) {
+        match (is_adopted, supply) {
             (Ok(true), _) => {
                 Probe::RestoredView.report_if(matches!(supply, Supply::Backup));
                 Probe::FetchedView.report_if(matches!(supply, Supply::Members { .. }));
                 tracing::info!(target: LOG_TARGET, "adopted a copy of {name}");
             }
             (Ok(false), _) => {}
-            // A running node would forget events that the copy needs.
+            // The copy may be intact. If the node started without it, retention would forget events that the copy
+            // needs.
             (Err(CopyError::Unavailable(why)), Supply::Backup) => {
-                return Err(not_adopted(view, dir, &why));
+                return Err(cannot_adopt(view, dir, &why));
             }
+            // The files stay, since another release of the program may be able to use them.
             (Err(error), Supply::Backup) => {
                 tracing::warn!(target: LOG_TARGET, %error, dir = %dir.display(), "the restored {name} is not used");
                 return Ok(());
             }
-            (Err(error), _) => {
-                tracing::warn!(target: LOG_TARGET, %error, "cannot fetch {name} from a member")
+            (Err(error), Supply::Members { .. }) => {
+                tracing::warn!(target: LOG_TARGET, %error, "cannot fetch {name} from a member");
             }
         }
-        view.file_names()
-            .iter()
-            .for_each(|name| remove_copies(&*self.node.host.files(), dir, name));
+
+        for file_name in view.file_names() {
+            remove_copies(&*self.node.host.files(), dir, &file_name);
+        }
         Ok(())
     }
 }
 
-fn not_adopted(view: &dyn StoredView, dir: &Path, why: &dyn std::fmt::Display) -> Vec<StartFault> {
+/// The fault that prevents the start when a restored copy may be intact, but cannot be adopted now.
+fn cannot_adopt(view: &dyn StoredView, dir: &Path, why: &dyn std::fmt::Display) -> Vec<StartFault> {
     let view = view.provenance();
     let dir = dir.display();
     let message = format!(

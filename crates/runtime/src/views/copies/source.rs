@@ -1,9 +1,13 @@
-//! Makes and keeps the copies of one view.
+//! Makes and keeps the copies of one view, for backups and for other members.
 //!
-//! A copy with the events after it gives the current view. So it is used again until one of those may be forgotten.
+//! A copy plus the events after it gives the current view. So the same copy is used again and again, until it is
+//! *outdated*: until this node has *released* one of those later events, which allows retention to forget the event.
 //!
-//! A new copy of a table with random keys differs in nearly all pieces, so the next backup sends it whole. A copy that
-//! backups use therefore [holds](Source::held_after) forgetting for a while, and they all share its pieces.
+//! A copy delays that release in two ways:
+//! - A new copy is *protected* for a multiple of the time that it took, so that the node does not copy all the time.
+//! - A large copy that a backup has used [*holds*](CopySource::held_after) forgetting for up to four hours. A backup
+//!   sends only the pieces of a file that have changed, but a new copy of a table with random keys differs in nearly
+//!   all pieces. During the hold, all backups share one copy, and send it only once.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -20,52 +24,62 @@ use crate::views::stored_view::{CopyError, StoredView};
 /// How long an unused copy is kept, unless it holds forgetting.
 const IDLE_MAX: Duration = Duration::from_mins(5);
 
-/// Bounds what a restore must fold, and the time since a copy was verified.
+/// How long a copy may be reused after its protection has ended. This bounds the events that a restore must fold, and
+/// the time since the copy was verified.
 const AGE_MAX: Duration = Duration::from_hours(24);
 
-/// Retention outdates a copy only after this many times its duration, so that copies use 5% of a core.
-const PACE_FACTOR: u32 = 20;
+/// How long a copy is protected, as a multiple of the time that it took. So making copies uses 5% of a core.
+const PROTECTION_FACTOR: u32 = 20;
 
-/// A copy holds forgetting for one minute for each so many bytes. A view then adds about 190 MB to a day of backups,
-/// and a smaller view delays nothing.
+/// A copy holds forgetting for one minute for each 128 KiB of its size. A view then adds about 190 MB to a day of
+/// backups, and a view below 128 KiB delays nothing.
 const BYTES_PER_HELD_MINUTE: u64 = 128 << 10;
 
 /// The longest hold, which a view of 30 MiB reaches.
 const HELD_MINUTES_MAX: u64 = 4 * 60;
 
-pub(super) struct Source {
+/// Provides the copies of one view.
+pub(super) struct CopySource {
     node: Arc<NodeContext>,
     pub(super) view: Arc<dyn StoredView>,
+    /// Caches [`StoredView::file_names`].
     file_names: OnceLock<Vec<String>>,
     state: Mutex<State>,
-    /// Held while a copy is made. It has the error of the last attempt until a caller takes it.
+    /// Locked while a copy is being made. After a failed attempt, it contains the error until a caller takes it.
     making: Arc<tokio::sync::Mutex<Option<CopyError>>>,
-    work: OnceLock<Work>,
+    /// Reports to the supervisor whether backups get their copy. Created for the first backup that needs one.
+    backup_work: OnceLock<Work>,
 }
 
 #[derive(Default)]
 struct State {
-    /// The newest due event in the view's categories.
+    /// The newest offset up to which retention wants to forget a stream in one of the view's categories.
     due: Offset,
-    /// Up to where this process has let such events be forgotten.
+    /// The offset up to which this process has released such events. It never exceeds `due`.
     released: Offset,
-    /// The newest one is last. The others stay for the members that fetch them.
+    /// The newest copy is last. The older ones stay for the members that are still downloading them.
     copies: Vec<ViewCopy>,
 }
 
+/// The open files of a view as they were at one moment.
 #[derive(Clone)]
 pub(super) struct ViewCopy {
-    /// Never zero.
+    /// A random number by which a member asks for further parts of this copy. It is never zero, since zero means
+    /// "no copy" in a transfer.
     pub(super) id: u64,
+    /// In the order of [`StoredView::file_names`].
     pub(super) files: Vec<Arc<dyn File>>,
-    /// It needs no event up to here.
-    covers: Offset,
-    /// Retention does not outdate it before this time.
+    /// The copy needs no event up to this offset.
+    complete_upto: Offset,
+    /// Retention does not outdate the copy before this time.
     protected_until: Duration,
+    /// When a backup or a member last asked for the copy.
     used_at: Duration,
+    /// True once a member has begun to download the copy.
     is_fetched: bool,
+    /// True once a backup has used the copy.
     is_backed_up: bool,
-    /// If a backup has used it, it holds forgetting until this time.
+    /// The copy holds forgetting until this time, but only if a backup has used it.
     hold_end: Duration,
 }
 
@@ -75,22 +89,30 @@ impl ViewCopy {
     }
 }
 
-impl Source {
+impl CopySource {
     pub(super) fn new(node: Arc<NodeContext>, view: Arc<dyn StoredView>) -> Arc<Self> {
-        let (file_names, state, making, work) = Default::default();
-        Arc::new(Self { node, view, file_names, state, making, work })
+        Arc::new(Self {
+            node,
+            view,
+            file_names: OnceLock::new(),
+            state: Mutex::default(),
+            making: Arc::default(),
+            backup_work: OnceLock::new(),
+        })
     }
 
+    /// The names of the files of a copy; empty if the view cannot be copied.
     pub(super) fn file_names(&self) -> &[String] {
         self.file_names.get_or_init(|| self.view.file_names())
     }
 
-    /// True if events of the view's categories are forgotten, or can be at any time.
+    /// True if a rebuild may be incomplete, because events in the view's categories are forgotten or released.
     pub(super) async fn is_irreplaceable(&self) -> bool {
         let has_released = self.state.lock().released > Offset::ZERO;
         has_released || self.view.provenance().forgotten.may_exist(&*self.node.journal).await
     }
 
+    /// Notes that the events of `stream` before `offset` are due, if the stream is in one of the view's categories.
     pub(super) fn note_due(&self, stream: &StreamName, offset: Offset) {
         let mut state = self.state.lock();
         if offset > state.due && self.view.provenance().forgotten.watches(stream) {
@@ -98,41 +120,59 @@ impl Source {
         }
     }
 
-    /// None if all due events are released.
+    /// How long retention must wait before it releases the due events. That is zero, unless the release would outdate a
+    /// copy that is still protected. Returns none if all due events are released already.
     pub(super) fn pause_before_release(&self) -> Option<Duration> {
         let state = self.state.lock();
-        let outdated = state.copies.last().filter(|copy| copy.covers < state.due);
-        let until = outdated.map_or(Duration::ZERO, |copy| copy.protected_until);
-        (state.due > state.released).then(|| until.saturating_sub(self.node.host.now()))
+        if state.due <= state.released {
+            return None;
+        }
+        let protected_until = match state.copies.last() {
+            Some(copy) if copy.complete_upto < state.due => copy.protected_until,
+            _ => Duration::ZERO,
+        };
+        Some(protected_until.saturating_sub(self.node.host.now()))
     }
 
-    /// The offset after which backups need all events, so that they can go on sharing their copy. None if no such
-    /// event is due, as with `ended = "30d"`.
+    /// The offset after which retention should keep all events, so that backups can go on sharing the newest copy.
+    ///
+    /// Returns none if that copy does not hold forgetting, or is outdated already. Also returns none if all due events
+    /// are older than the copy, as they are when streams are forgotten only 30 days after their end.
     pub(super) fn held_after(&self) -> Option<Offset> {
         let state = self.state.lock();
         let copy = state.copies.last()?;
-        let would_be_outdated = state.released <= copy.covers && copy.covers < state.due;
-        (would_be_outdated && copy.holds_forgetting(self.node.host.now())).then_some(copy.covers)
+        let would_be_outdated =
+            state.released <= copy.complete_upto && copy.complete_upto < state.due;
+        let is_holding = would_be_outdated && copy.holds_forgetting(self.node.host.now());
+        is_holding.then_some(copy.complete_upto)
     }
 
+    /// Notes that the due events up to `upto` may be forgotten from now on.
     pub(super) fn release(&self, upto: Offset) {
         let mut state = self.state.lock();
         state.released = state.released.max(upto.min(state.due));
     }
 
-    /// The supervisor reports a failure, until a later backup gets its copy.
+    /// Returns a copy for a backup, or none if no copy can be made. The supervisor reports such a failure until a later
+    /// backup gets its copy.
     pub(super) async fn copy_for_backup(self: &Arc<Self>) -> Option<ViewCopy> {
         let name = format!("backing up {}", self.view.provenance().name);
-        let work = self.work.get_or_init(|| self.node.supervisor.work(WorkKind::Task, &name));
-        let copy = self.copy(Offset(u64::MAX)).await;
-        match &copy {
+        let work =
+            self.backup_work.get_or_init(|| self.node.supervisor.work(WorkKind::Task, &name));
+
+        // The journal in the backup may lack any event that is released.
+        let forgotten_upto = Offset(u64::MAX);
+        match self.copy(forgotten_upto).await {
             Ok(copy) => {
                 self.note_backed_up(copy.id);
                 work.advanced();
+                Some(copy)
             }
-            Err(error) => _ = work.failed(error),
+            Err(error) => {
+                _ = work.failed(&error);
+                None
+            }
         }
-        copy.ok()
     }
 
     fn note_backed_up(&self, id: u64) {
@@ -142,11 +182,16 @@ impl Source {
         }
     }
 
-    /// A copy for a journal that has all events after `forgotten_upto`. It is made even if the future is dropped.
+    /// Returns a copy for a receiver whose journal has all events after `forgotten_upto`. Makes a new copy if the
+    /// newest one is not good enough.
+    ///
+    /// A new copy is completed even if this future is dropped, so a caller that has timed out gets it at its next call.
     pub(super) async fn copy(
         self: &Arc<Self>,
         forgotten_upto: Offset,
     ) -> Result<ViewCopy, CopyError> {
+        // The thread that makes a copy takes the lock with it. So the next pass of this loop waits for that thread, and
+        // then finds either its error or its copy.
         loop {
             let mut failure = self.making.clone().lock_owned().await;
             if let Some(error) = failure.take() {
@@ -155,6 +200,8 @@ impl Source {
             if let Some(copy) = self.reuse(forgotten_upto) {
                 return Ok(copy);
             }
+
+            // This error remains only if the thread ends without a result.
             *failure = Some(CopyError::Unavailable("its thread has ended".to_owned()));
             let this = self.clone();
             let task = async move { *failure = this.make().await.err() };
@@ -162,60 +209,76 @@ impl Source {
         }
     }
 
-    /// The copy `id`, which a member fetches.
-    pub(super) fn fetched(&self, id: u64) -> Option<ViewCopy> {
+    /// Returns the copy `id` for a member that downloads a part of it, and notes that use. Returns none if the copy has
+    /// been dropped.
+    pub(super) fn copy_for_download(&self, id: u64) -> Option<ViewCopy> {
         let mut state = self.state.lock();
         let copy = state.copies.iter_mut().find(|copy| copy.id == id)?;
-        (copy.used_at, copy.is_fetched) = (self.node.host.now(), true);
+        copy.used_at = self.node.host.now();
+        copy.is_fetched = true;
         Some(copy.clone())
     }
 
+    /// Drops the copies that have been idle for [`IDLE_MAX`] and do not hold forgetting.
     pub(super) fn drop_unused(&self) {
         let now = self.node.host.now();
-        let unused =
-            self.take(&|copy| now >= copy.used_at + IDLE_MAX && !copy.holds_forgetting(now));
+        let is_unused =
+            |copy: &ViewCopy| now >= copy.used_at + IDLE_MAX && !copy.holds_forgetting(now);
+        let unused = self.take_copies(&is_unused);
         if !unused.is_empty() {
-            // Closing a large file without a name blocks.
+            // The files may be deleted already. Closing them then frees their space, which blocks for a large file.
             drop(self.node.host.spawn_behind("view copy", Box::pin(async move { drop(unused) })));
         }
     }
 
-    fn take(&self, wants: &dyn Fn(&ViewCopy) -> bool) -> Vec<ViewCopy> {
-        self.state.lock().copies.extract_if(.., |copy| wants(copy)).collect()
+    /// Removes the copies that `selects` accepts. They are returned, so that their files are closed outside of the
+    /// lock.
+    fn take_copies(&self, selects: &dyn Fn(&ViewCopy) -> bool) -> Vec<ViewCopy> {
+        self.state.lock().copies.extract_if(.., |copy| selects(copy)).collect()
     }
 
+    /// Returns the newest copy, unless it is too old, or needs an event that the receiver may lack.
     fn reuse(&self, forgotten_upto: Offset) -> Option<ViewCopy> {
-        let (mut state, now) = (self.state.lock(), self.node.host.now());
-        let needed = state.released.min(forgotten_upto);
+        let mut state = self.state.lock();
+        let now = self.node.host.now();
+        // The receiver can lack one of the view's events only if the event is released and within `forgotten_upto`.
+        let needed_upto = state.released.min(forgotten_upto);
         let copy = state.copies.last_mut()?;
-        let is_current = copy.covers >= needed || Failpoint::OutdatedViewCopy.is_active();
-        (is_current && now < copy.protected_until + AGE_MAX).then(|| {
-            copy.used_at = now;
-            copy.clone()
-        })
+        let is_current =
+            copy.complete_upto >= needed_upto || Failpoint::OutdatedViewCopy.is_active();
+        if !is_current || now >= copy.protected_until + AGE_MAX {
+            return None;
+        }
+        copy.used_at = now;
+        Some(copy.clone())
     }
 
-    /// Blocks.
+    /// Makes a new copy, and adds it as the newest one. Blocks.
     async fn make(&self) -> Result<(), CopyError> {
-        drop(self.take(&|copy| !copy.is_fetched));
-        let (host, released) = (&self.node.host, self.state.lock().released);
+        // This frees disk space for the new copy. Only a member that is downloading an older copy still needs it.
+        drop(self.take_copies(&|copy| !copy.is_fetched));
+
+        let host = &self.node.host;
+        let released = self.state.lock().released;
         let began = host.now();
-        let covers = self.view.complete_upto().max(released);
+        // Retention releases only events that the stored view no longer needs, so the copy needs none of those either.
+        // The offset is taken before the files, which may advance meanwhile.
+        let complete_upto = self.view.complete_upto().max(released);
         let files = self.view.copy().await?;
+
         let id = host.random().max(1);
-        let used_at = host.now();
-        let protected_until = used_at + (used_at - began) * PACE_FACTOR;
-        // A file whose length cannot be read fails the backup itself.
+        let made_at = host.now();
+        // If the length of a file cannot be read, the backup itself fails later.
         let bytes: u64 = files.iter().map(|file| file.len().unwrap_or(0)).sum();
         let copy = ViewCopy {
             id,
             files,
-            covers,
-            protected_until,
-            used_at,
+            complete_upto,
+            protected_until: made_at + (made_at - began) * PROTECTION_FACTOR,
+            used_at: made_at,
             is_fetched: false,
             is_backed_up: false,
-            hold_end: used_at + hold_time(bytes),
+            hold_end: made_at + hold_time(bytes),
         };
         self.state.lock().copies.push(copy);
         Ok(())

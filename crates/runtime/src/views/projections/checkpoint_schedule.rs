@@ -1,123 +1,143 @@
+//! Decides when the next checkpoint of a projection is due, and estimates the size of its state.
+//!
+//! A checkpoint is due once all of these hold since the last one:
+//! - [`STEPS`] effects or events are folded.
+//! - The folded events have as many bytes as the last checkpoint. So checkpoints write at most one byte for each byte
+//!   of events, however large the state is.
+//! - [`MIN_INTERVAL`] has passed.
+//! - For a large state, the [rest](REST_FACTOR) after the last checkpoint has ended. So checkpoints take at most a
+//!   twentieth of a core.
+//!
+//! A checkpoint that has failed can be [repeated](CheckpointSchedule::set_retry) without further events.
+
 use std::time::Duration;
 
 use catga_core::{Offset, RecordedEvent};
 
-/// The number of effects or events, whichever is larger, after which a checkpoint is due. Folding them again takes
-/// some hundredths of a second.
+/// The number of effects or events, whichever is larger, after which a checkpoint is due. Folding that many again after
+/// a crash takes some hundredths of a second.
 const STEPS: u64 = 10_000;
 
-/// The least time between two checkpoints, for small and busy projections.
+/// The least time between two checkpoints. It matters for projections that are small and busy.
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The pause after a checkpoint of a large state, as a multiple of its duration. Such a checkpoint restores, folds,
-/// encodes and verifies the whole state, which takes about ten times as long as folding its events.
+/// The rest after a checkpoint of a large state, as a multiple of the time that the checkpoint took.
+///
+/// Such a checkpoint restores a copy of the state, folds the new events into it, encodes it and verifies the result.
+/// That takes about ten times as long as the folding alone.
 const REST_FACTOR: u32 = 20;
 
-/// The longest such pause, since a disk that hangs makes a checkpoint slow too.
+/// The longest rest. It is bounded, since a checkpoint may have been slow only because the disk hung.
 const REST_MAX: Duration = Duration::from_hours(1);
 
-/// The bytes that are added for each effect, to account for the cost of scanning it.
-const SKIPPED_BYTES: u64 = 32;
+/// The bytes that each effect counts for besides its events, since a start must scan even the effects that it skips.
+const BYTES_PER_EFFECT: u64 = 32;
 
-/// Decides when the next checkpoint of a projection is due: after [`STEPS`], once the folded events have as
-/// many bytes as the last checkpoint, and not within [`MIN_INTERVAL`].
-///
-/// So writing checkpoints costs at most one byte for each byte of events, however large the state is. With
-/// the [rest](REST_FACTOR) after each, they take at most a twentieth of a core.
+/// Counts what one projection has folded since its last checkpoint.
 #[derive(Debug, Default)]
 pub(super) struct CheckpointSchedule {
-    steps: u64,
-    bytes: u64,
-    /// The size of the last checkpoint.
-    len: u64,
+    /// The effects or events that were folded since the last checkpoint began.
+    new_steps: u64,
+    /// The bytes of the events that were folded since the last checkpoint began.
+    new_event_bytes: u64,
+    /// The bytes of the events that this process had folded before the last checkpoint began.
+    earlier_event_bytes: u64,
+    /// The size of the last checkpoint. After a failure it is adjusted, to steer the next attempt.
+    state_bytes: u64,
     /// The size of the checkpoint that this process has restored.
-    len_at_start: u64,
-    /// The bytes of events that this process had folded when the last checkpoint began.
-    before: u64,
-    /// The growth of the state for each byte of events; 1 until it is measured.
+    state_bytes_at_start: u64,
+    /// The bytes by which the state grows for each byte of events. It is 1 until it is measured.
     growth: f64,
+    /// The earliest time for the next checkpoint.
     not_before: Duration,
-    /// Some until the last checkpoint has succeeded: it is repeated this long after `not_before`.
-    retry: Option<Duration>,
+    /// Set while the last checkpoint has not succeeded. That checkpoint is repeated this long after `not_before`.
+    retry_pause: Option<Duration>,
     /// The offset of the last folded event.
     last_event: Offset,
 }
 
 impl CheckpointSchedule {
-    /// `len` is the size of the last checkpoint, zero if there is none.
-    pub(super) fn new(len: u64) -> Self {
-        Self { len, len_at_start: len, growth: 1.0, ..Self::default() }
+    /// `state_bytes` is the size of the restored checkpoint, or zero if there is none.
+    pub(super) fn new(state_bytes: u64) -> Self {
+        Self { state_bytes, state_bytes_at_start: state_bytes, growth: 1.0, ..Self::default() }
     }
 
-    /// Counts the folded `events` of the next `effects` effects.
-    pub(super) fn folded(&mut self, events: &[RecordedEvent], effects: u64) {
-        let payloads: u64 = events.iter().map(|event| event.payload.len() as u64).sum();
-        self.steps += effects.max(events.len() as u64);
-        self.bytes += payloads + SKIPPED_BYTES * effects;
+    /// Counts one page of the journal. The page spans `effects` effects, in which the projection has `events` to fold.
+    pub(super) fn note_folded(&mut self, events: &[RecordedEvent], effects: u64) {
+        let payload_bytes: u64 = events.iter().map(|event| event.payload.len() as u64).sum();
+        self.new_steps += effects.max(events.len() as u64);
+        self.new_event_bytes += payload_bytes + BYTES_PER_EFFECT * effects;
         if let Some(event) = events.last() {
             self.last_event = event.meta.position.offset;
         }
     }
 
     /// The time until a checkpoint is due; none while more events must be folded first.
-    pub(super) fn wait(&self, now: Duration) -> Option<Duration> {
-        let is_due = self.steps >= STEPS && self.bytes >= self.len;
-        let pause = if is_due { Duration::ZERO } else { self.retry? };
+    pub(super) fn time_until_due(&self, now: Duration) -> Option<Duration> {
+        let has_folded_enough = self.new_steps >= STEPS && self.new_event_bytes >= self.state_bytes;
+        let pause = if has_folded_enough { Duration::ZERO } else { self.retry_pause? };
         Some((self.not_before + pause).saturating_sub(now))
     }
 
-    /// Makes a checkpoint due without further events, a `pause` after the least interval; none ends that.
+    /// Makes a checkpoint due even without further events, `pause` after the earliest time for the next checkpoint.
+    /// `None` cancels such a retry.
     pub(super) fn set_retry(&mut self, pause: Option<Duration>) {
-        self.retry = pause;
+        self.retry_pause = pause;
     }
 
-    /// Notes that a checkpoint begins or is still being written. Returns the estimated size of its state.
+    /// Restarts the counts, because a checkpoint begins or the previous one is still being written. Returns the
+    /// estimated size of the current state.
     pub(super) fn begin(&mut self, now: Duration) -> u64 {
-        let len = self.estimated_len();
-        self.before += self.bytes;
-        (self.steps, self.bytes) = (0, 0);
+        let estimated_bytes = self.estimated_bytes();
+        self.earlier_event_bytes += self.new_event_bytes;
+        self.new_steps = 0;
+        self.new_event_bytes = 0;
         self.not_before = now + MIN_INTERVAL;
-        len
+        estimated_bytes
     }
 
-    /// Notes that the checkpoint of a large state was written between `began` and `now`.
+    /// Begins the [rest](REST_FACTOR) after a checkpoint of a large state, which was written between `began` and `now`.
     pub(super) fn rest(&mut self, began: Duration, now: Duration) {
-        let rest = now.saturating_sub(began).saturating_mul(REST_FACTOR).min(REST_MAX);
+        let took = now.saturating_sub(began);
+        let rest = took.saturating_mul(REST_FACTOR).min(REST_MAX);
         self.not_before = self.not_before.max(now + rest);
     }
 
     /// The size of the last checkpoint.
-    pub(super) fn saved_len(&self) -> u64 {
-        self.len
+    pub(super) fn state_bytes(&self) -> u64 {
+        self.state_bytes
     }
 
-    /// Estimates the size of the state.
-    fn estimated_len(&self) -> u64 {
-        self.len.saturating_add((self.bytes as f64 * self.growth) as u64)
+    /// Estimates the size of the current state without encoding it.
+    fn estimated_bytes(&self) -> u64 {
+        let grown_bytes = (self.new_event_bytes as f64 * self.growth) as u64;
+        self.state_bytes.saturating_add(grown_bytes)
     }
 
-    /// Notes that the state has `len` bytes.
-    pub(super) fn saved(&mut self, len: u64) {
-        self.len = len;
-        if self.before > 0 {
-            let grown = len.saturating_sub(self.len_at_start);
-            self.growth = (grown as f64 / self.before as f64).min(1.0);
+    /// Notes the size of the state that was just encoded, and measures its growth since the start of the process.
+    pub(super) fn note_encoded(&mut self, state_bytes: u64) {
+        self.state_bytes = state_bytes;
+        if self.earlier_event_bytes > 0 {
+            let grown_bytes = state_bytes.saturating_sub(self.state_bytes_at_start);
+            self.growth = (grown_bytes as f64 / self.earlier_event_bytes as f64).min(1.0);
         }
     }
 
-    /// Notes that the state could not be saved. The next attempt may fold all events again, so it waits until the
-    /// folded bytes have doubled.
-    pub(super) fn save_failed(&mut self) {
-        self.len = self.len.max(self.before);
+    /// Notes that the state could not be encoded. The next attempt may have to fold all events again, which is costly.
+    /// So that attempt waits until the bytes of the folded events have doubled.
+    pub(super) fn note_encoding_failed(&mut self) {
+        self.state_bytes = self.state_bytes.max(self.earlier_event_bytes);
     }
 
-    /// Notes that the last checkpoint is unreadable, so that the next one is made from the live state.
-    pub(super) fn checkpoint_lost(&mut self) {
-        (self.len, self.growth) = (0, 0.0);
+    /// Notes that the last checkpoint cannot be restored. The estimated size becomes zero, so that the next checkpoint
+    /// is made from the live state, like that of a small state.
+    pub(super) fn note_checkpoint_lost(&mut self) {
+        self.state_bytes = 0;
+        self.growth = 0.0;
     }
 
     /// True if a final checkpoint at `offset` would speed up the next start, compared to the one at `checkpointed`.
-    pub(super) fn is_useful(&self, offset: Offset, checkpointed: Offset) -> bool {
+    pub(super) fn is_final_useful(&self, offset: Offset, checkpointed: Offset) -> bool {
         self.last_event > checkpointed || offset.0.saturating_sub(checkpointed.0) >= STEPS
     }
 }
@@ -142,17 +162,25 @@ mod tests {
     #[test]
     fn a_checkpoint_is_due_by_count_size_and_time() {
         let mut schedule = CheckpointSchedule::new(0);
-        schedule.folded(&[], STEPS - 1);
-        assert_eq!(schedule.wait(MIN_INTERVAL), None);
-        schedule.folded(&[event(10_000, 1)], 1);
-        assert_eq!(schedule.wait(Duration::ZERO), Some(Duration::ZERO), "the first is due at once");
+        schedule.note_folded(&[], STEPS - 1);
+        assert_eq!(schedule.time_until_due(MIN_INTERVAL), None);
+        schedule.note_folded(&[event(10_000, 1)], 1);
+        assert_eq!(
+            schedule.time_until_due(Duration::ZERO),
+            Some(Duration::ZERO),
+            "the first is due at once"
+        );
         schedule.begin(MIN_INTERVAL);
-        schedule.saved(1 << 20);
-        schedule.folded(&[], STEPS);
-        assert_eq!(schedule.wait(MIN_INTERVAL), None, "it has more bytes than the events since");
-        schedule.folded(&[event(20_001, 1 << 20)], 1);
-        assert_eq!(schedule.wait(MIN_INTERVAL), Some(MIN_INTERVAL));
-        assert_eq!(schedule.wait(MIN_INTERVAL * 3), Some(Duration::ZERO));
+        schedule.note_encoded(1 << 20);
+        schedule.note_folded(&[], STEPS);
+        assert_eq!(
+            schedule.time_until_due(MIN_INTERVAL),
+            None,
+            "it has more bytes than the events since"
+        );
+        schedule.note_folded(&[event(20_001, 1 << 20)], 1);
+        assert_eq!(schedule.time_until_due(MIN_INTERVAL), Some(MIN_INTERVAL));
+        assert_eq!(schedule.time_until_due(MIN_INTERVAL * 3), Some(Duration::ZERO));
     }
 
     #[test]
@@ -162,58 +190,62 @@ mod tests {
             let mut schedule = CheckpointSchedule::new(0);
             schedule.begin(secs(100));
             schedule.rest(secs(100), secs(100 + took));
-            schedule.folded(&[], STEPS);
-            assert_eq!(schedule.wait(secs(100 + took)), Some(secs(wait)));
+            schedule.note_folded(&[], STEPS);
+            assert_eq!(schedule.time_until_due(secs(100 + took)), Some(secs(wait)));
         }
     }
 
     #[test]
     fn the_estimated_size_grows_at_the_measured_rate() {
         let mut schedule = CheckpointSchedule::new(0);
-        schedule.folded(&[event(1, 1 << 20)], 1);
-        assert_eq!(schedule.estimated_len(), (1 << 20) + SKIPPED_BYTES, "no rate is measured yet");
-        schedule.begin(Duration::ZERO);
-        schedule.saved(1 << 19);
-        assert_eq!(schedule.estimated_len(), 1 << 19);
-        schedule.folded(&[event(2, 1 << 20)], 1);
-        assert!(
-            (999_000..1_049_000).contains(&schedule.estimated_len()),
-            "half of it: {}",
-            schedule.estimated_len()
+        schedule.note_folded(&[event(1, 1 << 20)], 1);
+        assert_eq!(
+            schedule.estimated_bytes(),
+            (1 << 20) + BYTES_PER_EFFECT,
+            "no rate is measured yet"
         );
         schedule.begin(Duration::ZERO);
-        schedule.saved(16);
-        schedule.folded(&[event(3, 1 << 20)], 1);
-        assert!(schedule.estimated_len() < 100, "a state that does not grow");
+        schedule.note_encoded(1 << 19);
+        assert_eq!(schedule.estimated_bytes(), 1 << 19);
+        schedule.note_folded(&[event(2, 1 << 20)], 1);
+        assert!(
+            (999_000..1_049_000).contains(&schedule.estimated_bytes()),
+            "half of it: {}",
+            schedule.estimated_bytes()
+        );
+        schedule.begin(Duration::ZERO);
+        schedule.note_encoded(16);
+        schedule.note_folded(&[event(3, 1 << 20)], 1);
+        assert!(schedule.estimated_bytes() < 100, "a state that does not grow");
     }
 
     #[test]
     fn a_failed_save_is_retried_at_twice_the_size() {
         let mut schedule = CheckpointSchedule::new(0);
-        schedule.folded(&[event(STEPS, 1 << 20)], STEPS);
+        schedule.note_folded(&[event(STEPS, 1 << 20)], STEPS);
         schedule.begin(Duration::ZERO);
-        schedule.save_failed();
-        schedule.folded(&[event(2 * STEPS, 1 << 19)], STEPS);
-        assert_eq!(schedule.wait(MIN_INTERVAL), None);
-        schedule.folded(&[event(3 * STEPS, 1 << 20)], STEPS);
-        assert_eq!(schedule.wait(MIN_INTERVAL), Some(Duration::ZERO));
+        schedule.note_encoding_failed();
+        schedule.note_folded(&[event(2 * STEPS, 1 << 19)], STEPS);
+        assert_eq!(schedule.time_until_due(MIN_INTERVAL), None);
+        schedule.note_folded(&[event(3 * STEPS, 1 << 20)], STEPS);
+        assert_eq!(schedule.time_until_due(MIN_INTERVAL), Some(Duration::ZERO));
     }
 
     #[test]
     fn each_event_of_an_effect_counts() {
         let mut schedule = CheckpointSchedule::new(0);
         let events: Vec<_> = (0..STEPS).map(|_| event(1, 0)).collect();
-        schedule.folded(&events, 1);
-        assert_eq!(schedule.wait(Duration::ZERO), Some(Duration::ZERO));
+        schedule.note_folded(&events, 1);
+        assert_eq!(schedule.time_until_due(Duration::ZERO), Some(Duration::ZERO));
     }
 
     #[test]
     fn a_last_checkpoint_is_useful_after_an_event_or_many_effects() {
         let mut schedule = CheckpointSchedule::new(0);
-        assert!(!schedule.is_useful(Offset(8), Offset(0)), "a few effects without events");
-        assert!(schedule.is_useful(Offset(STEPS), Offset(0)));
-        schedule.folded(&[event(3, 0)], 3);
-        assert!(schedule.is_useful(Offset(3), Offset(2)));
-        assert!(!schedule.is_useful(Offset(8), Offset(3)));
+        assert!(!schedule.is_final_useful(Offset(8), Offset(0)), "a few effects without events");
+        assert!(schedule.is_final_useful(Offset(STEPS), Offset(0)));
+        schedule.note_folded(&[event(3, 0)], 3);
+        assert!(schedule.is_final_useful(Offset(3), Offset(2)));
+        assert!(!schedule.is_final_useful(Offset(8), Offset(3)));
     }
 }

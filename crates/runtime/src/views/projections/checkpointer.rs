@@ -1,50 +1,51 @@
-//! Owns the checkpoints of one projection. In go the counts of folded events, and the demands of retention and of a
-//! stop. Out come new checkpoints with their proofs, and a finding if they keep failing.
+//! Writes the checkpoints of one projection, and reports a finding if they keep failing.
+//!
+//! A checkpoint is made either from the *live* state, which the program reads, or from a *copy*. Folding must stop
+//! while the live state is encoded. A copy is restored from the last checkpoint and then folds the later events, so the
+//! projection can go on meanwhile.
+//!
+//! | occasion | method | made from |
+//! |---|---|---|
+//! | the schedule says so | [`Checkpointer::begin_scheduled`] | the live state, or a copy if the state is large |
+//! | retention, a backup or a member needs one | [`Checkpointer::force`] | a copy |
+//! | the node stops | [`Checkpointer::begin_final`] | the live state |
+//!
+//! This file decides on which thread and from which state a checkpoint is made. [`from_copy`] makes the copy, and
+//! [`writing`] has the steps from a state to the files on disk.
 
 mod from_copy;
+mod writing;
 
-use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga_core::{Offset, RecordedEvent};
-use catga_engine::COMPACT_STORAGE;
-use catga_host::{BoxFuture, Host, Task};
+use catga_core::{Fault, Offset, RecordedEvent};
+use catga_host::{Host, Task};
 use catga_journal::Journal;
-use catga_journal::segment::PAYLOAD_MAX;
 use parking_lot::Mutex;
-use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, oneshot};
+use tokio::sync::{Mutex as AsyncMutex, oneshot};
 
 use super::checkpoint_schedule::CheckpointSchedule;
-use super::draft::{Draft, Finished};
-use super::erased::{Saved, unreadable};
+use super::erased::ErasedProjection;
 use super::forced_pace::ForcedPace;
-use super::restoring::{Stored, restore};
-use super::stored_state::StoredState;
+use super::large_state_bytes;
+use super::restoring::{RestoredCheckpoint, StoredFiles, restore};
+use super::stored_state::{StoredState, unreadable_checkpoint};
 use super::view_store::{CheckpointKey, ViewStore};
-use super::{ErasedProjection, large_bytes};
-use crate::views::panics::{caught, unless_panicked};
-use crate::views::provenance::{Doubt, Proof, Provenance};
+use crate::views::provenance::Provenance;
 use crate::{Finding, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::read::projector::checkpointer";
-
-/// The further pause before a failed checkpoint of a large state is repeated.
+/// The extra pause before a failed checkpoint of a large state is repeated, since each attempt is costly.
 const LARGE_RETRY_PAUSE: Duration = Duration::from_mins(10);
 
-/// The number of failures in a row that are a finding.
+/// The number of failures in a row at which the node reports a finding.
 const LASTING_FAILURES: u32 = 3;
-
-/// None if the projection has no checkpoints.
-pub(super) type Drafted = Result<Option<Draft>, String>;
-
-/// A streamed state was not read back, so it must be encoded in memory.
-struct NotStreamable;
 
 /// Writes the checkpoints of one projection.
 pub(super) struct Checkpointer {
+    /// The live state.
     cell: Arc<dyn ErasedProjection>,
     store: ViewStore,
     key: CheckpointKey,
@@ -52,50 +53,63 @@ pub(super) struct Checkpointer {
     journal: Arc<dyn Journal>,
     /// Held while a checkpoint is written, so that an older one never replaces a newer one.
     pub(super) write_lock: Arc<AsyncMutex<()>>,
+    /// The hash of this executable, if it is known.
     build: Option<u64>,
-    /// True while another executable has folded a part of the view.
+    /// True while the live state is *inherited*: another executable has folded some of its events.
     pub(super) is_view_inherited: AtomicBool,
-    /// The same for the last checkpoint on disk.
-    is_inherited: AtomicBool,
-    /// True once a checkpoint was restored as another state. Later ones may be made from it.
+    /// True while the state in the last checkpoint on disk is inherited.
+    is_checkpoint_inherited: AtomicBool,
+    /// True once a checkpoint has decoded to a different state than the one that was written. It stays true, since
+    /// later checkpoints may be made from that one.
     is_lossy: AtomicBool,
-    /// False once a streamed state was not read back. It may need another form, or borrowed bytes.
+    /// False once a streamed state could not be read back. Its type may need another encoding, or may borrow from its
+    /// input. Later checkpoints are then encoded in memory.
     can_stream: AtomicBool,
-    /// True while a copy folds all events again. A large state then gets no checkpoint, which would need a third one.
-    pub(super) has_copy: AtomicBool,
-    /// The size of the state when it was last encoded or restored.
-    bytes: AtomicU64,
+    /// True while a copy [folds all events again](super::refolding). A large state gets no checkpoint meanwhile, since
+    /// that would put a third state into memory.
+    pub(super) has_refold_copy: AtomicBool,
+    /// The size of the state when it was last encoded or restored; zero before that.
+    state_bytes: AtomicU64,
     /// The offset of the last checkpoint on disk; zero if there is none.
     checkpointed: AtomicU64,
-    /// The offset of the last checkpoint that this process has written. An earlier one may have failed to sync its own.
+    /// The offset of the last checkpoint that this process has written and synced. A restored checkpoint does not
+    /// count, since the process that wrote it may have failed to sync it.
     synced: AtomicU64,
     schedule: Mutex<CheckpointSchedule>,
-    forced: Mutex<ForcedPace>,
-    /// True once the projection turned out to have no checkpoints.
-    unsupported: AtomicBool,
-    /// The number of failures since the last checkpoint, and the last error.
-    failures: Mutex<Option<(u32, String)>>,
-    /// Why the state cannot be encoded or restored. A retry would not help.
-    save_error: Mutex<Option<String>>,
+    forced_pace: Mutex<ForcedPace>,
+    /// True once an attempt has shown that the projection has no checkpoints, because its `save` returns none.
+    is_unsupported: AtomicBool,
+    /// None unless the last attempt has failed.
+    failures: Mutex<Option<Failures>>,
+    /// Why the program's code cannot encode or restore the state. A retry would not help, so this is a finding at once.
+    state_error: Mutex<Option<String>>,
+}
+
+/// The failed attempts since the last checkpoint that was written.
+#[derive(Clone)]
+struct Failures {
+    count: u32,
+    last_error: String,
 }
 
 impl Checkpointer {
-    /// Restores the last checkpoint of the projection, if it is usable. Blocks.
+    /// Creates the checkpointer, and restores the last checkpoint into `cell` if that checkpoint is usable. Blocks.
     pub(super) async fn open(
         cell: Arc<dyn ErasedProjection>,
         store: ViewStore,
         provenance: Arc<Provenance>,
         journal: Arc<dyn Journal>,
         build: Option<u64>,
-    ) -> Result<Self, catga_core::Fault> {
-        let projection = provenance.name;
-        let version = provenance.version;
-        let key = CheckpointKey { projection, version, incarnation: journal.incarnation() };
-        let stored = Stored::read(&*cell, &store, &key, &*journal)?;
-        let (offset, len, is_inherited) =
-            restore(&*cell, (&store, &key, stored), &provenance, &*journal, build)
-                .await
-                .unwrap_or_default();
+    ) -> Result<Self, Fault> {
+        let key = CheckpointKey {
+            projection: provenance.name,
+            version: provenance.version,
+            incarnation: journal.incarnation(),
+        };
+        let files = StoredFiles::read(&*cell, &store, &key, &*journal)?;
+        let restored = restore(&*cell, &store, &key, files, &provenance, &*journal, build).await;
+        let RestoredCheckpoint { offset, state_bytes, is_inherited } = restored.unwrap_or_default();
+
         Ok(Self {
             cell,
             store,
@@ -105,18 +119,18 @@ impl Checkpointer {
             write_lock: Arc::default(),
             build,
             is_view_inherited: AtomicBool::new(is_inherited),
-            is_inherited: AtomicBool::new(is_inherited),
+            is_checkpoint_inherited: AtomicBool::new(is_inherited),
             is_lossy: AtomicBool::new(false),
             can_stream: AtomicBool::new(true),
-            has_copy: AtomicBool::new(false),
-            bytes: AtomicU64::new(len),
+            has_refold_copy: AtomicBool::new(false),
+            state_bytes: AtomicU64::new(state_bytes),
             checkpointed: AtomicU64::new(offset.0),
             synced: AtomicU64::new(0),
-            schedule: Mutex::new(CheckpointSchedule::new(len)),
-            forced: Mutex::default(),
-            unsupported: AtomicBool::new(false),
+            schedule: Mutex::new(CheckpointSchedule::new(state_bytes)),
+            forced_pace: Mutex::default(),
+            is_unsupported: AtomicBool::new(false),
             failures: Mutex::default(),
-            save_error: Mutex::default(),
+            state_error: Mutex::default(),
         })
     }
 
@@ -132,18 +146,33 @@ impl Checkpointer {
     }
 
     /// The size of the encoded state, if it is known.
-    pub(super) fn bytes(&self) -> Option<u64> {
-        Some(self.bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+    pub(super) fn state_bytes(&self) -> Option<u64> {
+        let bytes = self.state_bytes.load(Ordering::Relaxed);
+        (bytes > 0).then_some(bytes)
     }
 
-    fn has_large_copy(&self) -> bool {
-        self.has_copy.load(Ordering::Relaxed) && self.bytes() >= Some(large_bytes())
+    /// True if the state was [large](large_state_bytes) when it was last encoded or restored.
+    pub(super) fn is_large(&self) -> bool {
+        self.state_bytes() >= Some(large_state_bytes())
     }
 
-    /// Why checkpoints keep failing, for the health of the node.
+    fn is_refolding_large_state(&self) -> bool {
+        self.has_refold_copy.load(Ordering::Relaxed) && self.is_large()
+    }
+
+    /// False if the projection has no checkpoints. To find that out, this may encode an empty state.
+    pub(super) fn is_supported(&self) -> bool {
+        self.checkpointed().is_some() || has_checkpoints(&*self.cell)
+    }
+
+    /// The finding that says why checkpoints keep failing, if they do.
     pub(super) fn warning(&self) -> Option<Finding> {
-        let lasting = self.failures.lock().clone().filter(|(count, _)| *count >= LASTING_FAILURES);
-        let why = self.save_error.lock().clone().or(lasting.map(|(_, error)| error))?;
+        let failures = self.failures.lock().clone();
+        let lasting_error = failures
+            .filter(|failures| failures.count >= LASTING_FAILURES)
+            .map(|failures| failures.last_error);
+        let why = self.state_error.lock().clone().or(lasting_error)?;
+
         let since = match self.checkpointed() {
             Some(offset) => format!("everything after offset {offset}"),
             None => "everything".to_owned(),
@@ -155,36 +184,47 @@ impl Checkpointer {
         Some(FindingCode::CheckpointFailing.finding(message).with("projection", name))
     }
 
-    /// Counts the folded `events` of the next `effects` effects.
-    pub(super) fn folded(&self, events: &[RecordedEvent], effects: u64) {
-        self.schedule.lock().folded(events, effects);
+    /// Counts one page of the journal for the schedule. The page spans `effects` effects, in which the projection has
+    /// `events` to fold.
+    pub(super) fn note_folded(&self, events: &[RecordedEvent], effects: u64) {
+        self.schedule.lock().note_folded(events, effects);
     }
 
-    /// The time until a checkpoint is due; none while more events must be folded first.
-    pub(super) fn wait(&self, now: Duration) -> Option<Duration> {
-        if self.unsupported.load(Ordering::Relaxed) { None } else { self.schedule.lock().wait(now) }
-    }
-
-    /// Begins a checkpoint and returns once folding may continue.
-    ///
-    /// A small state is encoded before this returns, since a fold that waits for the lock would block a runtime thread
-    /// and all readers. A [large](large_bytes) state is not locked: its last checkpoint is restored into a copy, which folds
-    /// the events since. That takes longer and doubles the memory use.
-    pub(super) async fn save(self: &Arc<Self>, host: &Arc<dyn Host>) {
-        let len = self.schedule.lock().begin(host.now());
-        if self.has_large_copy() {
-            return self.schedule.lock().set_retry(Some(LARGE_RETRY_PAUSE));
+    /// The time until a checkpoint is due. None while more events must be folded first, or if the projection has no
+    /// checkpoints.
+    pub(super) fn time_until_due(&self, now: Duration) -> Option<Duration> {
+        if self.is_unsupported.load(Ordering::Relaxed) {
+            return None;
         }
-        // The last checkpoint may still be being written.
+        self.schedule.lock().time_until_due(now)
+    }
+
+    /// Begins the checkpoint that is due, on another thread. Returns once the projector may fold again.
+    ///
+    /// For a small state, that is when the live state is encoded. The encoding locks the state, and a fold that waited
+    /// for this lock would block a thread of the runtime and all readers of the view.
+    ///
+    /// For a [large](large_state_bytes) state, this returns at once, and the checkpoint is made from a copy. That takes
+    /// longer and doubles the use of memory, but does not lock the live state.
+    pub(super) async fn begin_scheduled(self: &Arc<Self>, host: &Arc<dyn Host>) {
+        let estimated_bytes = self.schedule.lock().begin(host.now());
+        if self.is_refolding_large_state() {
+            self.schedule.lock().set_retry(Some(LARGE_RETRY_PAUSE));
+            return;
+        }
+        // If the previous checkpoint is still being written, this one is skipped.
         let Ok(lock) = Arc::clone(&self.write_lock).try_lock_owned() else { return };
-        // Set before the result is known, since a failure does not wake an idle projector.
-        self.schedule.lock().set_retry(Some(retry_pause(len)));
-        if len >= large_bytes() {
+
+        // The retry is scheduled in advance, since a failure on the other thread does not wake an idle projector. A
+        // success cancels the retry.
+        self.schedule.lock().set_retry(Some(retry_pause(estimated_bytes)));
+
+        if estimated_bytes >= large_state_bytes() {
             let this = Arc::clone(self);
             let clock = Arc::clone(host);
             let began = host.now();
             let task = async move {
-                Arc::clone(&this).save_copy(lock).await;
+                Arc::clone(&this).write_from_copy(lock).await;
                 if this.failures.lock().is_none() {
                     this.schedule.lock().rest(began, clock.now());
                 }
@@ -192,207 +232,80 @@ impl Checkpointer {
             drop(host.spawn_behind("checkpoint", Box::pin(task)));
             return;
         }
-        let (encoded, is_encoded) = oneshot::channel();
-        let task = Arc::clone(self).save_live(lock, Some(encoded));
+
+        let (encoded_tx, encoded_rx) = oneshot::channel();
+        let task = Arc::clone(self).write_from_live(lock, Some(encoded_tx));
         drop(host.spawn_thread("checkpoint", Box::pin(task)));
-        let _ = is_encoded.await;
+        let _ = encoded_rx.await;
     }
 
-    /// False if the projection has no checkpoints.
-    pub(super) fn is_supported(&self) -> bool {
-        let has_none = || matches!(self.cell.empty().save(), Ok(None));
-        self.checkpointed().is_some() || !catch_unwind(AssertUnwindSafe(has_none)).unwrap_or(false)
-    }
-
-    /// Writes a checkpoint from a copy of the last one, while the projection goes on folding. Does nothing during the
-    /// [pause](ForcedPace) after the last call, or while a large state has a copy.
+    /// Writes a checkpoint from a copy, and waits for it. The projection goes on folding meanwhile.
+    ///
+    /// Does nothing during the [pause](ForcedPace) after the last forced checkpoint, or while a large state is being
+    /// refolded. The caller learns the result from [`synced`](Self::synced).
     pub(super) async fn force(self: &Arc<Self>, host: &Arc<dyn Host>) {
-        if self.has_large_copy() || !self.forced.lock().allows(host.now()) {
+        if self.is_refolding_large_state() || !self.forced_pace.lock().allows(host.now()) {
             return;
         }
+
         let lock = Arc::clone(&self.write_lock).lock_owned().await;
         let began = host.now();
-        let task = Arc::clone(self).save_copy(lock);
+        let task = Arc::clone(self).write_from_copy(lock);
         host.spawn_behind("checkpoint", Box::pin(task)).await;
+
         let is_written = self.failures.lock().is_none();
-        let bytes = is_written.then(|| self.schedule.lock().saved_len());
-        self.forced.lock().attempted(began, host.now(), bytes);
+        let written_bytes = is_written.then(|| self.schedule.lock().state_bytes());
+        self.forced_pace.lock().note_attempt(began, host.now(), written_bytes);
     }
 
-    /// Writes a last checkpoint, if it is useful, once the projection has stopped.
-    pub(super) fn finish(self: &Arc<Self>, host: &Arc<dyn Host>) -> Option<Task> {
-        if self.unsupported.load(Ordering::Relaxed) || self.cell.quarantined().is_some() {
+    /// Starts a task that writes the last checkpoint of a stopping node, if that would speed up the next start. The
+    /// projector must have stopped. Returns none if the projection has no checkpoints or is quarantined.
+    pub(super) fn begin_final(self: &Arc<Self>, host: &Arc<dyn Host>) -> Option<Task> {
+        if self.is_unsupported.load(Ordering::Relaxed) || self.cell.quarantined().is_some() {
             return None;
         }
+
         let this = Arc::clone(self);
         let task = async move {
+            // The lock comes first, since a checkpoint that is still being written may make this one useless.
             let lock = Arc::clone(&this.write_lock).lock_owned().await;
             let checkpointed = Offset(this.checkpointed.load(Ordering::Acquire));
-            let is_useful = this.schedule.lock().is_useful(this.cell.offset(), checkpointed);
+            let is_useful = this.schedule.lock().is_final_useful(this.cell.offset(), checkpointed);
             if is_useful {
-                this.save_live(lock, None).await;
+                this.write_from_live(lock, None).await;
             }
         };
         Some(host.spawn_thread("checkpoint", Box::pin(task)))
     }
 
-    /// Encodes the live state, signals `encoded` and writes it. Blocks.
-    async fn save_live(
-        self: Arc<Self>,
-        lock: OwnedMutexGuard<()>,
-        encoded: Option<oneshot::Sender<()>>,
-    ) {
-        let draft = self.draft(None).await;
-        let _ = encoded.map(|encoded| encoded.send(()));
-        self.write_or_encode_live(draft, self.is_view_inherited.load(Ordering::Relaxed)).await;
-        drop(lock);
-    }
-
-    /// Writes `draft`, or else the live state without streaming it. The caller holds the lock. Blocks.
-    pub(super) async fn write_or_encode_live(&self, draft: Drafted, is_inherited: bool) {
-        if self.write(draft, is_inherited).await.is_err() {
-            let is_inherited = self.is_view_inherited.load(Ordering::Relaxed);
-            // This one is not streamed.
-            let _ = self.write(self.draft(None).await, is_inherited).await;
-        }
-    }
-
-    /// Notes that this executable folds to the state of the view. The caller holds the lock.
-    pub(super) fn adopt(&self) {
+    /// Notes that this executable folds the events to the same state as the executable that made the checkpoint. The
+    /// caller holds the write lock.
+    pub(super) fn clear_inherited(&self) {
         self.is_view_inherited.store(false, Ordering::Relaxed);
-        self.is_inherited.store(false, Ordering::Relaxed);
+        self.is_checkpoint_inherited.store(false, Ordering::Relaxed);
     }
 
-    /// A copy with the state of the last checkpoint. Blocks.
-    pub(super) fn restored(&self) -> Result<Option<Box<dyn ErasedProjection>>, String> {
-        self.stored()?.into_copy(&*self.cell)
+    /// Returns a new cell with the state of the last checkpoint, or none if the projection has no checkpoints. Blocks.
+    pub(super) fn restore_copy(&self) -> Result<Option<Box<dyn ErasedProjection>>, String> {
+        self.read_last()?.into_copy(&*self.cell)
     }
 
-    fn stored(&self) -> Result<StoredState, String> {
-        let found = StoredState::read(&*self.cell, &self.store, &self.key);
-        found.map_err(|error| unreadable(&error))?.ok_or_else(|| unreadable(&"the file is missing"))
-    }
-
-    /// Begins a checkpoint of `copy`, or of the live state. The caller holds the lock. Blocks.
-    pub(super) async fn draft(&self, copy: Option<&dyn ErasedProjection>) -> Drafted {
-        let cell = copy.unwrap_or(&*self.cell);
-        if self.can_stream.load(Ordering::Relaxed)
-            && unless_panicked(|| Some(cell.streamed_len(large_bytes()))) >= Some(large_bytes())
-        {
-            *self.save_error.lock() = None;
-            let mut file = self.store.create(&self.key).await.map_err(|error| error.to_string())?;
-            if copy.is_none() {
-                file.defer_syncs();
-            }
-            if let Some(draft) =
-                Draft::stream(cell, file).await.map_err(|error| error.to_string())?
-            {
-                return Ok(Some(draft));
-            }
-        }
-        Ok(self.encode(cell)?.map(Draft::Encoded))
-    }
-
-    /// Encodes the state of `cell`; none if the projection has no checkpoints.
-    pub(super) fn encode(&self, cell: &dyn ErasedProjection) -> Result<Option<Saved>, String> {
-        let state = caught("its `save`", || cell.save());
-        *self.save_error.lock() = state.as_ref().err().cloned();
-        if state.is_err() {
-            self.schedule.lock().save_failed();
-        }
-        state
-    }
-
-    /// Boxed, since it has several callers.
-    fn write(
-        &self,
-        draft: Drafted,
-        is_inherited: bool,
-    ) -> BoxFuture<'_, Result<(), NotStreamable>> {
-        Box::pin(async move {
-            match draft {
-                Ok(Some(draft)) => return self.complete(draft, is_inherited).await,
-                Ok(None) => self.unsupported.store(true, Ordering::Relaxed),
-                Err(error) => self.note_failure(&error),
-            }
-            Ok(())
-        })
-    }
-
-    async fn complete(&self, draft: Draft, is_inherited: bool) -> Result<(), NotStreamable> {
-        let (offset, bytes) = draft.extent();
-        self.schedule.lock().saved(bytes);
-        self.bytes.store(bytes, Ordering::Relaxed);
-        let proof = self.provenance.proof(&*self.journal, offset).await;
-        let was_lossy = self.is_lossy.load(Ordering::Relaxed);
-        match draft.finish(&*self.cell, (&self.store, &self.key), proof.stamp, was_lossy).await {
-            Ok(Some(finished)) => self.replace(finished, proof, is_inherited).await,
-            Ok(None) => {
-                self.can_stream.store(false, Ordering::Relaxed);
-                return Err(NotStreamable);
-            }
-            Err(error) => self.note_failure(&error),
-        }
-        Ok(())
-    }
-
-    /// Replaces the last checkpoint and its proof.
-    async fn replace(&self, finished: Finished, mut proof: Proof, is_inherited: bool) {
-        let Finished { file, is_lossy, shows_loss } = finished;
-        let offset = Offset(proof.offset);
-        let bytes = file.written();
-        if bytes > PAYLOAD_MAX && self.journal.engine().active < COMPACT_STORAGE {
-            return self.note_failure(
-                &"an earlier release cannot read more than 256 MiB: complete the upgrade",
-            );
-        }
-        self.is_lossy.store(is_lossy, Ordering::Relaxed);
-        proof.build = if is_inherited { Some(0) } else { self.build };
-        // The live view is right, so only a start from this checkpoint has the doubt. A field that the stored
-        // bytes reveal keeps its own doubt, which the program may have accepted.
-        if is_lossy && proof.doubt.is_none() && !shows_loss {
-            proof.doubt = Some(Doubt::LossyCheckpoint.key());
-        }
-        let written = match self.checkpointed() {
-            None => self.store.write_first(&self.key, &proof, file).await,
-            Some(_) => self.store.write_next(&self.key, &proof, file).await,
-        };
-        match written {
-            Ok(()) => {
-                self.checkpointed.store(offset.0, Ordering::Release);
-                self.synced.store(offset.0, Ordering::Release);
-                self.is_inherited.store(is_inherited, Ordering::Relaxed);
-                let projection = self.key.projection;
-                self.schedule.lock().set_retry(None);
-                if self.failures.lock().take().is_some() {
-                    tracing::info!(target: LOG_TARGET, projection, %offset, "checkpoints are written again");
-                } else {
-                    tracing::debug!(target: LOG_TARGET, projection, %offset, bytes, "checkpoint written");
-                }
-            }
-            Err(error) => self.note_failure(&error),
-        }
-    }
-
-    fn note_failure(&self, error: &dyn fmt::Display) {
-        let projection = self.key.projection;
-        let pause = retry_pause(self.schedule.lock().saved_len());
-        let retry = self.save_error.lock().is_none().then_some(pause);
-        self.schedule.lock().set_retry(retry);
-        let before = self.failures.lock().as_ref().map_or(0, |(count, _)| *count);
-        *self.failures.lock() = Some((before.saturating_add(1), error.to_string()));
-        if before > 0 {
-            tracing::debug!(target: LOG_TARGET, projection, %error, "still cannot write a checkpoint");
-        } else {
-            tracing::warn!(target: LOG_TARGET,
-                projection, %error,
-                "cannot write a checkpoint; the node continues, and the next start folds more \
-                 events"
-            );
-        }
+    /// Reads the last checkpoint, which must exist. Blocks.
+    fn read_last(&self) -> Result<StoredState, String> {
+        let state = StoredState::read(&*self.cell, &self.store, &self.key)
+            .map_err(|error| unreadable_checkpoint(&error))?;
+        state.ok_or_else(|| unreadable_checkpoint(&"the file is missing"))
     }
 }
 
+/// False if the projection of `cell` has no checkpoints: its `save` returns none for an empty state. A `save` that
+/// fails or panics counts as having them.
+pub(super) fn has_checkpoints(cell: &dyn ErasedProjection) -> bool {
+    let saves_nothing = || matches!(cell.empty().save(), Ok(None));
+    !catch_unwind(AssertUnwindSafe(saves_nothing)).unwrap_or(false)
+}
+
+/// The extra pause before a failed checkpoint of a state of this size is repeated.
 fn retry_pause(state_bytes: u64) -> Duration {
-    if state_bytes >= large_bytes() { LARGE_RETRY_PAUSE } else { Duration::ZERO }
+    if state_bytes >= large_state_bytes() { LARGE_RETRY_PAUSE } else { Duration::ZERO }
 }

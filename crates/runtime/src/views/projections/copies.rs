@@ -1,6 +1,9 @@
-//! Copies and adopts the checkpoint of a projection, with its proof.
+//! The part of [copying views](crate::views::copies) that is specific to projections.
+//!
+//! A copy of a projection is two files: the checkpoint, and the proof of its origin. A running node opens these files
+//! for a backup or for another member. A starting node verifies such files, and *adopts* them: they become its own
+//! checkpoint.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,97 +11,129 @@ use catga_core::Offset;
 use catga_host::{BoxFuture, File, Open};
 use catga_journal::segment::{FileKind, PayloadReader};
 
-use super::view_store::{CheckpointKey, ViewStore};
-use super::{Checkpointer, Projector};
+use super::checkpointer::{Checkpointer, has_checkpoints};
+use super::projector::Projector;
+use super::view_store::{CheckpointKey, ViewStore, stamp_of};
 use crate::base::context::NodeContext;
 use crate::base::named_files::ReadError;
 use crate::views::provenance::{Proof, Provenance};
 use crate::views::stored_view::{Contents, CopyError, StoredView};
 
-/// The files of one projection.
+/// The files of one projection on this node.
 pub(crate) struct ProjectionFiles {
     pub(crate) node: Arc<NodeContext>,
     pub(crate) projector: Projector,
+    /// The node's own store of checkpoints.
     pub(crate) store: ViewStore,
 }
 
 impl ProjectionFiles {
-    /// What this node has stored; none if a start cannot use it. Blocks.
-    pub(crate) fn own(&self) -> Result<Option<Contents>, CopyError> {
-        let key = self.key();
-        let verified = || {
-            self.store.recover(&key)?;
-            let Some(state) = self.store.open(&key)? else { return Ok(None) };
-            let offset = Offset(state.head().first);
-            state.finish()?;
-            let proof = self.store.read_proof(&key).unwrap_or(None);
-            Ok::<_, ReadError>(Some(Contents { offset, proof }))
-        };
-        verified().or_else(|error| if error.may_pass() { Err(error.into()) } else { Ok(None) })
+    /// Verifies the checkpoint that this node has, and returns its offset and its proof. Returns none if there is no
+    /// checkpoint that a start could use. Blocks.
+    ///
+    /// # Errors
+    /// When the file cannot be read, but may be intact.
+    pub(crate) fn own_contents(&self) -> Result<Option<Contents>, CopyError> {
+        match self.verify_own() {
+            Ok(contents) => Ok(contents),
+            Err(error) if error.may_pass() => Err(error.into()),
+            Err(_) => Ok(None),
+        }
     }
 
-    /// Makes the copy in `dir` the checkpoint of this node, before the projection resumes. Blocks.
+    fn verify_own(&self) -> Result<Option<Contents>, ReadError> {
+        let key = self.key();
+        self.store.recover(&key)?;
+        let Some(checkpoint) = self.store.open(&key)? else { return Ok(None) };
+        let offset = Offset(checkpoint.head().first);
+        checkpoint.finish()?;
+        // A start may use a checkpoint even if its proof cannot be read.
+        let proof = self.store.read_proof(&key).unwrap_or(None);
+        Ok(Some(Contents { offset, proof }))
+    }
+
+    /// Makes the copy in `dir` the checkpoint of this node. Called before the projection resumes. Blocks.
     pub(crate) async fn adopt(&self, dir: &Path) -> Result<(), CopyError> {
-        let (mut proof, mut state) = self.read(&self.store_in(dir))?;
+        let (mut proof, mut checkpoint) = self.open_with_proof(&self.store_in(dir))?;
+
+        // A copy from a backup names the former incarnation of the journal. So the files are not just renamed, but
+        // written again with the current incarnation.
         let key = self.key();
         proof.incarnation = key.incarnation;
         let write = async {
             let mut file = self.store.create(&key).await?;
-            let head = state.head();
-            // Each `finish` reports the errors of its file.
-            let _ = std::io::copy(&mut state, &mut file);
-            state.finish()?;
+            let head = checkpoint.head();
+            // If a read or a write fails here, the `finish` of that file returns the error.
+            let _ = std::io::copy(&mut checkpoint, &mut file);
+            checkpoint.finish()?;
             file.finish(FileKind::View, (head.first, head.note)).await?;
             self.store.write_first(&key, &proof, file).await
         };
         write.await.map_err(|error| CopyError::Unavailable(error.to_string()))
     }
 
-    /// Opens the checkpoint in `store`, of any incarnation.
-    fn read(&self, store: &ViewStore) -> Result<(Proof, PayloadReader), CopyError> {
+    /// Opens the checkpoint in `store` and reads its proof, whichever incarnation of the journal they belong to.
+    fn open_with_proof(&self, store: &ViewStore) -> Result<(Proof, PayloadReader), CopyError> {
         let missing = || CopyError::Unusable("its checkpoint or its proof is missing".to_owned());
         let mut key = self.key();
-        let mut found = store.open(&key);
-        if let Err(ReadError::OtherIncarnation(incarnation)) = found {
+        let mut opened = store.open(&key);
+        if let Err(ReadError::OtherIncarnation(incarnation)) = opened {
             key.incarnation = incarnation;
-            found = store.open(&key);
+            opened = store.open(&key);
         }
-        let state = found?.ok_or_else(missing)?;
+        let checkpoint = opened?.ok_or_else(missing)?;
         let mut proof = store.read_proof(&key)?.ok_or_else(missing)?;
-        let head = state.head();
+
+        let head = checkpoint.head();
         if proof.offset != head.first {
-            // A crash has come between the two files.
-            (proof.offset, proof.stamp) = (head.first, Some(head.note).filter(|it| *it != 0));
+            // The node crashed between the writes of the two files. The checkpoint's header describes the stored state.
+            proof.offset = head.first;
+            proof.stamp = stamp_of(head);
         }
-        Ok((proof, state))
+        Ok((proof, checkpoint))
     }
 
+    /// Checks that `store` has an intact checkpoint with a proof.
     fn verify(&self, store: &ViewStore) -> Result<Contents, CopyError> {
-        let (proof, state) = self.read(store)?;
-        state.finish().map_err(ReadError::from)?;
+        let (proof, checkpoint) = self.open_with_proof(store)?;
+        checkpoint.finish().map_err(ReadError::from)?;
         Ok(Contents { offset: Offset(proof.offset), proof: Some(proof) })
     }
 
-    /// The open files stay as they are, since a new checkpoint replaces only their names.
-    async fn open(&self, checkpointer: &Checkpointer) -> Result<Vec<Arc<dyn File>>, CopyError> {
+    /// Verifies this node's checkpoint and proof, and opens both as a copy.
+    ///
+    /// No bytes need to be copied. A new checkpoint is written to other files, which are then renamed, so the open
+    /// files never change.
+    async fn open_as_copy(
+        &self,
+        checkpointer: &Checkpointer,
+    ) -> Result<Vec<Arc<dyn File>>, CopyError> {
+        // The lock ensures that both files belong to the same checkpoint.
         let _lock = checkpointer.write_lock.lock().await;
         self.verify(&self.store)?;
+
         let files = self.node.host.files();
-        let open =
-            |path: &PathBuf| files.open(path, Open::Read).map_err(|it| CopyError::io(path, &it));
+        let open = |path: &PathBuf| {
+            files.open(path, Open::Read).map_err(|error| CopyError::io(path, &error))
+        };
         self.paths().iter().map(open).collect()
     }
 
     fn key(&self) -> CheckpointKey {
-        let projection = self.provenance().name;
-        let version = self.provenance().version;
-        CheckpointKey { projection, version, incarnation: self.node.journal.incarnation() }
+        let provenance = self.provenance();
+        CheckpointKey {
+            projection: provenance.name,
+            version: provenance.version,
+            incarnation: self.node.journal.incarnation(),
+        }
     }
 
+    /// The paths of this node's checkpoint and of its proof.
     fn paths(&self) -> [PathBuf; 2] {
         [self.store.path(self.projector.name()), self.store.proof_path(&self.key())]
     }
 
+    /// A store through which the copy in `dir` is read.
     fn store_in(&self, dir: &Path) -> ViewStore {
         ViewStore::new(self.node.host.files(), dir)
     }
@@ -110,8 +145,7 @@ impl StoredView for ProjectionFiles {
     }
 
     fn file_names(&self) -> Vec<String> {
-        let has_none = || matches!(self.projector.cell.empty().save(), Ok(None));
-        if catch_unwind(AssertUnwindSafe(has_none)).unwrap_or(false) {
+        if !has_checkpoints(&*self.projector.cell) {
             return Vec::new();
         }
         self.paths()
@@ -121,23 +155,25 @@ impl StoredView for ProjectionFiles {
     }
 
     fn complete_upto(&self) -> Offset {
-        self.projector.checkpointer.get().and_then(|it| it.checkpointed()).unwrap_or(Offset::ZERO)
+        self.projector.checkpointed().unwrap_or(Offset::ZERO)
     }
 
     fn copy(&self) -> BoxFuture<'_, Result<Vec<Arc<dyn File>>, CopyError>> {
         Box::pin(async {
+            // A node with an outdated release opens no checkpoints, and leaves them to the newer release.
             let outdated = || CopyError::Unusable("this release is outdated".to_owned());
             let checkpointer = self.projector.checkpointer.get().ok_or_else(outdated)?;
             if checkpointer.checkpointed().is_some()
-                && let Ok(files) = self.open(checkpointer).await
+                && let Ok(files) = self.open_as_copy(checkpointer).await
             {
                 return Ok(files);
             }
-            // The state in memory replaces a missing or corrupt checkpoint.
+
+            // The checkpoint is missing or corrupt, but the state in memory can provide a new one.
             if self.projector.cell.quarantined().is_none() {
                 checkpointer.force(&self.node.host).await;
             }
-            self.open(checkpointer).await
+            self.open_as_copy(checkpointer).await
         })
     }
 

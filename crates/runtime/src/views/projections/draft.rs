@@ -1,5 +1,8 @@
-//! Writes the state of a checkpoint in two steps, between which the caller drops its copy of the state. So reading a
-//! large one back needs no room for a third.
+//! Writes a state into the file of a new checkpoint, and checks that the state can be read back.
+//!
+//! This takes two steps: the state is encoded into a [`Draft`], and [`Draft::finish`] completes the file. Between the
+//! steps, the caller drops its copy of the state. Reading a large state back then needs memory for two states, the live
+//! one and the decoded one, and not for three.
 
 use std::io::{BufWriter, Write};
 
@@ -7,96 +10,133 @@ use catga_core::Offset;
 use catga_journal::observed::Probe;
 use catga_journal::segment::{FileKind, PayloadWriter};
 
-use super::erased::{Hashes, Saved};
-use super::stored_state::decode;
+use super::BUFFER_BYTES;
+use super::erased::{EncodedState, ErasedProjection, Hashes};
+use super::stored_state::decode_streamed;
 use super::view_store::{CheckpointKey, ViewStore};
-use super::{BUFFER_BYTES, ErasedProjection};
 use crate::base::named_files::{ReadError, WriteError};
 use crate::views::panics::unless_panicked;
 
-/// A state on its way into a checkpoint.
+/// An encoded state whose checkpoint file is not complete yet.
 pub(super) enum Draft {
-    /// In memory, and read back.
-    Encoded(Saved),
-    /// In an unfinished file, and not read back yet.
-    Streamed(Box<PayloadWriter>, Offset, Hashes),
+    /// The bytes are in memory. The encoding has already checked how they are read back.
+    Encoded(EncodedState),
+    /// The bytes are in an unfinished file, and have not been read back yet.
+    Streamed {
+        file: Box<PayloadWriter>,
+        /// The offset up to which the state is folded.
+        offset: Offset,
+        /// The hashes of the state that was written.
+        hashes: Hashes,
+    },
 }
 
-/// A checkpoint that can replace the last one.
-pub(super) struct Finished {
+/// A complete and synced file, which can replace the last checkpoint.
+pub(super) struct FinishedFile {
     pub(super) file: PayloadWriter,
-    /// True if it, or one that it may be made from, is restored as another state.
+    /// True if the file decodes to a different state than the one that was written, as with a field that serde skips.
+    /// Also true if that was so for an earlier checkpoint, since this one may be made from it.
     pub(super) is_lossy: bool,
-    /// True if it is lossy, and its bytes reveal a field that they lack.
+    /// True if the file is lossy, and a start can tell from the bytes alone that a field is missing.
     pub(super) shows_loss: bool,
 }
 
+/// What was found when a streamed state was decoded again.
+struct ReadBack {
+    hashes: Hashes,
+    /// True if the state has a field that the file lacks.
+    has_unsaved_field: bool,
+}
+
 impl Draft {
-    /// Streams the state of `cell` into `file`; none if it cannot be streamed. Blocks.
+    /// Streams the state of `cell` into `file`. Returns none if the state cannot be streamed, and an error if the file
+    /// cannot be written. Blocks.
     pub(super) async fn stream(
         cell: &dyn ErasedProjection,
         mut file: PayloadWriter,
     ) -> Result<Option<Self>, WriteError> {
         let streamed = unless_panicked(|| {
             let mut out = BufWriter::with_capacity(BUFFER_BYTES, &mut file);
-            cell.stream_to(&mut out).filter(|_| out.flush().is_ok())
+            let streamed = cell.stream_to(&mut out)?;
+            out.flush().ok()?;
+            Some(streamed)
         });
-        if streamed.is_none() {
-            // Fails if the disk was the cause.
+        let Some((offset, hashes)) = streamed else {
+            // The file is discarded. It is finished only to learn whether the disk was the cause, since `finish`
+            // returns the error of any earlier write.
             file.finish(FileKind::View, (0, 0)).await?;
-        }
-        Ok(streamed.map(|(offset, hashes)| Self::Streamed(Box::new(file), offset, hashes)))
+            return Ok(None);
+        };
+        Ok(Some(Self::Streamed { file: Box::new(file), offset, hashes }))
     }
 
-    /// Its offset and its size.
-    pub(super) fn extent(&self) -> (Offset, u64) {
+    /// The offset up to which the state is folded.
+    pub(super) fn offset(&self) -> Offset {
         match self {
-            Self::Encoded(saved) => (saved.offset, saved.state.len() as u64),
-            Self::Streamed(file, offset, _) => (*offset, file.written() as u64),
+            Self::Encoded(encoded) => encoded.offset,
+            Self::Streamed { offset, .. } => *offset,
         }
     }
 
-    /// Completes the file. None if a streamed state is not read back as it was. Blocks.
+    /// The number of encoded bytes.
+    pub(super) fn bytes(&self) -> u64 {
+        match self {
+            Self::Encoded(encoded) => encoded.bytes.len() as u64,
+            Self::Streamed { file, .. } => file.written() as u64,
+        }
+    }
+
+    /// Completes and syncs the file. Returns none if a streamed state is not read back as it was written. Blocks.
+    ///
+    /// `cell` is any cell of the projection, and only serves to decode. `stamp` [identifies](crate::base::stamp::stamp)
+    /// the history up to the draft's offset. `was_lossy` is true if an earlier checkpoint was lossy.
     pub(super) async fn finish(
         self,
         cell: &dyn ErasedProjection,
-        (store, key): (&ViewStore, &CheckpointKey),
+        store: &ViewStore,
+        key: &CheckpointKey,
         stamp: Option<u64>,
         was_lossy: bool,
-    ) -> Result<Option<Finished>, String> {
-        let place = (self.extent().0.0, stamp.unwrap_or(0));
+    ) -> Result<Option<FinishedFile>, String> {
+        let header = (self.offset().0, stamp.unwrap_or(0));
         match self {
-            Self::Encoded(Saved { state, is_faithful, .. }) => {
+            Self::Encoded(EncodedState { bytes, is_faithful, .. }) => {
                 let mut file = store.create(key).await.map_err(|error| error.to_string())?;
-                // `finish` reports an error.
-                let _ = file.write_all(&state);
-                file.finish(FileKind::View, place).await.map_err(|error| error.to_string())?;
+                // If this write fails, `finish` returns the error.
+                let _ = file.write_all(&bytes);
+                file.finish(FileKind::View, header).await.map_err(|error| error.to_string())?;
+
                 let is_lossy = was_lossy || !is_faithful;
                 let shows_loss =
-                    is_lossy && unless_panicked(|| cell.unsaved_struct(&state)).is_some();
-                Ok(Some(Finished { file, is_lossy, shows_loss }))
+                    is_lossy && unless_panicked(|| cell.unsaved_struct(&bytes)).is_some();
+                Ok(Some(FinishedFile { file, is_lossy, shows_loss }))
             }
-            Self::Streamed(mut file, _, written) => {
-                file.finish(FileKind::View, place).await.map_err(|error| error.to_string())?;
+            Self::Streamed { mut file, hashes: written, .. } => {
+                file.finish(FileKind::View, header).await.map_err(|error| error.to_string())?;
+
                 let read = read_back(cell, store, key).map_err(|error| error.to_string())?;
-                let read = read.filter(|(read, _)| read.value == written.value);
+                let read = read.filter(|read| read.hashes.value == written.value);
                 Probe::WroteStreamedState.report_if(read.is_some());
-                Ok(read.map(|(read, has_unsaved)| {
-                    let is_lossy = was_lossy || read.debug != written.debug;
-                    Finished { file: *file, is_lossy, shows_loss: is_lossy && has_unsaved }
-                }))
+                let Some(read) = read else { return Ok(None) };
+
+                // Serde sees equal states here. If `Debug` does not, serde has skipped or converted a value.
+                let is_lossy = was_lossy || read.hashes.debug != written.debug;
+                let shows_loss = is_lossy && read.has_unsaved_field;
+                Ok(Some(FinishedFile { file: *file, is_lossy, shows_loss }))
             }
         }
     }
 }
 
-/// The hashes of the state in the new file, and whether it has an unsaved field.
+/// Decodes and hashes the state in the file of the new checkpoint. Returns none if the file is missing, or if the state
+/// cannot be streamed from it. Blocks.
 fn read_back(
     cell: &dyn ErasedProjection,
     store: &ViewStore,
     key: &CheckpointKey,
-) -> Result<Option<(Hashes, bool)>, ReadError> {
+) -> Result<Option<ReadBack>, ReadError> {
     let Some(file) = store.open_new(key)? else { return Ok(None) };
-    let Some((copy, unsaved)) = decode(cell, file)? else { return Ok(None) };
-    Ok(unless_panicked(|| copy.hashes()).map(|hashes| (hashes, unsaved.is_some())))
+    let Some(decoded) = decode_streamed(cell, file)? else { return Ok(None) };
+    let Some(hashes) = unless_panicked(|| decoded.copy.hashes()) else { return Ok(None) };
+    Ok(Some(ReadBack { hashes, has_unsaved_field: decoded.unsaved_struct.is_some() }))
 }

@@ -1,3 +1,9 @@
+//! Hides the type of a projection behind the trait [`ErasedProjection`], so that the projector and its checkpoints need
+//! no type parameter.
+//!
+//! A *cell* is a state together with the offset up to which it is folded. The program reads one cell, the live one.
+//! Checkpoints and refolding work on further cells, which are called copies.
+
 use std::any::Any;
 use std::io::{self, Read, Write};
 
@@ -8,57 +14,97 @@ use catga_core::{
 
 use crate::views::panics::caught;
 
-/// An encoded state.
-pub(super) struct Saved {
-    pub(super) offset: Offset,
-    pub(super) state: Vec<u8>,
-    /// False if it is known to be restored as another state.
-    pub(super) is_faithful: bool,
-}
-
-/// Stands for a state in a comparison, so that only one of the two is in memory.
-#[derive(Clone, Copy)]
-pub(super) struct Hashes {
-    /// Of what it passes to serde.
-    pub(super) value: Option<u64>,
-    /// Of its `Debug` output.
-    pub(super) debug: Option<u64>,
-}
-
-/// A new cell, and the struct of its state that has a field which the bytes lack.
-pub(super) type Decoded = (Box<dyn ErasedProjection>, Option<&'static str>);
-
-/// Counts bytes, and fails beyond `max`.
-struct Length {
-    bytes: u64,
-    max: u64,
-}
-
-/// A [`ViewCell`] without the type of its projection.
+/// A [`ViewCell`] without the type of its projection. The methods run code of the program, and catch no panics.
 pub(super) trait ErasedProjection: Any + Send + Sync {
-    fn fold(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), (Position, String)>;
+    /// Folds `events`, and advances the offset of the cell to `upto`.
+    fn fold(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), FailedFold>;
+
+    /// Makes all later reads of the view fail.
     fn quarantine(&self, why: Quarantined);
+
+    /// Why reads of the view fail, if they do.
     fn quarantined(&self) -> Option<&Quarantined>;
+
+    /// The offset up to which events are folded.
     fn offset(&self) -> Offset;
-    fn save(&self) -> Result<Option<Saved>, EncodeError>;
+
+    /// Encodes the state in memory. Returns none if the projection has no checkpoints or is quarantined.
+    fn save(&self) -> Result<Option<EncodedState>, EncodeError>;
+
+    /// Replaces the state by the one in `bytes`, which is folded up to `offset`. Returns false if the projection has no
+    /// checkpoints.
     fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError>;
+
+    /// Names a struct of the state that has a field which the encoded `bytes` lack, as with `#[serde(skip)]`.
     fn unsaved_struct(&self, bytes: &[u8]) -> Option<&'static str>;
+
+    /// Exchanges the states of this cell and of `copy`, which must be a cell of the same projection. The offsets are
+    /// not exchanged.
     fn swap(&self, copy: &mut dyn Any);
-    /// A new cell without events.
+
+    /// Returns a new cell of the same projection, which has folded no events.
     fn empty(&self) -> Box<dyn ErasedProjection>;
-    /// The length of the streamed state, counted until it exceeds `max` or fails. Zero if it cannot be streamed.
+
+    /// Counts the bytes that [`stream_to`](Self::stream_to) would write. The count stops once it exceeds `max`, or when
+    /// the encoding fails. Returns zero if the state cannot be streamed.
     fn streamed_len(&self, max: u64) -> u64;
-    /// None on any failure, whose cause `save` can name.
+
+    /// Encodes the state into `out` piece by piece, and returns its offset and its hashes.
+    ///
+    /// Returns none after any failure. A caller that needs the cause gets it from [`save`](Self::save).
     fn stream_to(&self, out: &mut dyn Write) -> Option<(Offset, Hashes)>;
-    /// None on any failure, whose cause `restore` can name.
-    fn stream_from(&self, offset: Offset, bytes: &mut dyn Read) -> Option<Decoded>;
+
+    /// Decodes a state from `bytes` piece by piece, into a new cell at `offset`.
+    ///
+    /// Returns none after any failure. A caller that needs the cause gets it from [`restore`](Self::restore).
+    fn stream_from(&self, offset: Offset, bytes: &mut dyn Read) -> Option<DecodedState>;
+
+    /// Hashes the state. Returns none if the state cannot be streamed, or the projection is quarantined.
     fn hashes(&self) -> Option<Hashes>;
 }
 
+/// An event that a projection could not fold.
+pub(super) struct FailedFold {
+    pub(super) position: Position,
+    pub(super) reason: String,
+}
+
+/// A state that is encoded in memory.
+pub(super) struct EncodedState {
+    /// The offset up to which the state is folded.
+    pub(super) offset: Offset,
+    pub(super) bytes: Vec<u8>,
+    /// False if `bytes` are known to decode to a different state, because the two have different `Debug` outputs.
+    pub(super) is_faithful: bool,
+}
+
+/// A state that was decoded from a stream of bytes.
+pub(super) struct DecodedState {
+    /// A new cell with the state.
+    pub(super) copy: Box<dyn ErasedProjection>,
+    /// Names a struct of the state that has a field which the bytes lacked.
+    pub(super) unsaved_struct: Option<&'static str>,
+}
+
+/// The hashes of a state. Two states are compared by their hashes, so that only one of them must be in memory.
+#[derive(Clone, Copy)]
+pub(super) struct Hashes {
+    /// The hash of the values that the state passes to serde.
+    pub(super) value: Option<u64>,
+    /// The hash of the `Debug` output, which also shows the fields that serde skips. None without `Debug`.
+    pub(super) debug: Option<u64>,
+}
+
+impl Hashes {
+    fn of<P: Projection>(state: &P, steps: &Streaming<P>) -> Self {
+        Self { value: (steps.hash)(state), debug: P::DEBUG_DIGEST.map(|digest| digest(state)) }
+    }
+}
+
 impl<P: Projection> ErasedProjection for ViewCell<P> {
-    fn fold(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), (Position, String)> {
+    fn fold(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), FailedFold> {
         ViewCell::fold(self, events, upto)
-            .map_err(|(position, error)| (position, error.to_string()))
+            .map_err(|(position, error)| FailedFold { position, reason: error.to_string() })
     }
 
     fn quarantine(&self, why: Quarantined) {
@@ -73,9 +119,9 @@ impl<P: Projection> ErasedProjection for ViewCell<P> {
         ViewCell::offset(self)
     }
 
-    fn save(&self) -> Result<Option<Saved>, EncodeError> {
+    fn save(&self) -> Result<Option<EncodedState>, EncodeError> {
         let saved = self.save_and_compare()?;
-        Ok(saved.map(|(offset, state, is_faithful)| Saved { offset, state, is_faithful }))
+        Ok(saved.map(|(offset, bytes, is_faithful)| EncodedState { offset, bytes, is_faithful }))
     }
 
     fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError> {
@@ -95,26 +141,29 @@ impl<P: Projection> ErasedProjection for ViewCell<P> {
     }
 
     fn streamed_len(&self, max: u64) -> u64 {
-        let mut length = Length { bytes: 0, max };
+        let mut counter = ByteCounter { bytes: 0, max };
         if let Some(steps) = P::streaming_steps() {
-            self.inspect(|state| drop((steps.write)(state, &mut length)));
+            self.inspect(|state| drop((steps.write)(state, &mut counter)));
         }
-        length.bytes
+        counter.bytes
     }
 
     fn stream_to(&self, out: &mut dyn Write) -> Option<(Offset, Hashes)> {
         let steps = P::streaming_steps()?;
+        // The offset and the hashes are taken under the same lock as the bytes, so that all describe the same state.
         self.inspect(|state| {
             (steps.write)(state, out).ok()?;
             Some((ViewCell::offset(self), Hashes::of(state, &steps)))
         })?
     }
 
-    fn stream_from(&self, offset: Offset, bytes: &mut dyn Read) -> Option<Decoded> {
-        let (state, unsaved) = (P::streaming_steps()?.read)(bytes).ok()?;
+    fn stream_from(&self, offset: Offset, bytes: &mut dyn Read) -> Option<DecodedState> {
+        let steps = P::streaming_steps()?;
+        let (state, unsaved_struct) = (steps.read)(bytes).ok()?;
         let copy: Box<dyn ErasedProjection> = Box::new(Self::new(state));
+        // Folding no events only sets the offset.
         copy.fold(&[], offset).ok()?;
-        Some((copy, unsaved))
+        Some(DecodedState { copy, unsaved_struct })
     }
 
     fn hashes(&self) -> Option<Hashes> {
@@ -123,13 +172,24 @@ impl<P: Projection> ErasedProjection for ViewCell<P> {
     }
 }
 
-impl Hashes {
-    fn of<P: Projection>(state: &P, steps: &Streaming<P>) -> Self {
-        Self { value: (steps.hash)(state), debug: P::DEBUG_DIGEST.map(|digest| digest(state)) }
+impl dyn ErasedProjection {
+    /// As [`fold`](ErasedProjection::fold), but returns an error or a panic as a text. The cell may then be half
+    /// folded, so call this only on a copy, and discard the copy after a failure.
+    pub(super) fn fold_copy(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), String> {
+        caught("a fold", || {
+            self.fold(events, upto)
+                .map_err(|FailedFold { position, reason }| format!("{position}: {reason}"))
+        })
     }
 }
 
-impl Write for Length {
+/// A writer that only counts bytes. It fails beyond `max`, which stops the encoder early.
+struct ByteCounter {
+    bytes: u64,
+    max: u64,
+}
+
+impl Write for ByteCounter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.bytes += bytes.len() as u64;
         if self.bytes > self.max {
@@ -142,15 +202,4 @@ impl Write for Length {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
-}
-
-impl dyn ErasedProjection {
-    /// Folds into a copy, which is not used after an error.
-    pub(super) fn fold_copy(&self, events: &[RecordedEvent], upto: Offset) -> Result<(), String> {
-        caught("a fold", || self.fold(events, upto).map_err(|(at, error)| format!("{at}: {error}")))
-    }
-}
-
-pub(super) fn unreadable(error: &dyn std::fmt::Display) -> String {
-    format!("cannot read the previous checkpoint: {error}")
 }

@@ -1,18 +1,38 @@
-//! Folds a view again that another executable has folded, since no proof shows each change of the code.
+//! Folds all events of a projection again after a new executable is deployed.
 //!
-//! A copy folds the history in the background, and then replaces the view. A copy that lacks forgotten events never
-//! does, since the view may be their last trace. If the view declares that it needs none, the two are compared.
+//! The proof of a checkpoint does not show every change of the code. For example, it misses a changed constant that a
+//! fold uses. So if the view is *inherited*, which means that another executable has folded it, this executable folds
+//! the history into a second state, the *copy*. The copy then replaces the live state.
+//!
+//! A copy that lacks forgotten events never replaces the live state, which may be the last trace of those events. If
+//! the projection declares that it needs no forgotten events, the node compares such a copy with the checkpoint
+//! instead.
+//!
+//! | phase | the live state | when | next phase |
+//! |---|---|---|---|
+//! | waiting | stands still, and delays the start | the copy is ready within [`START_WAIT`] | swapping |
+//! | | | [`START_WAIT`] has passed | serving |
+//! | serving | folds, with the finding `view-refolding` | the copy is ready | swapping |
+//! | swapping | stands still, while the copy catches up | the copy has replaced the live state | done |
+//! | any of these | | the copy would lack forgotten events | done |
+//! | | | the copy cannot read or fold an event | done, with the finding `view-unproven` |
+//! | | | the journal has an outage | pausing |
+//! | pausing | folds | the pause has ended | serving, with a new copy |
+//! | done | folds as usual | | |
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset};
-use catga_host::{AbortOnDrop, timeout};
+use catga_host::{AbortOnDrop, Host, timeout};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
+use super::PAGE;
+use super::checkpointer::Checkpointer;
 use super::draft::Draft;
-use super::{Checkpointer, ErasedProjection, PAGE, Projector, large_bytes};
+use super::erased::ErasedProjection;
+use super::projector::Projector;
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
@@ -21,50 +41,56 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::read::projector::refolding";
 
-/// How long a start waits for the copy, before it serves the view of the checkpoint.
+/// How long a starting node waits for the copy, before it goes on with the inherited state.
 const START_WAIT: Duration = Duration::from_secs(1);
 
+/// A copy that has folded all events, and is ready to replace the live state.
 struct Refolded {
     copy: Box<dyn ErasedProjection>,
-    /// The checkpoint of a large copy, which is read back once the former state is dropped.
+    /// The unfinished checkpoint of a large copy. To save memory, it is read back only after the inherited state is
+    /// dropped. None if the copy was not streamed, since its checkpoint is then written already.
     draft: Option<Draft>,
-    /// Keeps the view from replacing its checkpoint.
+    /// The checkpointer's write lock. It keeps a checkpoint of the inherited state from replacing that of the copy.
     lock: OwnedMutexGuard<()>,
 }
 
-/// How an attempt to replace the view has ended.
-enum Replaced {
-    /// Also if the copy would lack forgotten events.
+/// How an attempt to replace the live state has ended.
+enum RefoldEnd {
+    /// The copy has replaced the live state, or it never can because it would lack forgotten events.
     Done,
-    /// The projector has stopped meanwhile.
-    Stopped,
+    /// The projection was quarantined meanwhile, or the journal has closed.
+    ProjectorStopped,
 }
 
-/// What a copy does at a forgotten event.
+/// What a copy does when it reaches a forgotten event.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Forgotten {
+enum OnForgotten {
     Skip,
     Stop,
 }
 
 impl Projector {
-    /// The checkpointer, if another executable has folded the view.
-    pub(super) fn inherited(&self) -> Option<Arc<Checkpointer>> {
-        self.checkpointer.get().filter(|it| it.is_view_inherited.load(Ordering::Relaxed)).cloned()
+    /// Returns the checkpointer if another executable has folded a part of the live state.
+    pub(super) fn checkpointer_if_inherited(&self) -> Option<Arc<Checkpointer>> {
+        let checkpointer = self.checkpointer.get()?;
+        let is_inherited = checkpointer.is_view_inherited.load(Ordering::Relaxed);
+        is_inherited.then(|| checkpointer.clone())
     }
 
-    /// Says so while the view of the checkpoint is served in place of the copy.
-    pub(super) fn refolding(&self) -> Option<Finding> {
-        self.is_refolding.load(Ordering::Relaxed).then(|| {
-            let name = self.name();
-            let text = format!(
-                "projection `{name}` serves what another executable has folded, while this one folds all events again"
-            );
-            FindingCode::ViewRefolding.finding(text).with("projection", name)
-        })
+    /// Returns the finding `view-refolding` while the node serves the inherited state.
+    pub(super) fn refolding_finding(&self) -> Option<Finding> {
+        if !self.is_refolding.load(Ordering::Relaxed) {
+            return None;
+        }
+        let name = self.name();
+        let text = format!(
+            "projection `{name}` serves what another executable has folded, while this one folds all events again"
+        );
+        Some(FindingCode::ViewRefolding.finding(text).with("projection", name))
     }
 
-    /// As [`run`](Self::run), and replaces the view once its copy has caught up. After an outage, it begins again.
+    /// The task of an inherited projection: replaces the live state by a copy, and then continues as
+    /// [`run`](Self::run). After an outage of the journal, it begins again with a new copy.
     pub(super) async fn run_and_refold(
         self,
         checkpointer: Arc<Checkpointer>,
@@ -74,25 +100,36 @@ impl Projector {
         let projection = self.name();
         let work = node.supervisor.work(WorkKind::Task, &format!("refolding {projection}"));
         let mut start_wait = START_WAIT;
-        let error = loop {
-            checkpointer.has_copy.store(true, Ordering::Relaxed);
-            let replaced = self.replace_by_copy(&checkpointer, &commands, start_wait).await;
-            checkpointer.has_copy.store(false, Ordering::Relaxed);
-            let error = match replaced {
-                Ok(Replaced::Stopped) => return self.is_refolding.store(false, Ordering::Relaxed),
-                Ok(Replaced::Done) => break None,
+
+        let permanent_error = loop {
+            checkpointer.has_refold_copy.store(true, Ordering::Relaxed);
+            let ended = self.replace_by_copy(&checkpointer, &commands, start_wait).await;
+            checkpointer.has_refold_copy.store(false, Ordering::Relaxed);
+            let outage = match ended {
+                Ok(RefoldEnd::ProjectorStopped) => {
+                    self.is_refolding.store(false, Ordering::Relaxed);
+                    return;
+                }
+                Ok(RefoldEnd::Done) => break None,
+                // This executable cannot read or fold an event, so another attempt would fail too.
                 Err(error) if error.code() == FaultCode::Unreadable => break Some(error),
                 Err(error) => error,
             };
-            let pause = node.host.sleep(work.failed(&error));
-            if unless(self.clone().run(commands.clone()), pause).await.is_none() {
+
+            // The live state goes on folding during the pause.
+            let pause = node.host.sleep(work.failed(&outage));
+            let has_projector_stopped =
+                unless(self.clone().run(commands.clone()), pause).await.is_none();
+            if has_projector_stopped {
                 return;
             }
+            // Only the first attempt may hold the live state back, since the node may be serving commands by now.
             start_wait = Duration::ZERO;
         };
+
         work.recovered();
         self.is_refolding.store(false, Ordering::Relaxed);
-        if let Some(error) = error {
+        if let Some(error) = permanent_error {
             tracing::warn!(target: LOG_TARGET, projection, %error, "cannot fold all events again; the checkpoint stays in use");
             let text = format!(
                 "projection `{projection}` may be wrong: this executable cannot fold its events again: {error}"
@@ -103,136 +140,171 @@ impl Projector {
         self.run(commands).await;
     }
 
-    /// Folds a copy and swaps it in. After `start_wait`, the view goes on meanwhile.
+    /// Makes one attempt: folds a copy on a background thread, and swaps it in. The live state stands still for at most
+    /// `start_wait`, and then goes on folding until the copy is ready.
     async fn replace_by_copy(
         &self,
         checkpointer: &Arc<Checkpointer>,
         commands: &Arc<Commands>,
         start_wait: Duration,
-    ) -> Result<Replaced, Fault> {
+    ) -> Result<RefoldEnd, Fault> {
         let host = &*commands.node.host;
-        let projection = self.name();
         let (sender, mut receiver) = oneshot::channel();
-        let this = self.clone();
-        let files = checkpointer.clone();
-        let shared = commands.clone();
-        let refold = async move {
-            let refolded = match this.refold(&files, &shared).await {
-                Ok(None) => this.compare(&files, &shared).await.map(|()| None),
-                refolded => refolded,
-            };
-            drop(sender.send(refolded));
+        let refold = {
+            let this = self.clone();
+            let checkpointer = checkpointer.clone();
+            let commands = commands.clone();
+            async move {
+                let refolded = match this.refold(&checkpointer, &commands).await {
+                    // Events are forgotten, so no copy can replace the live state. A comparison may still confirm it.
+                    Ok(None) => this.compare(&checkpointer, &commands).await.map(|()| None),
+                    refolded => refolded,
+                };
+                drop(sender.send(refolded));
+            }
         };
         let _task = AbortOnDrop(host.spawn_behind("refold", Box::pin(refold)));
-        let refolded = match timeout(host, start_wait, &mut receiver).await {
-            Ok(refolded) => Some(refolded),
+
+        let received = match timeout(host, start_wait, &mut receiver).await {
+            Ok(received) => Some(received),
             Err(_) => {
                 self.is_refolding.store(true, Ordering::Relaxed);
                 unless(self.clone().run(commands.clone()), receiver).await
             }
         };
-        let Some(refolded) = refolded else { return Ok(Replaced::Stopped) };
-        if let Some(mut refolded) = refolded.unwrap_or(Ok(None))?
+        let Some(received) = received else { return Ok(RefoldEnd::ProjectorStopped) };
+
+        // The live state stands still here, so the copy reaches exactly the same offset. A thread that has ended
+        // without a result counts as having no copy.
+        if let Some(refolded) = received.unwrap_or(Ok(None))?
             && self.catch_up(&*refolded.copy, commands).await?
         {
-            self.cell.swap(&mut *refolded.copy);
-            checkpointer.is_view_inherited.store(false, Ordering::Relaxed);
-            if refolded.draft.is_some() {
-                let checkpointer = checkpointer.clone();
-                let Refolded { copy: former, draft, lock } = refolded;
-                let task = async move {
-                    drop(former);
-                    checkpointer.write_or_encode_live(Ok(draft), false).await;
-                    drop(lock);
-                };
-                drop(host.spawn_behind("checkpoint", Box::pin(task)));
-            }
-            tracing::info!(target: LOG_TARGET, projection, "this executable has folded all events again");
+            self.swap_in(refolded, checkpointer, host);
         } else if checkpointer.is_view_inherited.load(Ordering::Relaxed)
             && self.provenance.digest_to_compare().is_none()
         {
             tracing::warn!(target: LOG_TARGET,
-                projection,
+                projection = self.name(),
                 "another executable has folded the checkpoint, and events are forgotten, so this one cannot check \
                  it; raise `version` if what its folds do has changed"
             );
         }
-        Ok(Replaced::Done)
+        Ok(RefoldEnd::Done)
     }
 
-    /// Folds all events into a copy, and writes its checkpoint. None if it would lack forgotten events. Blocks.
+    /// Makes the copy the live state. If the checkpoint of the copy is unfinished, completes it in the background.
+    fn swap_in(&self, mut refolded: Refolded, checkpointer: &Arc<Checkpointer>, host: &dyn Host) {
+        self.cell.swap(&mut *refolded.copy);
+        checkpointer.is_view_inherited.store(false, Ordering::Relaxed);
+
+        if refolded.draft.is_some() {
+            let checkpointer = checkpointer.clone();
+            // After the swap, the cell of the copy has the inherited state.
+            let Refolded { copy: inherited_state, draft, lock } = refolded;
+            let task = async move {
+                // Dropped first, since reading the draft back needs as much memory.
+                drop(inherited_state);
+                let is_inherited = false;
+                checkpointer.write_or_encode_live(Ok(draft), is_inherited).await;
+                drop(lock);
+            };
+            drop(host.spawn_behind("checkpoint", Box::pin(task)));
+        }
+        tracing::info!(target: LOG_TARGET, projection = self.name(), "this executable has folded all events again");
+    }
+
+    /// Folds all events into a new copy, and writes or begins a checkpoint of that copy. Returns none if the copy would
+    /// lack forgotten events. Blocks.
     async fn refold(
         &self,
         checkpointer: &Checkpointer,
         commands: &Commands,
     ) -> Result<Option<Refolded>, Fault> {
-        let folded = (Offset::ZERO, self.cell.offset());
-        if self.provenance.has_forgotten(&*commands.node.journal, folded).await? {
+        let folded_range = (Offset::ZERO, self.cell.offset());
+        if self.provenance.has_forgotten(&*commands.node.journal, folded_range).await? {
             return Ok(None);
         }
         let copy = self.cell.empty();
         if !self.catch_up(&*copy, commands).await? {
             return Ok(None);
         }
+
+        // The live state may have got a newer checkpoint meanwhile, and retention may forget the events up to there. So
+        // the copy catches up again under the lock, and its checkpoint is never older than the one that it replaces.
         let lock = checkpointer.write_lock.clone().lock_owned().await;
-        // Beyond the last checkpoint, whose events may be forgotten.
         if !self.catch_up(&*copy, commands).await? {
             return Ok(None);
         }
         let draft = match checkpointer.draft(Some(&*copy)).await {
-            Ok(Some(draft @ Draft::Streamed(..))) => Some(draft),
+            Ok(Some(draft @ Draft::Streamed { .. })) => Some(draft),
             draft => {
-                checkpointer.write_or_encode_live(draft, false).await;
+                let is_inherited = false;
+                checkpointer.write_or_encode_live(draft, is_inherited).await;
                 None
             }
         };
-        // Commands wait while the rest is folded.
-        Ok(self.catch_up(&*copy, commands).await?.then_some(Refolded { copy, draft, lock }))
+
+        // Commands wait while the projector folds the last events into the copy. Catching up once more here keeps that
+        // wait short.
+        let is_complete = self.catch_up(&*copy, commands).await?;
+        Ok(is_complete.then_some(Refolded { copy, draft, lock }))
     }
 
-    /// Checks that the checkpoint leads to the same state as the events that are left, if it must. Blocks.
+    /// Checks the checkpoint of a projection that declares that it needs no forgotten events. Does nothing for other
+    /// projections, or if the program has accepted a difference. Blocks.
+    ///
+    /// Two copies fold up to the same offset: one begins empty, and the other at the checkpoint. If they agree, the
+    /// view no longer counts as inherited. Otherwise it gets the finding `view-unproven`.
     async fn compare(&self, checkpointer: &Checkpointer, commands: &Commands) -> Result<(), Fault> {
         let Some(digest) = self.provenance.digest_to_compare() else { return Ok(()) };
-        let is_large = checkpointer.bytes() >= Some(large_bytes());
-        let digest_of = |copy: Box<dyn ErasedProjection>| {
+        let is_large = checkpointer.is_large();
+        // This consumes the copy, so that only one of the two copies is in memory at a time.
+        let into_digest = |copy: Box<dyn ErasedProjection>| {
+            // A large state is hashed directly, so that its encoded bytes need no memory.
             if is_large && let Some(hash) = unless_panicked(|| copy.hashes()?.value) {
                 return Ok(Some(hash));
             }
-            let saved = checkpointer.encode(&*copy).map_err(unreadable)?;
-            Ok::<_, Fault>(saved.map(|saved| digest(&saved.state)))
+            let encoded = checkpointer.encode(&*copy).map_err(permanent_fault)?;
+            Ok::<_, Fault>(encoded.map(|encoded| digest(&encoded.bytes)))
         };
-        let copy = self.cell.empty();
+
+        let rebuilt = self.cell.empty();
         let applied = commands.node.journal.applied();
-        self.fold_pages(&*copy, (applied.get(), Forgotten::Skip), commands).await?;
-        // Without a new checkpoint, no stream that ends after `end` is forgotten.
+        self.fold_pages(&*rebuilt, applied.get(), OnForgotten::Skip, commands).await?;
+        // The lock prevents a new checkpoint. Retention waits for checkpoints, so it cannot forget a stream that ends
+        // after `end` while the copies are compared.
         let _lock = checkpointer.write_lock.lock().await;
         let end = applied.get();
-        self.fold_pages(&*copy, (end, Forgotten::Skip), commands).await?;
-        let rebuilt = digest_of(copy)?;
-        let Some(kept) = checkpointer.restored().map_err(Fault::internal)? else { return Ok(()) };
-        self.fold_pages(&*kept, (end, Forgotten::Skip), commands).await?;
-        if digest_of(kept)? == rebuilt {
-            checkpointer.adopt();
+        self.fold_pages(&*rebuilt, end, OnForgotten::Skip, commands).await?;
+        let rebuilt_digest = into_digest(rebuilt)?;
+
+        let Some(restored) = checkpointer.restore_copy().map_err(Fault::internal)? else {
+            return Ok(());
+        };
+        self.fold_pages(&*restored, end, OnForgotten::Skip, commands).await?;
+        if into_digest(restored)? == rebuilt_digest {
+            checkpointer.clear_inherited();
         } else {
             self.provenance.set_differs();
         }
         Ok(())
     }
 
-    /// Folds `copy` up to the offset that the view has now. False if one of those events was forgotten meanwhile.
+    /// Folds `copy` up to the offset that the live state has now. Returns false if one of those events is forgotten.
     async fn catch_up(
         &self,
         copy: &dyn ErasedProjection,
         commands: &Commands,
     ) -> Result<bool, Fault> {
-        self.fold_pages(copy, (self.cell.offset(), Forgotten::Stop), commands).await
+        self.fold_pages(copy, self.cell.offset(), OnForgotten::Stop, commands).await
     }
 
-    /// False if it has stopped before `end`.
+    /// Folds `copy` up to exactly `end`. Returns false if it has stopped earlier, at a forgotten event.
     async fn fold_pages(
         &self,
         copy: &dyn ErasedProjection,
-        (end, forgotten): (Offset, Forgotten),
+        end: Offset,
+        on_forgotten: OnForgotten,
         commands: &Commands,
     ) -> Result<bool, Fault> {
         let node = &commands.node;
@@ -243,13 +315,15 @@ impl Projector {
             let mut page = commands.releases.page(&*node.journal, after, &filter, PAGE).await?;
             page.events.retain(|event| event.meta.position.offset <= end);
             let upto = page.upto.min(end);
-            if forgotten == Forgotten::Stop
+            if on_forgotten == OnForgotten::Stop
                 && self.provenance.has_forgotten(&*node.journal, (after, upto)).await?
             {
                 return Ok(false);
             }
-            let attempt = work.begin(after.0).map_err(|why| unreadable(why.to_string()))?;
-            copy.fold_copy(&page.events, upto).map_err(unreadable)?;
+
+            // The attempt lets the supervisor notice a fold that hangs, or that has ended the process before.
+            let attempt = work.begin(after.0).map_err(|why| permanent_fault(why.to_string()))?;
+            copy.fold_copy(&page.events, upto).map_err(permanent_fault)?;
             drop(attempt);
             yield_now().await;
         }
@@ -257,7 +331,7 @@ impl Projector {
     }
 }
 
-/// The fault of events that this executable will never fold.
-fn unreadable(why: String) -> Fault {
+/// The fault for a failure that this executable would repeat in every attempt. It ends the refolding.
+fn permanent_fault(why: String) -> Fault {
     Fault::new(FaultCode::Unreadable, why)
 }

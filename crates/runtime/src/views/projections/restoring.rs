@@ -1,28 +1,48 @@
-//! Decides at the start whether a projection continues from its checkpoint.
+//! Decides at the start of a node whether a projection continues from its checkpoint, or folds all events again.
+//!
+//! | the checkpoint | result |
+//! |---|---|
+//! | is from this journal and these folds | it is used |
+//! | is missing or corrupt, or of another version or incarnation | rebuild |
+//! | has effects that the journal has lost | rebuild |
+//! | is in [doubt](Doubt), as after a change of a fold | rebuild |
+//! | is in doubt, but a rebuild would lack forgotten events | it is used, and the view has a finding |
+//! | cannot be read because of an I/O error | rebuild; but once events are forgotten, the start fails |
 
 use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::Journal;
 
-use super::ErasedProjection;
+use super::erased::ErasedProjection;
 use super::stored_state::StoredState;
-use super::view_store::{CheckpointKey, ViewStore};
+use super::view_store::{CheckpointKey, SEVERAL_BUILDS, ViewStore};
 use crate::base::named_files::ReadError;
 use crate::base::stamp::has_history;
 use crate::views::provenance::{Doubt, Origin, Proof, Provenance};
 
 const LOG_TARGET: &str = "catga_runtime::read::projector::restoring";
 
-/// What the files of a projection have given.
-pub(super) struct Stored {
+/// The results of reading the two files of a projection: the checkpoint, and the proof of its origin.
+pub(super) struct StoredFiles {
     checkpoint: Result<Option<StoredState>, ReadError>,
     proof: Result<Option<Proof>, ReadError>,
 }
 
-impl Stored {
-    /// Blocks.
+/// The checkpoint from which a projection continues. The default stands for no checkpoint.
+#[derive(Default)]
+pub(super) struct RestoredCheckpoint {
+    pub(super) offset: Offset,
+    /// The size of the encoded state.
+    pub(super) state_bytes: u64,
+    /// True if another executable has folded some of the events.
+    pub(super) is_inherited: bool,
+}
+
+impl StoredFiles {
+    /// Reads both files. Most errors are kept in the result, for [`restore`] to judge. Blocks.
     ///
     /// # Errors
-    /// When a file may be intact and cannot be read, and events are forgotten: a rebuild would replace their last trace.
+    /// When a file cannot be read but may be intact, and the journal has forgotten events. The checkpoint may be the
+    /// last trace of those events, and a rebuild would replace it.
     pub(super) fn read(
         cell: &dyn ErasedProjection,
         store: &ViewStore,
@@ -31,115 +51,149 @@ impl Stored {
     ) -> Result<Self, Fault> {
         let checkpoint = store.recover(key).and_then(|()| StoredState::read(cell, store, key));
         let proof = if let Ok(Some(_)) = checkpoint { store.read_proof(key) } else { Ok(None) };
-        match checkpoint.as_ref().err().or(proof.as_ref().err()) {
-            Some(error) if error.may_pass() && journal.forgotten_upto() > Offset::ZERO => {
-                let message = format!(
-                    "cannot read {error}; a rebuild of the projection `{}` may lack forgotten events, so start again, \
-                     or move the file away if the error stays",
-                    key.projection
-                );
-                Err(Fault::new(FaultCode::Unreadable, message))
-            }
-            _ => Ok(Self { checkpoint, proof }),
+
+        let first_error = checkpoint.as_ref().err().or(proof.as_ref().err());
+        if let Some(error) = first_error
+            && error.may_pass()
+            && journal.forgotten_upto() > Offset::ZERO
+        {
+            let message = format!(
+                "cannot read {error}; a rebuild of the projection `{}` may lack forgotten events, so start again, \
+                 or move the file away if the error stays",
+                key.projection
+            );
+            return Err(Fault::new(FaultCode::Unreadable, message));
         }
+        Ok(Self { checkpoint, proof })
     }
 }
 
-/// Restores the last checkpoint into `cell`, and returns its offset, its size and whether another executable than
-/// `build` has folded it. If it is not usable, logs why and returns none. The journal must have applied everything
-/// that was committed before this process started. Blocks.
+/// Restores the checkpoint in `files` into `cell`. If the checkpoint is not usable, logs why and returns none. `build`
+/// is the hash of this executable. Blocks.
 ///
-/// A checkpoint of other folds is still used if a rebuild would lack forgotten events. That is a finding.
+/// The journal must have applied everything that was committed before this process started. Otherwise a journal that
+/// only lags would seem to have lost effects.
 pub(super) async fn restore(
     cell: &dyn ErasedProjection,
-    (store, key, stored): (&ViewStore, &CheckpointKey, Stored),
+    store: &ViewStore,
+    key: &CheckpointKey,
+    files: StoredFiles,
     provenance: &Provenance,
     journal: &dyn Journal,
     build: Option<u64>,
-) -> Option<(Offset, u64, bool)> {
+) -> Option<RestoredCheckpoint> {
     let projection = key.projection;
-    let state = match stored.checkpoint {
-        Ok(found) => found?,
-        Err(error @ (ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))) => {
-            let version = key.version;
-            tracing::info!(target: LOG_TARGET, projection, version, %error, "folding all events: the checkpoint is not used");
-            return None;
-        }
-        Err(error) => {
-            tracing::warn!(target: LOG_TARGET, projection, %error, "folding all events: cannot read the checkpoint");
-            return None;
-        }
-    };
+    let state = state_or_log(files.checkpoint, key)?;
     let offset = state.offset;
-    let stamp = state.stamp;
-    let len = state.len;
-    let (proof, mut doubt) = match stored.proof {
-        // A release that writes stamps writes proofs too.
-        Ok(None) if stamp.is_some() => (None, Some(Doubt::NoProof)),
+    let state_bytes = state.bytes;
+    let (proof, proof_doubt) = match files.proof {
+        // A release that writes stamps writes proofs too, so this proof was lost.
+        Ok(None) if state.stamp.is_some() => (None, Some(Doubt::NoProof)),
         Ok(proof) => (proof, None),
         Err(error) => {
             tracing::warn!(target: LOG_TARGET, projection, %error, "cannot read the proof of a checkpoint");
             (None, Some(Doubt::UnreadableProof))
         }
     };
-    let origin = match has_history(journal, offset, stamp).await {
-        true => provenance.origin(journal, offset, proof.as_ref()).await,
-        false => Origin::OtherJournal,
+
+    let origin = if has_history(journal, offset, state.stamp).await {
+        provenance.origin(journal, offset, proof.as_ref()).await
+    } else {
+        Origin::OtherJournal
     };
-    match &origin {
-        Origin::Same => doubt = doubt.or_else(|| state.unsaved_field(cell)),
+    let doubt = match &origin {
+        Origin::Same => proof_doubt.or_else(|| state.encoding_doubt(cell)),
         Origin::OtherJournal => {
             tracing::warn!(target: LOG_TARGET, projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
             return None;
         }
-        Origin::OtherCode(why) => doubt = Some(*why),
-        Origin::OtherEvents(_) => doubt = Some(Doubt::OtherFolds),
-    }
-    if let Some(why) = doubt.map(Doubt::key).or_else(|| proof.as_ref()?.doubt.clone())
-        && (!provenance.needs_forgotten
-            || provenance.has_forgotten(journal, (Offset::ZERO, offset)).await == Ok(false))
-    {
-        tracing::warn!(target: LOG_TARGET, projection, "folding all events: {}", Doubt::message(&why));
-        return None;
-    }
-    decode_into(cell, projection, state)?;
-    proof.iter().for_each(|proof| provenance.adopt(proof));
-    match (origin, doubt) {
-        (Origin::OtherEvents(name), _) => {
-            provenance.set_lacks(format!(
-                "what its changed folds make of earlier events `{name}`; its checkpoint is used, since a rebuild \
-                 would lack forgotten events"
-            ));
+        Origin::OtherCode(why) => Some(*why),
+        Origin::OtherEvents(_) => Some(Doubt::OtherFolds),
+    };
+
+    // A doubt leads to a rebuild, whether it was found just now or is stored in the proof. But the checkpoint is kept
+    // if the rebuild may lack forgotten events that the view needs.
+    if let Some(doubt_key) = doubt.map(Doubt::key).or_else(|| proof.as_ref()?.doubt.clone()) {
+        let is_rebuild_complete = !provenance.needs_forgotten
+            || provenance.has_forgotten(journal, (Offset::ZERO, offset)).await == Ok(false);
+        if is_rebuild_complete {
+            tracing::warn!(target: LOG_TARGET, projection, "folding all events: {}", Doubt::message(&doubt_key));
+            return None;
         }
-        (_, Some(why)) => provenance.set_doubt(why.key_if_kept()),
-        (_, None) => {}
     }
-    let is_inherited =
-        proof.as_ref().and_then(|it| it.build).zip(build).is_some_and(|(was, is)| was != is);
-    let mut current = provenance.proof(journal, offset).await;
-    current.build = if is_inherited { Some(0) } else { build };
-    if proof.as_ref() != Some(&current)
-        && let Err(error) = store.write_proof(key, &current).await
+
+    decode_into(cell, projection, state)?;
+    if let Some(proof) = &proof {
+        provenance.adopt(proof);
+    }
+    note_doubt_of_kept_checkpoint(provenance, origin, doubt);
+
+    // If either executable is unknown, the checkpoint does not count as inherited.
+    let stored_build = proof.as_ref().and_then(|proof| proof.build);
+    let is_inherited = stored_build.zip(build).is_some_and(|(stored, running)| stored != running);
+
+    // The proof is brought up to date at once, so that the next start knows of a new finding too.
+    let mut new_proof = provenance.proof(journal, offset).await;
+    new_proof.build = if is_inherited { Some(SEVERAL_BUILDS) } else { build };
+    if proof.as_ref() != Some(&new_proof)
+        && let Err(error) = store.write_proof(key, &new_proof).await
     {
         tracing::warn!(target: LOG_TARGET, projection, %error, "cannot write the proof of a checkpoint");
     }
-    Some((offset, len, is_inherited))
+    Some(RestoredCheckpoint { offset, state_bytes, is_inherited })
 }
 
+/// Returns the state that was read, if there is one. After an error, logs why all events are folded.
+fn state_or_log(
+    checkpoint: Result<Option<StoredState>, ReadError>,
+    key: &CheckpointKey,
+) -> Option<StoredState> {
+    let projection = key.projection;
+    match checkpoint {
+        Ok(state) => state,
+        // This is expected after the program has raised the version, or after a restore from a backup.
+        Err(error @ (ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))) => {
+            let version = key.version;
+            tracing::info!(target: LOG_TARGET, projection, version, %error, "folding all events: the checkpoint is not used");
+            None
+        }
+        Err(error) => {
+            tracing::warn!(target: LOG_TARGET, projection, %error, "folding all events: cannot read the checkpoint");
+            None
+        }
+    }
+}
+
+/// Makes `state` the state of `cell`. If that is not possible, logs why and returns none.
 fn decode_into(cell: &dyn ErasedProjection, projection: &str, state: StoredState) -> Option<()> {
     let offset = state.offset;
     match state.into_copy(cell) {
         Ok(Some(mut copy)) => {
             cell.swap(&mut *copy);
             tracing::info!(target: LOG_TARGET, projection, %offset, "restored from its checkpoint");
-            return cell.fold(&[], offset).ok();
+            // The swap has left the offset as it was. Folding no events sets it.
+            cell.fold(&[], offset).ok()
         }
         Ok(None) => {
-            tracing::debug!(target: LOG_TARGET, projection, "the projection no longer has checkpoints")
+            tracing::debug!(target: LOG_TARGET, projection, "the projection no longer has checkpoints");
+            None
         }
         Err(error) => {
             tracing::warn!(target: LOG_TARGET, projection, %error, "folding all events: cannot decode the checkpoint");
+            None
         }
     }
-    None
+}
+
+/// Gives the view a finding if its checkpoint is used despite a `doubt`: `view-incomplete` if a fold was added or
+/// removed for events that the checkpoint has passed, and otherwise `view-unproven`.
+fn note_doubt_of_kept_checkpoint(provenance: &Provenance, origin: Origin, doubt: Option<Doubt>) {
+    if let Origin::OtherEvents(name) = origin {
+        provenance.set_lacks(format!(
+            "what its changed folds make of earlier events `{name}`; its checkpoint is used, since a rebuild \
+             would lack forgotten events"
+        ));
+    } else if let Some(doubt) = doubt {
+        provenance.set_doubt(doubt.key_if_kept());
+    }
 }

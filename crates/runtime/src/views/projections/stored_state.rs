@@ -1,4 +1,7 @@
-//! Reads the state of a checkpoint. A large one is decoded from its file, so that its bytes are never all in memory.
+//! Reads the state of a checkpoint from its file.
+//!
+//! A small state is read into memory, and decoded later. A large state is decoded straight from the file, so that its
+//! bytes are never all in memory. If that fails, the large state is read like a small one.
 
 use std::io::BufReader;
 
@@ -7,94 +10,119 @@ use catga_core::Offset;
 use catga_journal::observed::Probe;
 use catga_journal::segment::{PayloadReader, SegmentError};
 
-use super::erased::{Decoded, unreadable};
-use super::view_store::{CheckpointKey, ViewStore, read_rest};
-use super::{BUFFER_BYTES, ErasedProjection, large_bytes};
+use super::erased::{DecodedState, ErasedProjection};
+use super::view_store::{CheckpointKey, ViewStore, read_rest, stamp_of};
+use super::{BUFFER_BYTES, large_state_bytes};
 use crate::base::named_files::ReadError;
 use crate::views::panics::{caught, unless_panicked};
 use crate::views::provenance::Doubt;
 
-/// The verified content of a checkpoint.
+/// The content of a checkpoint whose checksums are verified.
 pub(super) struct StoredState {
+    /// The offset up to which the state is folded.
     pub(super) offset: Offset,
-    /// None if an earlier release has written it.
+    /// The [stamp](crate::base::stamp::stamp) that identifies the history up to `offset`. None if an earlier release
+    /// has written the checkpoint.
     pub(super) stamp: Option<u64>,
-    pub(super) len: u64,
+    /// The size of the encoded state.
+    pub(super) bytes: u64,
     form: Form,
 }
 
+/// The form in which the state is in memory.
 enum Form {
     Encoded(Bytes),
-    Decoded(Decoded),
+    Decoded(DecodedState),
 }
 
 impl StoredState {
-    /// Reads the last checkpoint of the projection of `cell`. Blocks.
+    /// Reads the last checkpoint of the projection, or returns none if there is no file. `cell` only serves to decode,
+    /// and is not changed. Blocks.
     pub(super) fn read(
         cell: &dyn ErasedProjection,
         store: &ViewStore,
         key: &CheckpointKey,
     ) -> Result<Option<Self>, ReadError> {
         let mut may_stream = true;
+        // This runs at most twice: if streaming fails, the second pass reads the file into memory.
         while let Some(file) = store.open(key)? {
             let head = file.head();
-            let len = file.unread();
-            let form = if may_stream && len >= large_bytes() {
-                // A corrupt length could make the program allocate so much that the process ends.
+            let bytes = file.unread();
+            let form = if may_stream && bytes >= large_state_bytes() {
+                // The whole file is verified first. Otherwise a corrupt length in it could make the decoder allocate so
+                // much that the process ends.
                 store.open(key)?.map_or(Ok(()), PayloadReader::finish)?;
-                // A `Deserialize` that needs borrowed bytes may hide its failure behind a default.
-                let has_len =
-                    |it: &Decoded| unless_panicked(|| Some(it.0.streamed_len(len))) == Some(len);
-                decode(cell, file)?.filter(has_len).map(Form::Decoded)
+                let decoded = decode_streamed(cell, file)?;
+                decoded.filter(|decoded| encodes_to_length(decoded, bytes)).map(Form::Decoded)
             } else {
                 Some(Form::Encoded(read_rest(file)?))
             };
+
             if let Some(form) = form {
                 Probe::ReadStreamedState.report_if(matches!(form, Form::Decoded(_)));
-                let stamp = Some(head.note).filter(|stamp| *stamp != 0);
-                return Ok(Some(Self { offset: Offset(head.first), stamp, len, form }));
+                let offset = Offset(head.first);
+                return Ok(Some(Self { offset, stamp: stamp_of(head), bytes, form }));
             }
             may_stream = false;
         }
         Ok(None)
     }
 
-    /// Says so if the state lacks a field of the projection.
-    pub(super) fn unsaved_field(&self, cell: &dyn ErasedProjection) -> Option<Doubt> {
+    /// Returns a doubt if the bytes show that serde does not store the state as it is: a field is missing or is
+    /// converted in one direction only, or the variants of an enum are written alike.
+    pub(super) fn encoding_doubt(&self, cell: &dyn ErasedProjection) -> Option<Doubt> {
         let name = match &self.form {
             Form::Encoded(bytes) => unless_panicked(|| cell.unsaved_struct(bytes))?,
-            Form::Decoded((_, unsaved)) => (*unsaved)?,
+            Form::Decoded(decoded) => decoded.unsaved_struct?,
         };
         Some(match name {
             catga_core::CONVERTED_ONE_WAY => Doubt::ConvertedOneWay,
+            // An enum is named by its path, and a struct by its bare name.
             name if name.contains("::") => Doubt::AlikeVariants(name),
             name => Doubt::UnsavedField(name),
         })
     }
 
-    /// A new cell with this state; none if the projection has no checkpoints.
+    /// Returns a new cell with this state, or none if the projection no longer has checkpoints.
     pub(super) fn into_copy(
         self,
         cell: &dyn ErasedProjection,
     ) -> Result<Option<Box<dyn ErasedProjection>>, String> {
         match self.form {
-            Form::Decoded((copy, _)) => Ok(Some(copy)),
+            Form::Decoded(decoded) => Ok(Some(decoded.copy)),
             Form::Encoded(bytes) => caught("the projection's `restore`", || {
                 let copy = cell.empty();
-                let restored = copy.restore(self.offset, &bytes);
-                restored.map(|has| has.then_some(copy)).map_err(|error| unreadable(&error))
+                match copy.restore(self.offset, &bytes) {
+                    Ok(has_checkpoints) => Ok(has_checkpoints.then_some(copy)),
+                    Err(error) => Err(unreadable_checkpoint(&error)),
+                }
             }),
         }
     }
 }
 
-/// Decodes the rest of `file`; none if the file is whole and its state cannot be streamed. Blocks.
-pub(super) fn decode(
+/// Decodes the rest of `file` piece by piece. Returns an error if the file is corrupt or unreadable, and none if the
+/// file is intact but its state cannot be streamed. Blocks.
+pub(super) fn decode_streamed(
     cell: &dyn ErasedProjection,
     file: PayloadReader,
-) -> Result<Option<Decoded>, SegmentError> {
+) -> Result<Option<DecodedState>, SegmentError> {
     let offset = Offset(file.head().first);
-    let mut bytes = BufReader::with_capacity(BUFFER_BYTES, file);
-    let decoded = unless_panicked(|| cell.stream_from(offset, &mut bytes));
-    bytes.into_inner().finish().map(|()| decoded)
+    let mut reader = BufReader::with_capacity(BUFFER_BYTES, file);
+    let decoded = unless_panicked(|| cell.stream_from(offset, &mut reader));
+    reader.into_inner().finish()?;
+    Ok(decoded)
+}
+
+/// True if encoding `decoded` again gives as many bytes as the file had.
+///
+/// A `Deserialize` that borrows from its input cannot read from a stream, and may hide that failure by returning a
+/// default. The different length reveals it.
+fn encodes_to_length(decoded: &DecodedState, bytes: u64) -> bool {
+    unless_panicked(|| Some(decoded.copy.streamed_len(bytes))) == Some(bytes)
+}
+
+/// The message for a checkpoint that cannot be read or decoded.
+pub(super) fn unreadable_checkpoint(error: &dyn std::fmt::Display) -> String {
+    format!("cannot read the previous checkpoint: {error}")
 }

@@ -1,7 +1,14 @@
-//! Owns the files of a node's projections: one checkpoint and one proof for each.
+//! The files in which a node stores its projections: their names, their format, and the order of their writes.
 //!
-//! In go an encoded state with its offset, and its [`Proof`]. Out come the same, unless the file is corrupt or belongs
-//! to another projection, version or incarnation. The projector decides whether they are used.
+//! | file of the projection `sales` | content |
+//! |---|---|
+//! | `sales.view` | the checkpoint: an encoded state with its offset |
+//! | `sales.view-proof` | the [`Proof`] of which journal and which code have made the checkpoint |
+//! | `sales.state.new` | a checkpoint that is being written |
+//! | `sales.next-proof` | a proof whose checkpoint is about to replace that of another version or incarnation |
+//!
+//! The store returns an error for a checkpoint that is corrupt, or that belongs to another projection, version or
+//! incarnation. [`restoring`](super::restoring) decides whether an intact checkpoint is used.
 
 #[cfg(test)]
 mod fuzz;
@@ -13,27 +20,36 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes};
 use catga_host::Files;
 use catga_journal::segment::{
-    FileKind, PayloadReader, PayloadWriter, SegmentError, read_whole, write_whole,
+    FileKind, Head, PayloadReader, PayloadWriter, SegmentError, read_whole, write_whole,
 };
 use prost::Message;
 
 use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout};
 use crate::views::provenance::Proof;
 
-/// The layout of a checkpoint within its file.
+/// The version of the format of a checkpoint, which [`encode_key`] describes.
 const LAYOUT: u32 = 1;
 
-/// The length of the numbers before the name.
-const FIXED_BYTES: usize = 20;
+/// The length of an encoded key without the name of the projection.
+const FIXED_KEY_BYTES: usize = 20;
 
-/// Stores the checkpoints of a node's projections in a directory, one file for each projection, and one with
-/// the proof of its origin.
+/// The value of [`Proof::build`] for a state that no single executable has folded. A node that starts from such a
+/// checkpoint [folds all events again](super::refolding).
+pub(super) const SEVERAL_BUILDS: u64 = 0;
+
+/// Stores the checkpoints of a node's projections in a directory. Each projection has one file with its checkpoint, and
+/// one with the proof of that checkpoint's origin.
 ///
-/// A clean shutdown writes a last checkpoint, so that the next start folds no event again. After a crash,
-/// a start folds at most the largest of: 10,000 effects or events, as many bytes of events as the
-/// checkpoint has, and the events of the last 10 s; after writes failed on a full disk, all since the last
-/// checkpoint. A checkpoint that is corrupt, or of another version or journal, is not used: all
-/// events are folded again. Once events are forgotten, an I/O error on a checkpoint prevents the start.
+/// A clean shutdown writes a last checkpoint, so that the next start folds no event again. After a crash, a start folds
+/// at most the largest of:
+/// - 10,000 effects or events
+/// - as many bytes of events as the checkpoint has
+/// - the events of the last 10 s
+///
+/// If checkpoints have failed on a full disk, the start folds all events since the last one that was written.
+///
+/// A checkpoint that is corrupt, or of another version or journal, is not used: all events are folded again. Once
+/// events are forgotten, an I/O error on a checkpoint prevents the start.
 #[derive(Clone, Debug)]
 pub struct ViewStore(NamedFiles);
 
@@ -42,7 +58,7 @@ pub struct ViewStore(NamedFiles);
 pub(crate) struct CheckpointKey {
     pub(crate) projection: &'static str,
     pub(crate) version: u32,
-    /// The incarnation of the journal.
+    /// The incarnation of the journal, which changes with each restore from a backup.
     pub(crate) incarnation: u64,
 }
 
@@ -52,17 +68,24 @@ impl ViewStore {
         Self(NamedFiles::new(files, dir, ".view"))
     }
 
-    /// Gives the checkpoint its proof, if an earlier process has ended before that. Blocks.
+    /// Completes a [`write_first`](Self::write_first) that a crash has interrupted: if the new checkpoint is in place
+    /// and its proof is still in the `next-proof` file, renames that file. Blocks.
     pub(crate) fn recover(&self, key: &CheckpointKey) -> Result<(), ReadError> {
-        let passing = |error: ReadError| if error.may_pass() { Err(error) } else { Ok(false) };
-        if self.has_state_of_next_proof(key).or_else(passing)? {
+        let is_interrupted = match self.next_proof_matches_checkpoint(key) {
+            Ok(matches) => matches,
+            Err(error) if error.may_pass() => return Err(error),
+            // A file is corrupt, or the former checkpoint is still in place. Then there is nothing to complete.
+            Err(_) => false,
+        };
+        if is_interrupted {
             self.promote_next_proof(key)?;
         }
         Ok(())
     }
 
-    /// True if the checkpoint is the one whose proof waits beside it, whatever its version.
-    fn has_state_of_next_proof(&self, key: &CheckpointKey) -> Result<bool, ReadError> {
+    /// True if a `next-proof` file exists and describes the checkpoint on disk. The version and the incarnation of
+    /// `key` do not matter, since another release may have written both files.
+    fn next_proof_matches_checkpoint(&self, key: &CheckpointKey) -> Result<bool, ReadError> {
         let Some(next) = self.read_proof_at(&self.next_proof_path(key))? else { return Ok(false) };
         let key = CheckpointKey { version: next.version, incarnation: next.incarnation, ..*key };
         let Some(file) = self.open(&key)? else { return Ok(false) };
@@ -71,14 +94,17 @@ impl ViewStore {
         Ok(offset == next.offset)
     }
 
+    /// Makes the `next-proof` file the proof of the checkpoint.
     fn promote_next_proof(&self, key: &CheckpointKey) -> Result<(), SegmentError> {
         let path = self.proof_path(key);
         let renamed = self.0.files.rename(&self.next_proof_path(key), &path);
         renamed.map_err(|source| SegmentError::Io { path, source })
     }
 
-    /// Opens the last checkpoint at the start of its state. Its header has the offset, and as its note the
-    /// [stamp](crate::base::stamp::stamp), or zero from an earlier release. Blocks.
+    /// Opens the last checkpoint, and returns a reader at the first byte of the state. Returns none if there is no
+    /// file. Blocks.
+    ///
+    /// The header of the file has the offset of the state in `first`, and the [stamp](stamp_of) in `note`.
     pub(crate) fn open(&self, key: &CheckpointKey) -> Result<Option<PayloadReader>, ReadError> {
         self.open_at(&self.path(key.projection), key)
     }
@@ -96,24 +122,26 @@ impl ViewStore {
         let found = PayloadReader::open(&*self.0.files, path, FileKind::View)?;
         let Some(mut file) = found else { return Ok(None) };
         if let Err(error) = check_key(&mut file, key) {
-            // Corruption must not pass for another version.
+            // The checksums are verified first, so that a corrupt file is not reported as one of another version.
             file.finish()?;
             return Err(error);
         }
         Ok(Some(file))
     }
 
-    /// Begins a checkpoint beside the last one. The caller adds the state, and finishes the file. Blocks.
+    /// Creates the temporary file of a new checkpoint, and writes `key` into it. The caller adds the state, finishes
+    /// the file, and passes it to [`write_first`](Self::write_first) or [`write_next`](Self::write_next). Blocks.
     pub(crate) async fn create(&self, key: &CheckpointKey) -> Result<PayloadWriter, WriteError> {
         self.0.create_dir().await?;
         let mut file = PayloadWriter::create(Arc::clone(&self.0.files), &self.new_path(key))?;
-        // `finish` reports an error.
-        let _ = file.write_all(&encode(key));
+        // If this write fails, `finish` returns the error.
+        let _ = file.write_all(&encode_key(key));
         Ok(file)
     }
 
-    /// Stores the first checkpoint of a view that was folded from the first event. A crash leaves no checkpoint with
-    /// the proof of another one, and none without a proof. Blocks.
+    /// Stores a checkpoint that does not continue the one on disk, such as the first one after a rebuild. Blocks.
+    ///
+    /// Whenever the node crashes, no checkpoint is left without a proof, or with the proof of another checkpoint.
     pub(crate) async fn write_first(
         &self,
         key: &CheckpointKey,
@@ -122,19 +150,24 @@ impl ViewStore {
     ) -> Result<(), WriteError> {
         let path = self.path(key.projection);
         if let Err(ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_)) = self.open(key) {
-            // A rollback may need the former checkpoint, so its proof stays as long as it does.
+            // A rollback may need the former checkpoint, which must therefore keep its proof until it is replaced. So
+            // the new proof waits in a separate file. After a crash, `recover` completes these steps.
             self.write_proof_at(&self.next_proof_path(key), proof).await?;
             state.rename(&path).await?;
             self.promote_next_proof(key)?;
             return Ok(self.0.sync().await?);
         }
+
+        // A former checkpoint is removed first, so that it never appears with the new proof.
         self.remove(key).await?;
         self.write_proof(key, proof).await?;
         Ok(state.rename(&path).await?)
     }
 
-    /// Replaces a checkpoint of the same view. A crash may leave the new state with the former proof, so a proof with
-    /// a finding is also written before the state. Blocks.
+    /// Replaces the checkpoint by a later one of the same view. Blocks.
+    ///
+    /// The proof is written after the state, so a crash may leave the new state with the former proof. That must not
+    /// hide that the new state is incomplete or in doubt. So a proof with such a finding is also written beforehand.
     pub(crate) async fn write_next(
         &self,
         key: &CheckpointKey,
@@ -142,27 +175,32 @@ impl ViewStore {
         state: PayloadWriter,
     ) -> Result<(), WriteError> {
         if proof.has_finding() {
-            // Another executable may have folded the former state.
-            let mut early = proof.clone();
-            early.build = Some(0);
-            self.write_proof(key, &early).await?;
+            // A crash may leave this proof with the former state, which another executable may have folded.
+            let mut early_proof = proof.clone();
+            early_proof.build = Some(SEVERAL_BUILDS);
+            self.write_proof(key, &early_proof).await?;
         }
         state.rename(&self.path(key.projection)).await?;
         self.write_proof(key, proof).await
     }
 
-    /// Reads the proof of the checkpoint; none if a release without proofs has written that. Blocks.
+    /// Reads the proof of the checkpoint. Returns none if there is no proof for the version and the incarnation of
+    /// `key`, as when a release without proofs has written the checkpoint. Blocks.
     pub(crate) fn read_proof(&self, key: &CheckpointKey) -> Result<Option<Proof>, ReadError> {
         let proof = self.read_proof_at(&self.proof_path(key))?;
-        Ok(proof.filter(|it| (it.version, it.incarnation) == (key.version, key.incarnation)))
+        Ok(proof
+            .filter(|proof| proof.version == key.version && proof.incarnation == key.incarnation))
     }
 
     fn read_proof_at(&self, path: &Path) -> Result<Option<Proof>, ReadError> {
-        let found = read_whole(&*self.0.files, path, FileKind::View)?;
-        Ok(found.map(|(_, content)| Proof::decode(&*content)).transpose()?)
+        let Some((_, content)) = read_whole(&*self.0.files, path, FileKind::View)? else {
+            return Ok(None);
+        };
+        Ok(Some(Proof::decode(&*content)?))
     }
 
-    /// Replaces the proof. It has a file of its own, so that earlier releases can read the checkpoint. Blocks.
+    /// Replaces the proof. The proof is a separate file, so that releases without proofs can still read the checkpoint.
+    /// Blocks.
     pub(crate) async fn write_proof(
         &self,
         key: &CheckpointKey,
@@ -176,58 +214,65 @@ impl ViewStore {
         Ok(write_whole(&*self.0.files, path, FileKind::View, proof.offset, &content).await?)
     }
 
-    /// Removes the checkpoint, and a proof that waits for another one. Blocks.
+    /// Removes the checkpoint, and a `next-proof` file that an interrupted write has left. Blocks.
     async fn remove(&self, key: &CheckpointKey) -> Result<(), SegmentError> {
         for path in [self.path(key.projection), self.next_proof_path(key)] {
-            match self.0.files.remove(&path) {
-                Err(source) if source.kind() != ErrorKind::NotFound => {
-                    return Err(SegmentError::Io { path, source });
-                }
-                _ => {}
+            if let Err(source) = self.0.files.remove(&path)
+                && source.kind() != ErrorKind::NotFound
+            {
+                return Err(SegmentError::Io { path, source });
             }
         }
         self.0.sync().await
     }
 
-    /// Differs from the temporary path of the proof, which is written meanwhile.
-    fn new_path(&self, key: &CheckpointKey) -> PathBuf {
-        self.path(key.projection).with_extension("state.new")
-    }
-
-    /// Where a proof waits until its checkpoint has replaced that of another version.
-    fn next_proof_path(&self, key: &CheckpointKey) -> PathBuf {
-        self.path(key.projection).with_extension("next-proof")
+    /// The path of the checkpoint of `projection`.
+    pub(crate) fn path(&self, projection: &str) -> PathBuf {
+        self.0.path(projection)
     }
 
     pub(crate) fn proof_path(&self, key: &CheckpointKey) -> PathBuf {
         self.path(key.projection).with_extension("view-proof")
     }
 
-    /// Lists the checkpoints of all but these projections, for the log. Blocks.
-    pub(crate) fn others(&self, projections: &[&str]) -> Vec<String> {
+    /// The temporary path of a new checkpoint. It must differ from the temporary path of the proof, since the proof may
+    /// be written while this file exists.
+    fn new_path(&self, key: &CheckpointKey) -> PathBuf {
+        self.path(key.projection).with_extension("state.new")
+    }
+
+    /// The path at which a new proof waits until its checkpoint has replaced that of another version or incarnation.
+    fn next_proof_path(&self, key: &CheckpointKey) -> PathBuf {
+        self.path(key.projection).with_extension("next-proof")
+    }
+
+    /// Lists the checkpoint files that belong to none of `projections`, for the log. Blocks.
+    pub(crate) fn unknown_checkpoints(&self, projections: &[&str]) -> Vec<String> {
         self.0.others(projections).unwrap_or_default()
     }
 
-    /// The directory for the snapshots of aggregates, within that of the checkpoints.
+    /// The subdirectory for the snapshots of aggregates.
     pub(crate) fn snapshot_files(&self) -> NamedFiles {
         self.0.within("snapshots", ".snapshot")
     }
 
-    /// The directory that has how far searches of the history have come, within that of the checkpoints.
+    /// The subdirectory for bookmarks. A bookmark records how far a search of the history has come.
     pub(crate) fn bookmark_files(&self) -> NamedFiles {
         self.0.within("bookmarks", ".bookmark")
     }
-
-    pub(crate) fn path(&self, projection: &str) -> PathBuf {
-        self.0.path(projection)
-    }
 }
 
-/// Encodes, in little-endian: the layout (u32), the version (u32), the length of the name (u32), the incarnation
-/// (u64) and the name. The state follows.
-fn encode(key: &CheckpointKey) -> Vec<u8> {
+/// The [stamp](crate::base::stamp::stamp) in the header of a checkpoint, which identifies the history that the state
+/// has folded. None if an earlier release has written the checkpoint, and has left the field zero.
+pub(super) fn stamp_of(head: Head) -> Option<u64> {
+    (head.note != 0).then_some(head.note)
+}
+
+/// Encodes the bytes that precede the state in a checkpoint. They are, in little-endian: the layout (u32), the version
+/// (u32), the length of the name (u32), the incarnation (u64) and the name.
+fn encode_key(key: &CheckpointKey) -> Vec<u8> {
     let name = key.projection.as_bytes();
-    let mut content = Vec::with_capacity(FIXED_BYTES + name.len());
+    let mut content = Vec::with_capacity(FIXED_KEY_BYTES + name.len());
     content.put_u32_le(LAYOUT);
     content.put_u32_le(key.version);
     content.put_u32_le(u32::try_from(name.len()).expect("a name is a few bytes"));
@@ -236,26 +281,15 @@ fn encode(key: &CheckpointKey) -> Vec<u8> {
     content
 }
 
-/// Reads the rest of `file` into memory, and verifies all of it.
-pub(crate) fn read_rest(mut file: PayloadReader) -> Result<Bytes, SegmentError> {
-    let rest = read_upto(&mut file, usize::MAX);
-    file.finish().map(|()| rest)
-}
-
-/// Empty after an error, which `finish` reports.
-fn read_upto(file: &mut PayloadReader, len: usize) -> Bytes {
-    let mut bytes = vec![0; file.unread().min(len as u64) as usize];
-    file.read_exact(&mut bytes).map(|()| Bytes::from(bytes)).unwrap_or_default()
-}
-
-/// Reads up to the state, if the checkpoint belongs to `key`.
+/// Reads the key at the beginning of `file`, and fails unless it equals `key`. The state is the next thing to be read.
 fn check_key(file: &mut PayloadReader, key: &CheckpointKey) -> Result<(), ReadError> {
-    let mut content = read_upto(file, FIXED_BYTES);
+    let mut content = read_at_most(file, FIXED_KEY_BYTES);
     check_layout(&mut content, LAYOUT)?;
     let version = content.try_get_u32_le()?;
     let name_len = content.try_get_u32_le()? as usize;
     let incarnation = content.try_get_u64_le()?;
-    let name = read_upto(file, name_len);
+    let name = read_at_most(file, name_len);
+
     if name != key.projection.as_bytes() {
         let name = String::from_utf8_lossy(&name);
         return Err(ReadError::OtherName(format!("the projection `{name}`")));
@@ -269,6 +303,23 @@ fn check_key(file: &mut PayloadReader, key: &CheckpointKey) -> Result<(), ReadEr
     Ok(())
 }
 
+/// Reads the rest of `file` into memory, and verifies the checksums of the whole file.
+pub(crate) fn read_rest(mut file: PayloadReader) -> Result<Bytes, SegmentError> {
+    let rest = read_at_most(&mut file, usize::MAX);
+    file.finish()?;
+    Ok(rest)
+}
+
+/// Reads `len` bytes, or fewer if the file ends earlier. If the read fails, this returns no bytes, and the `finish` of
+/// the file returns the error.
+fn read_at_most(file: &mut PayloadReader, len: usize) -> Bytes {
+    let mut bytes = vec![0; file.unread().min(len as u64) as usize];
+    match file.read_exact(&mut bytes) {
+        Ok(()) => Bytes::from(bytes),
+        Err(_) => Bytes::new(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use catga_core::Offset;
@@ -280,11 +331,12 @@ mod tests {
         CheckpointKey { projection: "orders/Böok", version: 2, incarnation: 7 };
 
     impl ViewStore {
-        /// A state of more than a few bytes gets several frames.
+        /// Writes a checkpoint without a proof. The frames are tiny, so that even a short state gets several.
         pub(super) async fn write(
             &self,
             key: &CheckpointKey,
-            (offset, stamp): (Offset, Option<u64>),
+            offset: Offset,
+            stamp: Option<u64>,
             state: &[u8],
         ) -> Result<(), WriteError> {
             let mut file = self.create(key).await?;
@@ -313,7 +365,7 @@ mod tests {
         let store = store(&dir);
         assert!(store.read(&ORDERS).expect("no error").is_none());
         for (offset, state) in [(Offset(3), "three"), (Offset(4), "four")] {
-            store.write(&ORDERS, (offset, None), state.as_bytes()).await.expect("written");
+            store.write(&ORDERS, offset, None, state.as_bytes()).await.expect("written");
             let read = store.read(&ORDERS).expect("readable").expect("there");
             assert_eq!(read, (offset, Bytes::from(state)));
         }
@@ -325,11 +377,11 @@ mod tests {
         std::fs::rename(&paths[0], &paths[1]).expect("renamed");
         let other = store.read(&CheckpointKey { projection: "x", ..ORDERS });
         assert!(matches!(other, Err(ReadError::OtherName(_))), "{other:?}");
-        assert_eq!(store.others(&["y"]), ["x.view"]);
-        assert_eq!(store.others(&["x"]), [""; 0]);
+        assert_eq!(store.unknown_checkpoints(&["y"]), ["x.view"]);
+        assert_eq!(store.unknown_checkpoints(&["x"]), [""; 0]);
     }
 
-    /// `GOLDEN_VIEW_FRAMES=DIR` writes such a directory.
+    /// With `GOLDEN_VIEW_FRAMES=DIR`, the test leaves the file that it writes in `DIR`, for use as golden data.
     #[tokio::test]
     async fn a_checkpoint_of_several_frames_keeps_its_format() {
         let key = CheckpointKey { projection: "orders", ..ORDERS };
@@ -338,7 +390,7 @@ mod tests {
         let new = std::env::var_os("GOLDEN_VIEW_FRAMES").map_or(dir.path().to_owned(), Into::into);
         let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/view-frames");
         let [new, golden] = [new, golden].map(|dir| ViewStore::new(Arc::new(Disk), dir));
-        new.write(&key, (Offset(3), Some(5)), &state).await.expect("written");
+        new.write(&key, Offset(3), Some(5), &state).await.expect("written");
         assert_eq!(golden.read(&key).expect("readable"), Some((Offset(3), state.into())));
         let bytes = |store: &ViewStore| std::fs::read(store.path("orders")).expect("there");
         assert_eq!(bytes(&new), bytes(&golden));
@@ -348,14 +400,14 @@ mod tests {
     async fn each_flipped_bit_makes_a_checkpoint_unreadable() {
         let dir = tempfile::tempdir().expect("a directory");
         let store = store(&dir);
-        store.write(&ORDERS, (Offset(3), None), b"a state").await.expect("written");
+        store.write(&ORDERS, Offset(3), None, b"a state").await.expect("written");
         let path = store.path(ORDERS.projection);
         let whole = std::fs::read(&path).expect("there");
         for at in 0..whole.len() {
             let mut damaged = whole.clone();
             damaged[at] ^= 1;
             std::fs::write(&path, damaged).expect("written");
-            // The last frame ends with padding.
+            // The last frame ends with padding, in which a flipped bit does no harm.
             let read = store.read(&ORDERS).ok().flatten();
             assert!(read.is_none() || at + 8 > whole.len(), "byte {at}: {read:?}");
         }

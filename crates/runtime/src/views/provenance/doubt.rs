@@ -1,40 +1,49 @@
-//! The reasons why a rebuild might give a view another state, and the ids by which programs accept them.
+//! Lists the reasons why a rebuild might give a view another state, and computes the ids by which programs accept them.
 //!
-//! A key reads like a sentence, but is a stored format: proofs have it, nodes that share a table exchange it, and the
-//! ids in the sources of programs are its hashes. To reword a message, add a row to [`WORDING`].
+//! Each such *doubt* has a *key*. A key reads like a sentence, but it is a stored format: proofs contain it, nodes that
+//! share a table exchange it, and the id that a program writes in `accept = "…"` is a hash of it. So never edit a key.
+//! To reword what operators see, add a row to [`WORDING`].
 
 use catga_core::{Offset, payload_hash};
 
-/// Parts of keys, and what messages say in their place.
+/// Pairs of a phrase in a key, and the phrase that logs and findings show in its place.
 const WORDING: &[(&str, &str)] =
     &[("has met an event that was", "has read or skipped an event with the finding")];
 
 /// Why a view may be wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Doubt {
+    /// The source of a fold has changed, and the view's version has not.
     OtherFolds,
+    /// The `Default` of a projection has changed, and its version has not.
     OtherDefault,
-    /// The events that are not forgotten fold to another state.
+    /// The events that are not forgotten fold to another state than the projection has.
     OtherState,
-    /// With the difference of the digests, so that the next change is another doubt.
+    /// The folds of a table make other statements than those that the table has stored.
     OtherStatements {
+        /// The difference of the two digests. It is part of the key, so that the next change is a new doubt.
         difference: u64,
     },
+    /// The checkpoint of a projection has lost its proof.
     NoProof,
+    /// The proof of a projection's checkpoint cannot be read.
     UnreadableProof,
+    /// A field of the state has `serialize_with`, and no `deserialize_with`.
     ConvertedOneWay,
-    /// With the name of the enum.
+    /// The `untagged` enum with this name has variants that a checkpoint cannot tell apart.
     AlikeVariants(&'static str),
-    /// With the name of the struct.
+    /// The struct with this name has a field that the checkpoint lacks.
     UnsavedField(&'static str),
+    /// The state has another `Debug` output after it is written and read back.
     LossyCheckpoint,
+    /// The view has met an event whose name may stand for two different events.
     DoubtedEvent,
-    /// A table has stored this effect after newer ones.
+    /// A table has stored the effect at this offset after newer ones, since a dead letter held the effect back.
     OutOfOrder(Offset),
 }
 
 impl Doubt {
-    /// Its stored form, which must never change.
+    /// The stored form of this doubt, which must never change.
     pub(crate) fn key(self) -> String {
         match self {
             Self::OtherFolds => "its folds have changed, and its version has not".into(),
@@ -73,12 +82,14 @@ impl Doubt {
         self.key() + "; its checkpoint is used, since a rebuild would lack forgotten events"
     }
 
-    /// What logs and findings say about `key`, which another release may have stored.
+    /// Returns the text that logs and findings show for `key`. This takes a key and not a `Doubt`, since another
+    /// release may have stored the key.
     pub(crate) fn message(key: &str) -> String {
         WORDING.iter().fold(key.to_owned(), |text, &(stored, shown)| text.replace(stored, shown))
     }
 
-    /// The id for `accept`. It depends on the view's code, so that accepting one change accepts no later one.
+    /// The id that a program writes in `accept`. It depends on a hash of the view's code, so that accepting one change
+    /// does not accept later changes too.
     pub(super) fn id(key: &str, code_hash: u64) -> String {
         format!("{:08x}", (payload_hash(key.as_bytes()) ^ code_hash) >> 32)
     }

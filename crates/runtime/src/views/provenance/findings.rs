@@ -1,4 +1,7 @@
-//! Notes what a view lacks and why it may be wrong, and makes its findings.
+//! Records which events a view lacks and why the view may be wrong, and reports both as findings.
+//!
+//! Missing events cause the finding `view-incomplete`. A [`Doubt`] causes `view-unproven`, unless the program has
+//! accepted that doubt in the view's attribute.
 
 use std::sync::atomic::Ordering;
 
@@ -13,11 +16,12 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::read::provenance::findings";
 
-/// Begins the only lack that `needs_forgotten = false` excuses. Stored proofs have this text.
+/// How the description of missing events begins if those events were forgotten. `needs_forgotten = false` excuses only
+/// this kind of missing events. Stored proofs contain the text, so it must not change.
 const FORGOTTEN: &str = "events that were forgotten before it folded them";
 
 impl Provenance {
-    /// Takes over what the stored view is known to lack, and its doubt.
+    /// Takes over the missing events and the doubt that a stored `proof` records.
     pub(crate) fn adopt(&self, proof: &Proof) {
         if let Some(lacks) = &proof.lacks {
             self.set_lacks(lacks.clone());
@@ -27,39 +31,46 @@ impl Provenance {
         }
     }
 
-    /// Notes if the page `range`, which was just read, lacks a forgotten event.
+    /// Marks the view as incomplete if an event in `range` is forgotten and `wants` accepts it. Call this after a page
+    /// with that range was read, since a page leaves out forgotten events.
     pub(crate) async fn check_page(
         &self,
         journal: &dyn Journal,
         range: (Offset, Offset),
         wants: Wants<'_>,
     ) -> Result<(), Fault> {
-        let is_known = self.lacks.get().or(self.waived.get()).is_some();
-        if !is_known && self.forgotten.any(journal, range, wants).await? {
+        let is_known_incomplete = self.lacks.get().or(self.waived_lack.get()).is_some();
+        if !is_known_incomplete && self.forgotten.any(journal, range, wants).await? {
             self.set_lacks(format!(
-                "{FORGOTTEN}; restart the node while a member that has it complete is running, or write `needs_forgotten = false` if \
-                 `events check --without-ended` finds no difference"
+                "{FORGOTTEN}; restart the node while a member that has it complete is running, or write \
+                 `needs_forgotten = false` if `events check --without-ended` finds no difference"
             ));
         }
         Ok(())
     }
 
-    /// Notes if one of `events` is in doubt. The node's own finding about it ends at a restart.
+    /// Gives the view a doubt if the name of one of `events` may stand for two different events, unless the view has a
+    /// doubt already.
+    ///
+    /// The node reports such an event as `event-in-doubt` too, but that finding ends at a restart. The doubt is stored.
     pub(crate) fn check_names(
         &self,
         name_collisions: Option<&NameCollisions>,
         events: &[RecordedEvent],
     ) {
-        if name_collisions.is_some_and(|it| it.doubts_any(events)) && self.doubt.lock().is_none() {
+        let is_doubted = name_collisions.is_some_and(|collisions| collisions.doubts_any(events));
+        if is_doubted && self.doubt.lock().is_none() {
             self.set_doubt(Doubt::DoubtedEvent.key());
         }
     }
 
+    /// Marks the view as incomplete. `what` describes the missing events, and continues the words "the view lacks".
     pub(crate) fn set_lacks(&self, what: String) {
         if !self.needs_forgotten && what.starts_with(FORGOTTEN) {
-            self.waived.get_or_init(|| what);
+            self.waived_lack.get_or_init(|| what);
             return;
         }
+
         if self.lacks.get().is_none() {
             tracing::warn!(target: LOG_TARGET, kind = self.kind, name = self.name, "the view lacks {what}");
         }
@@ -67,7 +78,8 @@ impl Provenance {
         let _ = self.lacks.set(what);
     }
 
-    /// Replaces the doubt by the one with this [key](Doubt::key), unless the program accepts it.
+    /// Replaces the view's doubt by the one with this [key](Doubt::key). Does nothing if the program accepts the new
+    /// doubt.
     pub(crate) fn set_doubt(&self, key: String) {
         let mut doubt = self.doubt.lock();
         if doubt.as_ref() != Some(&key) && !self.accepts(&key) {
@@ -76,16 +88,19 @@ impl Provenance {
         }
     }
 
-    /// The digest by which the view must equal a rebuild without forgotten events; none if the two may differ.
+    /// Returns the digest function with which to compare the view and a rebuild from the events that are not forgotten.
+    ///
+    /// None if the state has no digest, or if the two may differ: the view needs forgotten events, or the program has
+    /// accepted the difference.
     pub(crate) fn digest_to_compare(&self) -> Option<StateDigest> {
         let may_differ = self.needs_forgotten || self.accepts(&Doubt::OtherState.key());
         self.state_digest.filter(|_| !may_differ)
     }
 
-    /// Notes that such a rebuild has another state.
+    /// Records that a rebuild from the events that are not forgotten has another state than the view.
     pub(crate) fn set_differs(&self) {
         self.log_doubt(&Doubt::OtherState.key());
-        self.differs.store(true, Ordering::Relaxed);
+        self.rebuild_differs.store(true, Ordering::Relaxed);
     }
 
     fn log_doubt(&self, key: &str) {
@@ -93,14 +108,17 @@ impl Provenance {
         tracing::warn!(target: LOG_TARGET, kind = self.kind, name = self.name, "the view may be wrong: {why}");
     }
 
+    /// True if the program accepts the doubt with this key.
     fn accepts(&self, key: &str) -> bool {
         self.accept.contains(&self.id_of(key))
     }
 
+    /// The id that accepts the doubt with this key, as long as the view's folds and `Default` stay as they are.
     fn id_of(&self, key: &str) -> String {
         Doubt::id(key, self.folds_hash ^ self.default_digest.unwrap_or(0))
     }
 
+    /// Adds `view-incomplete` and `view-unproven` to `found`, if they apply.
     pub(crate) fn add_findings(&self, found: &mut Vec<Finding>) {
         let Self { kind, name, .. } = *self;
         if let Some(what) = self.lacks.get()
@@ -109,12 +127,15 @@ impl Provenance {
             let text = format!("{kind} `{name}` lacks {what}");
             found.push(FindingCode::ViewIncomplete.finding(text).with(kind, name));
         }
-        let differs = self.differs.load(Ordering::Relaxed).then(|| Doubt::OtherState.key());
-        let Some(key) = self.doubt.lock().clone().or(differs) else { return };
+
+        let rebuild_differs = self.rebuild_differs.load(Ordering::Relaxed);
+        let unstored_doubt = rebuild_differs.then(|| Doubt::OtherState.key());
+        let Some(key) = self.doubt.lock().clone().or(unstored_doubt) else { return };
         let why = Doubt::message(&key);
         let id = self.id_of(&key);
         let text = format!(
-            "{kind} `{name}` may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute if it is right"
+            "{kind} `{name}` may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute \
+             if it is right"
         );
         found.push(FindingCode::ViewUnproven.finding(text).with(kind, name));
     }

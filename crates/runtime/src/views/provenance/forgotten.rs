@@ -1,3 +1,11 @@
+//! Finds out whether retention has forgotten events that a reader, such as a view or a subscriber, would have read.
+//!
+//! The journal can search its forgotten events, but a compaction removes their names. The journal then counts such an
+//! event as a match for every reader. Each ended saga leaves such events, so nearly every reader would seem incomplete.
+//!
+//! So this file first looks at the *marks*. Each stream with forgotten events has one: a [`KeptFrom`] record that names
+//! the stream's first kept event. If no stream in the reader's categories has a mark, the reader has missed nothing.
+
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::{Journal, KeptFrom};
 use parking_lot::Mutex;
@@ -5,79 +13,95 @@ use parking_lot::Mutex;
 use crate::base::misses::Wants;
 use crate::base::race::yield_now;
 
-/// The number of marks per read.
+/// The number of marks in one read from the journal.
 const PAGE: usize = 256;
 
-/// Finds out whether events of a view or a subscriber are forgotten.
-///
-/// The journal counts each compacted event as wanted, since its name is gone, and each ended saga leaves such events.
-/// So a stream in one of the reader's categories must have a mark too.
+/// Searches for the forgotten events of one reader.
 #[derive(Debug)]
 pub(crate) struct ForgottenEvents {
-    /// The key of the marks of each category, up to the key of the stream. Empty if the categories are unknown.
+    /// For each of the reader's categories, how the keys of its marks begin, such as `catga.forgotten/order`. Empty if
+    /// the categories are unknown.
     prefixes: Vec<String>,
-    /// A range without a mark, which ends at the journal's `forgotten_upto` of that time. Its pages need no search.
-    unmarked: Mutex<(Offset, Offset)>,
+    /// The result of the last search that found no mark. It saves a search for each further page of the reader.
+    unmarked: Mutex<UnmarkedRange>,
+}
+
+/// A range of offsets in which no event of the reader's categories is forgotten.
+#[derive(Clone, Copy, Debug, Default)]
+struct UnmarkedRange {
+    after: Offset,
+    /// The journal's `forgotten_upto` at the time of the search. The result is used only while that stays the same.
+    forgotten_upto: Offset,
 }
 
 impl ForgottenEvents {
+    /// Creates the search for a reader whose events are in streams of these `categories`.
     pub(crate) fn of(categories: &[&str]) -> Self {
         let prefix = |category: &&str| {
-            let stream = StreamName::from_stored(StreamName::new(category, "").category());
-            KeptFrom::key(&stream).as_str().to_owned()
+            // Building a stream name escapes the category as stored names do.
+            let escaped = StreamName::from_stored(StreamName::new(category, "").category());
+            KeptFrom::key(&escaped).as_str().to_owned()
         };
         Self { prefixes: categories.iter().map(prefix).collect(), unmarked: Mutex::default() }
     }
 
-    /// True if a mark of `stream` makes [`any`](Self::any) search.
+    /// True if `stream` is in one of the reader's categories, or if the categories are unknown. Once events of such a
+    /// stream are forgotten, [`any`](Self::any) searches the history.
     pub(crate) fn watches(&self, stream: &StreamName) -> bool {
         let key = KeptFrom::key(&StreamName::from_stored(stream.category()));
         self.prefixes.is_empty() || self.prefixes.iter().any(|prefix| prefix == key.as_str())
     }
 
-    /// False if no stream of the reader's categories has forgotten events. It reads no history.
+    /// False if no stream in the reader's categories has forgotten events. This reads only marks, and no history.
     pub(crate) async fn may_exist(&self, journal: &dyn Journal) -> bool {
         journal.forgotten_upto() > Offset::ZERO
             && (self.prefixes.is_empty()
                 || self.has_mark_after(journal, Offset::ZERO).await != Ok(false))
     }
 
-    /// True if `wants` accepts a forgotten event in `range`.
+    /// True if `wants` accepts a forgotten event in the offsets `(after, upto]` of `range`.
     pub(crate) async fn any(
         &self,
         journal: &dyn Journal,
         range: (Offset, Offset),
         wants: Wants<'_>,
     ) -> Result<bool, Fault> {
+        let (after, _) = range;
         let forgotten_upto = journal.forgotten_upto();
-        if range.0 >= forgotten_upto {
+        if after >= forgotten_upto {
             return Ok(false);
         }
-        let (after, upto) = *self.unmarked.lock();
-        if range.0 >= after && upto == forgotten_upto {
+
+        let unmarked = *self.unmarked.lock();
+        if after >= unmarked.after && unmarked.forgotten_upto == forgotten_upto {
             return Ok(false);
         }
-        // Boxed, since it is rare.
-        if !self.prefixes.is_empty() && !Box::pin(self.has_mark_after(journal, range.0)).await? {
-            *self.unmarked.lock() = (range.0, forgotten_upto);
+
+        // The search is rare. It is boxed so that it does not enlarge the future of every caller.
+        if !self.prefixes.is_empty() && !Box::pin(self.has_mark_after(journal, after)).await? {
+            *self.unmarked.lock() = UnmarkedRange { after, forgotten_upto };
             return Ok(false);
         }
         journal.has_forgotten(range, wants).await
     }
 
+    /// True if a stream in the reader's categories has a mark whose first kept event is later than `after`. Only such a
+    /// stream can have forgotten events after that offset.
     async fn has_mark_after(&self, journal: &dyn Journal, after: Offset) -> Result<bool, Fault> {
         for prefix in &self.prefixes {
-            let mut next = Some(prefix.clone());
-            while let Some(from) = next {
+            let mut next_key = Some(prefix.clone());
+            while let Some(from) = next_key {
                 let page = journal.records(prefix, &from, PAGE).await?;
-                let is_found = page.records.iter().any(|(key, head)| {
-                    matches!(key.as_str().as_bytes().get(prefix.len()), None | Some(b'/'))
-                        && KeptFrom::decode(&head.value).is_some_and(|kept| kept.offset > after)
+                let has_mark = page.records.iter().any(|(key, mark)| {
+                    // The prefix of the category `order` also matches the keys of the category `orders`.
+                    let byte_after_prefix = key.as_str().as_bytes().get(prefix.len());
+                    matches!(byte_after_prefix, None | Some(b'/'))
+                        && KeptFrom::decode(&mark.value).is_some_and(|kept| kept.offset > after)
                 });
-                if is_found {
+                if has_mark {
                     return Ok(true);
                 }
-                next = page.next;
+                next_key = page.next;
                 yield_now().await;
             }
         }

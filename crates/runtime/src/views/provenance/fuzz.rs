@@ -1,3 +1,5 @@
+//! Fuzzes the decoding of a stored proof.
+
 use prost::Message;
 
 use super::Proof;

@@ -1,14 +1,18 @@
-//! Divides the digest of a table's statements by offsets, so that a forgotten event spoils only the digest of its range.
+//! Divides the digest of a table's statements into ranges of offsets.
+//!
+//! Once an event is forgotten, a digest that covers the event can no longer be computed from the history. With one
+//! digest for each range, the other ranges can still be checked.
 
 use catga_core::{Offset, Statement};
 
 use super::StatementDigest;
 
-/// The most ranges. Each transaction stores them, in about 25 bytes each.
+/// The maximum number of ranges. It is small, since each transaction stores all ranges, at about 25 bytes each.
 const RANGES_MAX: usize = 32;
 
-/// Digests, oldest first. Each ends where the next begins. Newer ranges are shorter, since old events are forgotten
-/// first.
+/// The digests of consecutive ranges of offsets, oldest first. Each range ends where the next one begins.
+///
+/// Newer ranges are shorter than older ones, since old events are forgotten first.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct StatementRanges(Vec<StatementDigest>);
 
@@ -19,46 +23,55 @@ impl Default for StatementRanges {
 }
 
 impl StatementRanges {
-    /// An earlier release has stored the `whole` without `ranges`.
+    /// Restores the ranges of a proof. An earlier release stored no `ranges`, and its `whole` digest becomes one range.
     pub(crate) fn of(whole: StatementDigest, ranges: &[StatementDigest]) -> Self {
         Self(if ranges.is_empty() { vec![whole] } else { ranges.to_vec() })
     }
 
     /// The same ranges without statements.
     pub(crate) fn emptied(&self) -> Self {
-        Self(self.0.iter().map(|it| StatementDigest::empty(Offset(it.after))).collect())
+        Self(self.0.iter().map(|range| StatementDigest::empty(Offset(range.after))).collect())
     }
 
     pub(crate) fn digests(&self) -> &[StatementDigest] {
         &self.0
     }
 
+    /// One digest of all ranges.
     pub(crate) fn whole(&self) -> StatementDigest {
         self.0.iter().copied().reduce(StatementDigest::join).unwrap_or_default()
     }
 
-    /// Begins a range for the events `after` an offset. No statement so far may be of such an event.
+    /// Begins a new range for the events after the offset `after`. No statement of such an event may have been added.
     pub(crate) fn begin(&mut self, after: Offset) {
         if self.0.last().is_some_and(|last| last.after < after.0) {
             self.0.push(StatementDigest::empty(after));
         }
         if self.0.len() > RANGES_MAX {
-            // Joins the two neighbours that are shortest for their age.
-            let share = |at: &usize| {
-                let from = self.0[*at].after;
-                let to = self.0[at + 2].after;
-                to.abs_diff(from).saturating_mul(1024) / after.0.abs_diff(from).max(1)
-            };
-            let at = (0..self.0.len() - 2).min_by_key(share).unwrap_or(0);
-            let next = self.0.remove(at + 1);
-            self.0[at] = self.0[at].join(next);
+            self.join_shortest_pair(after);
         }
     }
 
-    /// Adds a `statement` of the event at this offset and index.
-    pub(crate) fn add(&mut self, place: (Offset, u32), statement: &Statement) {
-        if let Some(range) = self.0.iter_mut().rfind(|it| it.after < place.0.0) {
-            range.add(place, statement);
+    /// Joins the two neighbouring ranges that are shortest for their age, which is their distance from `newest`. The
+    /// last range has no end yet, so it is never joined.
+    fn join_shortest_pair(&mut self, newest: Offset) {
+        let length_per_age = |first: &usize| {
+            let start = self.0[*first].after;
+            let end = self.0[first + 2].after;
+            let age = newest.0.abs_diff(start).max(1);
+            // Scaled, so that the integer division keeps some precision.
+            end.abs_diff(start).saturating_mul(1024) / age
+        };
+        let first = (0..self.0.len() - 2).min_by_key(length_per_age).unwrap_or(0);
+
+        let second = self.0.remove(first + 1);
+        self.0[first] = self.0[first].join(second);
+    }
+
+    /// Adds a `statement` of the event at `offset` and `index` to the range that covers the offset, if there is one.
+    pub(crate) fn add(&mut self, offset: Offset, index: u32, statement: &Statement) {
+        if let Some(range) = self.0.iter_mut().rfind(|range| range.after < offset.0) {
+            range.add(offset, index, statement);
         }
     }
 }

@@ -1,17 +1,19 @@
-//! Checks that a new executable makes the statements that a table has stored.
+//! Checks that the folds of a new executable make the same statements that a table has already stored.
 //!
-//! The proof has their digest. A task computes it again from the history, without the database.
+//! The hash of the folds' source misses some changes, such as that of a function which a fold calls. So each
+//! transaction adds its statements to a digest in the table's proof. When another executable starts, a background task
+//! computes the digest again from the history, without the database. A difference causes the finding `view-unproven`.
 
 use std::sync::Arc;
 
 use catga_core::sorted::VecSet;
-use catga_core::{Fault, Offset};
+use catga_core::{Fault, Offset, RecordedEvent};
 use catga_host::AbortOnDrop;
 use catga_journal::Filter;
 use tokio::sync::oneshot;
 
 use super::TableState;
-use super::folder::fold;
+use super::fold_runner::fold_unsupervised;
 use super::projector::PAGE;
 use super::requests::Request;
 use super::transaction::Transaction;
@@ -22,147 +24,203 @@ use crate::views::provenance::{Doubt, Proof, StatementDigest, StatementRanges};
 
 const LOG_TARGET: &str = "catga_runtime::read::tables::audit";
 
-/// How often each fold must give the same statements before a difference counts. A value may depend on the order of a
-/// `HashMap`.
+/// A difference counts only if the folds make the same statements in this many runs. Otherwise the difference may be
+/// chance, as when a value depends on the order of a `HashMap`.
 const RUNS_TO_DIFFER: usize = 24;
 
-/// What is known about the statements in the database.
+/// Keeps the digest of the statements that are in the database, and starts the check of that digest.
 #[derive(Default)]
 pub(super) struct Audit {
     digest: StatementRanges,
+    /// The offset up to which `digest` covers the events.
     upto: Offset,
-    /// The executable that makes all of them; zero if none is known.
+    /// The hash of an executable that is known to make all statements of the digest. Zero if no such executable is
+    /// known, and none if the digest has only just begun.
     build: Option<u64>,
-    /// Gets true if the running check finds a difference.
-    verdict: Option<oneshot::Receiver<bool>>,
-    /// True if another node has written since the check began.
-    is_shared: bool,
+    /// Receives the result of the running check: true if the check has found a difference.
+    check_result: Option<oneshot::Receiver<bool>>,
+    /// True if another node has written since the check began. The check does not cover that node's statements.
+    has_other_writer: bool,
+}
+
+/// What the proof of a transaction says about the table's statements.
+pub(super) struct AuditedStatements {
+    pub(super) digest: StatementRanges,
+    /// The hash of the executable that makes all of these statements; zero if no such executable is known.
+    pub(super) build: Option<u64>,
 }
 
 impl Audit {
-    /// Goes on from a database at `position`. Without a digest of its statements, a new one begins.
+    /// Continues with the digest in the `proof` of a database at `position`. If there is no usable digest, a new one
+    /// begins at that position.
     pub(super) fn move_to(&mut self, position: Offset, proof: Option<&Proof>) {
-        let proof = proof.filter(|it| it.offset >= position.0);
-        (self.digest, self.upto, self.build) = match proof {
-            Some(it @ Proof { statements: Some(whole), .. }) => {
-                (StatementRanges::of(*whole, &it.statement_ranges), Offset(it.offset), it.build)
-            }
-            _ => (StatementRanges::of(StatementDigest::empty(position), &[]), position, None),
-        };
+        // A proof is behind the position if a release without proofs has written since. Its digest is then incomplete.
+        if let Some(proof) = proof
+            && proof.offset >= position.0
+            && let Some(whole) = proof.statements
+        {
+            self.digest = StatementRanges::of(whole, &proof.statement_ranges);
+            self.upto = Offset(proof.offset);
+            self.build = proof.build;
+        } else {
+            self.digest = StatementRanges::of(StatementDigest::empty(position), &[]);
+            self.upto = position;
+            self.build = None;
+        }
     }
 
-    /// Notes that another node has stored `proof`. A start has already reported other folds, so their digest ends.
+    /// Records that another node has written, and has stored `proof`.
+    ///
+    /// If that node has other folds, this removes the digest from `proof`, so that a new digest begins. The change of
+    /// the folds was already reported when a node started with them.
     pub(super) fn follow(&mut self, proof: &mut Proof, table: &TableState) {
-        self.is_shared = true;
+        self.has_other_writer = true;
         if !table.provenance.has_folds_of(proof) {
             proof.statements = None;
         }
     }
 
-    /// Starts the check, if another executable has made statements and the rows lack no held effect.
+    /// Starts the check in the background, if another executable has made stored statements.
+    ///
+    /// A table with dead letters is not checked, since its digest lacks the statements of the held effects.
     pub(super) fn start(
         &mut self,
         table: &Arc<TableState>,
         commands: &Arc<Commands>,
     ) -> Option<AbortOnDrop> {
         let host = &commands.node.host;
-        if self.build? == host.executable_hash()? || table.dead_letters().complete_upto().is_some()
-        {
+        let stored_build = self.build?;
+        let own_build = host.executable_hash()?;
+        if stored_build == own_build || table.dead_letters().complete_upto().is_some() {
             return None;
         }
+
         let (sender, receiver) = oneshot::channel();
-        self.verdict = Some(receiver);
-        let table = table.clone();
-        let commands = commands.clone();
-        let check = Check { table, commands, stored: self.digest.clone(), upto: self.upto };
+        self.check_result = Some(receiver);
+        let check = Check {
+            table: table.clone(),
+            commands: commands.clone(),
+            stored: self.digest.clone(),
+            upto: self.upto,
+        };
         Some(AbortOnDrop(host.spawn_behind("refold", Box::pin(check.run(sender)))))
     }
 
-    /// The digest, its ranges and the executable for the proof of `transaction`. Call it before its doubt is read.
-    pub(super) fn with(
+    /// Returns the digest with the statements of `transaction` added. `own_build` is the hash of this executable.
+    ///
+    /// This also takes the result of a finished check. Call it before the table's doubt is read for the proof: after a
+    /// difference the digest begins anew, and only the doubt still records that difference.
+    pub(super) fn statements_with(
         &mut self,
         transaction: &Transaction<'_>,
-        own: Option<u64>,
-    ) -> (Option<StatementDigest>, Vec<StatementDigest>, Option<u64>) {
-        match self.verdict.as_mut().and_then(|it| it.try_recv().ok()) {
-            // The doubt is stored in its place, so that one change is reported once.
-            Some(true) => self.move_to(self.upto, None),
-            Some(false) if !self.is_shared => self.build = own,
-            _ => {}
-        }
-        let mut digest = self.digest.clone();
-        let mut newest = self.upto;
-        for (step, statement) in transaction.steps.iter().zip(&transaction.statements) {
-            if step.event.0 > newest {
-                digest.begin(newest);
-                newest = step.event.0;
+        own_build: Option<u64>,
+    ) -> AuditedStatements {
+        let result = self.check_result.as_mut().and_then(|receiver| receiver.try_recv().ok());
+        if let Some(differs) = result {
+            if differs {
+                // The proof stores the doubt in place of the old digest, so that one change is reported only once.
+                self.move_to(self.upto, None);
+            } else if !self.has_other_writer {
+                self.build = own_build;
             }
-            digest.add(step.event, statement);
         }
-        let build = if self.build.or(own) == own { own } else { Some(0) };
-        (Some(digest.whole()), digest.digests().to_vec(), build)
+
+        // The digest is a copy, since the transaction may still fail.
+        let mut digest = self.digest.clone();
+        let mut newest_effect = self.upto;
+        for (step, statement) in transaction.steps.iter().zip(&transaction.statements) {
+            if step.effect > newest_effect {
+                digest.begin(newest_effect);
+                newest_effect = step.effect;
+            }
+            digest.add(step.effect, step.index, statement);
+        }
+
+        let makes_all_statements = self.build.is_none() || self.build == own_build;
+        let build = if makes_all_statements { own_build } else { Some(0) };
+        AuditedStatements { digest, build }
     }
 }
 
+/// The background task that folds the history again, and compares the statements with a stored digest.
 struct Check {
     table: Arc<TableState>,
     commands: Arc<Commands>,
+    /// The digest that the database had when the check began.
     stored: StatementRanges,
+    /// The offset up to which `stored` covers the events.
     upto: Offset,
 }
 
 impl Check {
-    /// Blocks.
-    async fn run(self, verdict: oneshot::Sender<bool>) {
+    /// Runs the check. On a difference, gives the table a doubt and then sends true to `result`. Blocks.
+    async fn run(self, result: oneshot::Sender<bool>) {
         match self.difference().await {
             Ok(difference) => {
                 if let Some(difference) = difference {
                     self.table.provenance.set_doubt(Doubt::OtherStatements { difference }.key());
                 }
-                let _ = verdict.send(difference.is_some());
-                // So that the proof is written soon.
-                self.table.store_upto(self.table.stored().next());
+                let _ = result.send(difference.is_some());
+                // The next batch then stores the result in the proof, even if it changes no rows.
+                self.table.require_position(self.table.stored().next());
             }
             Err(error) => {
-                let table = self.table.definition.name;
-                tracing::warn!(target: LOG_TARGET, table, %error, "cannot check the statements of a table; the next start tries again");
+                tracing::warn!(target: LOG_TARGET,
+                    table = self.table.definition.name,
+                    %error,
+                    "cannot check the statements of a table; the next start tries again"
+                );
             }
         }
     }
 
-    /// None if the statements are the same, or cannot be compared.
+    /// Returns a number that identifies how this executable's statements differ from the stored ones. None if the
+    /// statements are the same, or cannot be compared.
     async fn difference(&self) -> Result<Option<u64>, Fault> {
         let journal = &*self.commands.node.journal;
         let definition = &self.table.definition;
         let discarded = VecSet::from_iter(Request::discarded(journal, definition).await?);
-        let Some(made) = self.digest(&discarded, 1).await?.filter(|it| *it != self.stored) else {
+        let runs = 1;
+        let Some(refolded) = self.refold(&discarded, runs).await? else { return Ok(None) };
+        if refolded == self.stored {
             return Ok(None);
-        };
-        // The rows may have events that the check has skipped: a rebuild stores a discarded one that no longer fails.
+        }
+
+        // A range may differ only because the check has skipped events that the rows have. Those are forgotten events,
+        // and discarded ones, which a rebuild stores if they no longer fail. So a range counts only if both digests
+        // come from the same events, or if the check cannot have skipped any.
         let stored = self.stored.digests();
-        let made = made.digests();
+        let refolded = refolded.digests();
         let mut differing = Vec::new();
-        for at in (0..stored.len()).filter(|&at| stored[at] != made[at]) {
-            let upto = stored.get(at + 1).map_or(self.upto, |next| Offset(next.after));
-            let range = (Offset(stored[at].after), upto);
-            if made[at].places == stored[at].places
+        for index in (0..stored.len()).filter(|&index| stored[index] != refolded[index]) {
+            let upto = stored.get(index + 1).map_or(self.upto, |next| Offset(next.after));
+            let range = (Offset(stored[index].after), upto);
+            let has_same_events = refolded[index].places == stored[index].places;
+            if has_same_events
                 || (discarded.is_empty()
                     && !self.table.provenance.has_forgotten(journal, range).await?)
             {
-                differing.push(at);
+                differing.push(index);
             }
         }
         if differing.is_empty() {
             return Ok(None);
         }
-        let again = self.digest(&discarded, RUNS_TO_DIFFER).await?;
-        differing.retain(|&at| again.as_ref().is_some_and(|it| it.digests()[at] == made[at]));
-        let difference = |at: usize| made[at].statements.wrapping_sub(stored[at].statements);
-        Ok(differing.into_iter().map(difference).reduce(u64::wrapping_add))
+
+        // Only the differences that many further runs reproduce are reported.
+        let Some(repeated) = self.refold(&discarded, RUNS_TO_DIFFER).await? else {
+            return Ok(None);
+        };
+        differing.retain(|&index| repeated.digests()[index] == refolded[index]);
+        let difference_in =
+            |index: usize| refolded[index].statements.wrapping_sub(stored[index].statements);
+        Ok(differing.into_iter().map(difference_in).reduce(u64::wrapping_add))
     }
 
-    /// The digest of the statements of this executable; none if it varies within `runs`.
-    async fn digest(
+    /// Computes the digest of this executable's statements from the history, without the `discarded` effects.
+    ///
+    /// Each page is folded `runs` times. Returns none if two runs make different statements.
+    async fn refold(
         &self,
         discarded: &VecSet<Offset>,
         runs: usize,
@@ -170,35 +228,52 @@ impl Check {
         let node = &self.commands.node;
         let definition = &self.table.definition;
         let work = node.supervisor.work(WorkKind::Task, &format!("refolding {}", definition.name));
-        let mut after = Offset(self.stored.whole().after);
         let filter = Filter::Names(definition.events);
+
+        let mut after = Offset(self.stored.whole().after);
         let mut digest = self.stored.emptied();
         while after < self.upto {
             let page = self.commands.releases.page(&*node.journal, after, &filter, PAGE).await?;
-            let with_page = || {
-                let mut digest = digest.clone();
+            let digest_with_page = || {
+                let mut extended = digest.clone();
+                // The supervisor counts the attempt, in case a fold ends the process.
                 let _attempt =
                     work.begin(after.0).map_err(|why| Fault::internal(why.to_string()))?;
-                for event in &page.events {
-                    let place = (event.meta.position.offset, event.meta.index);
-                    if place.0 <= self.upto
-                        && !discarded.contains(&place.0)
-                        && let Ok(rows) = fold(definition, event)
-                    {
-                        rows.statements().iter().for_each(|it| digest.add(place, it));
-                    }
-                }
-                Ok::<_, Fault>(digest)
+                self.add_statements(&mut extended, &page.events, discarded);
+                Ok::<_, Fault>(extended)
             };
-            let next = with_page()?;
+
+            let first_run = digest_with_page()?;
             for _ in 1..runs {
-                if with_page()? != next {
+                if digest_with_page()? != first_run {
                     return Ok(None);
                 }
             }
-            (digest, after) = (next, page.upto);
+            digest = first_run;
+            after = page.upto;
             yield_now().await;
         }
         Ok(Some(digest))
+    }
+
+    /// Folds `events`, and adds their statements to `digest`. Skips the events that are beyond the stored digest, are
+    /// discarded, or fail.
+    fn add_statements(
+        &self,
+        digest: &mut StatementRanges,
+        events: &[RecordedEvent],
+        discarded: &VecSet<Offset>,
+    ) {
+        for event in events {
+            let offset = event.meta.position.offset;
+            if offset <= self.upto
+                && !discarded.contains(&offset)
+                && let Ok(rows) = fold_unsupervised(&self.table.definition, event)
+            {
+                for statement in rows.statements() {
+                    digest.add(offset, event.meta.index, statement);
+                }
+            }
+        }
     }
 }

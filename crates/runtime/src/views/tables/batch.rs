@@ -1,13 +1,19 @@
+//! Collects the events that a table writes in one transaction, and remembers which of them the database has rejected.
+//!
+//! If a statement fails, the projector records the error in the batch and folds the batch again. In that second pass,
+//! the effect with the failed statement becomes a dead letter.
+
 use catga_core::sorted::VecMap;
 use catga_core::{Offset, RecordedEvent};
 
 /// The maximum number of events in one transaction. It is large, to amortize commits while a table is filled.
 pub(super) const EVENTS_MAX: usize = 8192;
 
-/// The maximum size of the events in one transaction. The last page may exceed it.
+/// The maximum size of the payloads in one transaction. The last page of a batch may take the size beyond this limit.
 pub(super) const BYTES_MAX: usize = 8 << 20;
 
-/// The maximum number of effects in one transaction. It bounds what a restart rereads if few have matching events.
+/// The maximum number of effects in one transaction. If few effects have events for the table, this limit bounds how
+/// much a restart has to read again.
 const OFFSETS_MAX: u64 = 100_000;
 
 /// The events of consecutive effects, for one transaction.
@@ -17,28 +23,33 @@ pub(super) struct Batch {
     after: Offset,
     /// The offset that the batch reaches.
     pub(super) upto: Offset,
+    /// The events that the table folds, and the requests of operators.
     pub(super) events: Vec<RecordedEvent>,
+    /// The size of the payloads that were added.
     bytes: usize,
-    /// The errors of the database so far.
-    failed: VecMap<Step, String>,
+    /// The errors that the database has returned in earlier attempts to write this batch.
+    errors: VecMap<FoldStep, String>,
 }
 
-/// The folding of one event.
+/// Identifies one call of a fold within a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Step {
-    /// The offset at which it happens: that of the event, or that of an operator's request.
+pub(super) struct FoldStep {
+    /// The offset that the transaction had reached at the call. That is usually `effect`. For an effect that was held
+    /// back, it is the later offset at which an operator's request is handled.
     pub(super) at: Offset,
-    /// The offset and the index of the event.
-    pub(super) event: (Offset, u32),
+    /// The offset of the effect that has the event.
+    pub(super) effect: Offset,
+    /// The index of the event within its effect.
+    pub(super) index: u32,
 }
 
 impl Batch {
     /// An empty batch after the offset `after`.
     pub(super) fn new(after: Offset) -> Self {
-        Self { after, upto: after, events: Vec::new(), bytes: 0, failed: VecMap::new() }
+        Self { after, upto: after, events: Vec::new(), bytes: 0, errors: VecMap::new() }
     }
 
-    /// True if no further page belongs into this batch.
+    /// True if the batch has reached a limit, so that no further page may be added.
     pub(super) fn is_full(&self) -> bool {
         self.events.len() >= EVENTS_MAX
             || self.bytes >= BYTES_MAX
@@ -52,36 +63,49 @@ impl Batch {
         self.upto = upto;
     }
 
-    /// Drops what follows the first `effects`. True if the batch has that many.
+    /// Shortens the batch to at most the given number of `effects`. Returns true if the batch then has that many.
     pub(super) fn cut_to(&mut self, effects: u64) -> bool {
         let end = Offset(self.after.0.saturating_add(effects));
         self.end_at(self.upto.min(end));
         self.upto == end
     }
 
-    /// The error of the database at `step`, if it has failed.
-    pub(super) fn error_at(&self, step: Step) -> Option<&String> {
-        self.failed.get(&step)
+    /// The error of the database, if a statement of `step` has failed in an earlier attempt.
+    pub(super) fn error_at(&self, step: FoldStep) -> Option<&String> {
+        self.errors.get(&step)
     }
 
-    /// Notes that a statement of `step` has failed. The batch ends there, so that each failure repeats few statements.
-    pub(super) fn fail(&mut self, step: Step, error: String) {
-        self.failed.insert(step, error);
+    /// Records that a statement of `step` has failed, and ends the batch at that step.
+    ///
+    /// Each failure makes the projector write the batch again. Without the cut, a batch with many failures would repeat
+    /// its first statements many times.
+    pub(super) fn fail(&mut self, step: FoldStep, error: String) {
+        self.errors.insert(step, error);
         self.end_at(step.at);
     }
 
-    /// Bisects for a constraint that has failed at the commit of `steps`, which does not identify the statement.
-    pub(super) fn fail_commit(&mut self, steps: &[Step], error: String) {
-        let (Some(first), Some(last)) = (steps.first(), steps.last()) else { return };
+    /// Handles a constraint that has failed only at the commit. `steps` has the step of each statement that ran.
+    ///
+    /// Such an error does not say which statement is at fault. So this halves the batch for the next attempt, until the
+    /// failing transaction has a single effect. That effect is then recorded as failed.
+    pub(super) fn fail_commit(&mut self, steps: &[FoldStep], error: String) {
+        let Some(first) = steps.first() else { return };
+        let Some(last) = steps.last() else { return };
         if first.at == last.at {
-            return self.fail(*first, error);
+            self.fail(*first, error);
+            return;
         }
-        // Keep the effects up to the middle statement, but always drop the last effect.
-        self.end_at(steps[steps.len() / 2].at.min(Offset(last.at.0 - 1)));
+
+        // The middle statement may belong to the last effect. That effect is dropped anyway, so that the batch shrinks.
+        let middle = steps[steps.len() / 2];
+        let before_last = Offset(last.at.0 - 1);
+        self.end_at(middle.at.min(before_last));
     }
 
+    /// Drops the events after `upto`.
     fn end_at(&mut self, upto: Offset) {
-        self.events.truncate(self.events.partition_point(|it| it.meta.position.offset <= upto));
+        let kept = self.events.partition_point(|event| event.meta.position.offset <= upto);
+        self.events.truncate(kept);
         self.upto = upto;
     }
 }
@@ -102,8 +126,8 @@ mod tests {
     #[test]
     fn bisection_finds_the_effect_whose_commit_fails() {
         let mut batch = Batch::new(Offset::ZERO);
-        let mut steps =
-            [1, 2, 3, 3, 3, 3].map(|at| Step { at: Offset(at), event: (Offset(at), 0) }).to_vec();
+        let step_at = |at| FoldStep { at: Offset(at), effect: Offset(at), index: 0 };
+        let mut steps = [1, 2, 3, 3, 3, 3].map(step_at).to_vec();
         let mut ends = Vec::new();
         while batch.error_at(steps[0]).is_none() {
             batch.fail_commit(&steps, "it fails".to_owned());

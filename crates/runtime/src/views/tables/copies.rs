@@ -1,4 +1,7 @@
-//! Copies and adopts the file of a table, which has its proof and its dead letters too.
+//! Copies the database file of a table for a backup or another node, and replaces the file by such a copy.
+//!
+//! A table can no longer be rebuilt from the journal once its events are forgotten, so it needs these copies. The file
+//! contains the table's proof and its dead letters too.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,10 +18,10 @@ use crate::base::context::NodeContext;
 use crate::views::provenance::Provenance;
 use crate::views::stored_view::{Contents, CopyError, SCRATCH_DIR, StoredView, remove_copies};
 
-/// The space that a copy leaves, since a node with a full disk rejects commands.
+/// The disk space that must remain free after a copy is written, since a node with a full disk rejects commands.
 const SPARE_BYTES: u64 = 128 << 20;
 
-/// The file of one table, if its database has one.
+/// Gives access to the database file of one table. If the database has no file on this node, nothing can be copied.
 pub(crate) struct TableFile {
     pub(crate) node: Arc<NodeContext>,
     pub(crate) table: Arc<TableState>,
@@ -27,16 +30,21 @@ pub(crate) struct TableFile {
 }
 
 impl TableFile {
-    /// What the database of `projector` had when it was opened; none if it was empty.
+    /// The position and the proof that this node's database had when `projector` opened it; none if it was empty.
     pub(crate) fn own(projector: &TableProjector) -> Option<Contents> {
         let Notes { position, proof, .. } = &projector.opened;
         (*position > Offset::ZERO).then(|| Contents { offset: *position, proof: proof.clone() })
     }
 
-    /// Closes the database of `projector`, which has not resumed, and replaces it by the copy in `dir`. Blocks.
+    /// Closes the database of `projector`, and replaces its file by the copy in `dir`. The projector must not have
+    /// resumed yet. Blocks.
     pub(crate) fn adopt(&self, projector: TableProjector, dir: &Path) -> Result<(), CopyError> {
+        // The database closes once both the projector and the queries have dropped it.
         drop(projector);
-        self.table.queries.get().inspect(|queries| queries.set_store(None));
+        if let Some(queries) = self.table.queries.get() {
+            queries.set_store(None);
+        }
+
         let (copies, path) = self.copy_in(dir)?;
         Ok(copies.adopt_copy(&self.place(), &path)?)
     }
@@ -44,25 +52,27 @@ impl TableFile {
     /// Opens the database after [`adopt`](Self::adopt).
     pub(crate) async fn reopen(&self) -> Result<Vec<TableProjector>, Vec<StartFault>> {
         let NodeContext { host, supervisor, limits, journal, .. } = &*self.node;
-        let place = (Some(&*self.data_dir), journal.incarnation());
-        open(std::slice::from_ref(&self.table), &self.backend, (host, supervisor), limits, place)
-            .await
+        let tables = std::slice::from_ref(&self.table);
+        let location = (Some(&*self.data_dir), journal.incarnation());
+        open(tables, &self.backend, (host, supervisor), limits, location).await
     }
 
     fn place(&self) -> TablePlace {
-        let place = (Some(&*self.data_dir), self.node.journal.incarnation());
-        place_of(&self.table, &*self.node.host, &self.node.limits, place)
+        let NodeContext { host, limits, journal, .. } = &*self.node;
+        place_of(&self.table, &**host, limits, Some(&self.data_dir), journal.incarnation())
     }
 
+    /// The file name of a copy.
     fn file_name(&self) -> String {
         format!("{}.{}.db", self.table.definition.name, self.table.definition.version)
     }
 
-    /// The port, and the operating system's path of a copy in `dir`.
+    /// Returns the backend's interface for copies, and the operating system's path of a copy in `dir`. Fails if the
+    /// backend makes no copies, or if the disk is simulated.
     fn copy_in(&self, dir: &Path) -> Result<(&dyn TableCopies, PathBuf), CopyError> {
         let path = self.node.host.files().real_path(&dir.join(self.file_name()));
-        let has_none = || CopyError::Unusable("its database has no file on this node".to_owned());
-        self.backend.copies().zip(path).ok_or_else(has_none)
+        let no_file = || CopyError::Unusable("its database has no file on this node".to_owned());
+        self.backend.copies().zip(path).ok_or_else(no_file)
     }
 }
 
@@ -72,11 +82,13 @@ impl StoredView for TableFile {
     }
 
     fn file_names(&self) -> Vec<String> {
-        Vec::from_iter(self.copy_in(&self.data_dir).is_ok().then(|| self.file_name()))
+        let can_be_copied = self.copy_in(&self.data_dir).is_ok();
+        if can_be_copied { vec![self.file_name()] } else { Vec::new() }
     }
 
     fn complete_upto(&self) -> Offset {
-        // Read first, since the dead letters are known only up to `folded`.
+        // The offsets are read before the dead letters, which are known only up to `folded`. In the other order, the
+        // table could pass a new dead letter in between.
         let stored = self.table.folded.get().min(self.table.stored());
         self.table.dead_letters().complete_upto().map_or(stored, |complete| complete.min(stored))
     }
@@ -87,6 +99,7 @@ impl StoredView for TableFile {
             let dir = self.data_dir.join(SCRATCH_DIR);
             files.create_dir(&dir).await.map_err(|error| CopyError::io(&dir, &error))?;
             let (_, path) = self.copy_in(&dir)?;
+
             let store = self.table.queries.get().and_then(|queries| queries.store());
             let closed = || CopyError::Unavailable("the table is closed".to_owned());
             let store = store.ok_or_else(closed)?;
@@ -95,9 +108,11 @@ impl StoredView for TableFile {
                 let why = format!("its copy needs {} MiB free in {}", needed >> 20, dir.display());
                 return Err(CopyError::Unavailable(why));
             }
+
             let written = store.write_copy(&path);
             let opened = files.open(&dir.join(self.file_name()), Open::Read);
-            // Without a name, the file ends with its last reader, also in a crash.
+            // The name is removed at once, even after a failure. An open file stays readable, and its space is freed
+            // when its last reader closes it or the process crashes.
             remove_copies(&*files, &dir, &self.file_name());
             written?;
             Ok(vec![opened.map_err(|error| CopyError::io(&path, &error))?])

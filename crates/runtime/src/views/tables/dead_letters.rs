@@ -1,232 +1,208 @@
+//! Keeps the list of the effects that a table holds back, and whose rows are therefore missing.
+//!
+//! An effect whose fold or statement fails becomes a *dead letter*. A later effect that shares a stream with a held
+//! effect is *parked*, so that the events of each stream are stored in order. The table's database stores the list
+//! together with the rows, so all nodes that share the database agree on it.
+//!
+//! The list is stored in two parts, a *base* and a short *tail*. A new entry usually rewrites only the tail.
+//!
+//! Once the list has `limits.parked` parked effects, a further one is *unlisted*, unless it holds back a new stream.
+//! Unlisted effects can be found in the history, since every effect on a stream of an earlier held effect is held too.
+
 use std::collections::BTreeSet;
 
 use catga_core::sorted::{VecMap, VecSet};
-use catga_core::{Offset, Position, RecordedEvent, StreamName, Tag, Timestamp, payload_hash};
+use catga_core::{Offset, Position, StreamName, Tag, Timestamp};
 use prost::Message;
 
+use super::held_effect::{HeldEffect, tag_hash};
 use crate::{DeadLetter, Finding, FindingCode};
 
-/// The effects that the rows of a table lack: those that have failed, and those that are parked behind them because
-/// they share a stream. The table's database stores them with the rows, so the nodes that share it agree on them.
-///
-/// It stores them in two parts, a base and a short tail, so that one more effect does not rewrite all.
-///
-/// Beyond `limits.parked`, a parked effect is not listed unless it adds a stream. The history has it: each effect on a
-/// stream of an earlier held one is held too.
+/// The dead letters of a table, and the effects that are parked behind them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DeadLetters {
-    /// The offset of the effect that last changed them.
+    /// The offset at which the list last changed.
     pub(super) changed_at: u64,
-    /// The same for the base. No effect has left them since.
-    pub(super) base_at: u64,
+    /// The offset at which the base was last rewritten. No effect has left the list since then.
+    pub(super) base_changed_at: u64,
+    /// How many of `effects` are in the base. The others are in the tail.
     base_len: usize,
-    /// Oldest first.
+    /// The listed effects, oldest first. The fields below summarize them.
     effects: Vec<HeldEffect>,
     streams: BTreeSet<String>,
-    tags: BTreeSet<u64>,
+    tag_hashes: BTreeSet<u64>,
+    /// The number of dead letters.
     failed: usize,
+    /// True if a held effect may have a tag that is not in `tag_hashes`.
     pub(super) has_unknown_tags: bool,
+    /// True if there may be parked effects that are not in `effects`.
     pub(super) has_unlisted: bool,
-    /// True between the transactions of one retry or discard. The position is then just before `changed_at`.
-    pub(super) is_releasing: bool,
+    /// True between the transactions of a retry or a discard that needs more than one. The database's position is then
+    /// just before `changed_at`.
+    pub(super) is_unparking: bool,
 }
 
-/// What a transaction changes in the dead letters.
+/// The numbers of listed effects.
+#[derive(Default)]
+pub(super) struct HeldCounts {
+    /// The dead letters.
+    pub(super) failed: usize,
+    /// The effects that wait behind dead letters.
+    pub(super) parked: usize,
+}
+
+/// What a transaction changes in the list.
 #[derive(Debug, Default)]
 pub(super) struct Change {
-    /// Zero if nothing changes.
+    /// The offset at which the transaction last changed the list; zero if nothing changes.
     pub(super) at: u64,
-    /// True if the former effects are removed.
+    /// True if `added` replaces the list, as after a retry or a discard. Otherwise `added` is appended to the list.
     pub(super) replaces: bool,
     pub(super) added: DeadLetters,
 }
 
-/// The base or the tail as it is stored.
+/// The base or the tail of the list, as the database stores it.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Part {
+pub(super) struct StoredPart {
+    /// The offset at which this part was written.
     #[prost(uint64, tag = "1")]
     changed_at: u64,
     #[prost(message, repeated, tag = "2")]
     effects: Vec<HeldEffect>,
 }
 
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct HeldEffect {
-    #[prost(uint64, tag = "1")]
-    pub(super) offset: u64,
-    /// The streams of its events that the table folds.
-    #[prost(string, repeated, tag = "2")]
-    pub(super) streams: Vec<String>,
-    /// None while it is parked.
-    #[prost(message, optional, tag = "3")]
-    pub(super) failure: Option<FailedEvent>,
-    /// The hashes of the tags of those events.
-    #[prost(fixed64, repeated, tag = "4")]
-    tags: Vec<u64>,
-    /// False if an earlier release has stored it, or if unlisted effects may have any tags.
-    #[prost(bool, tag = "5")]
-    has_tags: bool,
-    /// True if parked effects after it may not be listed.
-    #[prost(bool, tag = "6")]
-    pub(super) precedes_unlisted: bool,
-    /// True if a release goes on here. It then has the streams and tags of the unlisted effects after it too.
-    #[prost(bool, tag = "7")]
-    pub(super) resumes_release: bool,
+/// Which of the two stored parts a change rewrites.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum PartKind {
+    Base,
+    Tail,
 }
 
-/// The event at which an effect has failed.
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct FailedEvent {
-    #[prost(uint32, tag = "1")]
-    pub(super) index: u32,
-    #[prost(string, tag = "2")]
-    pub(super) name: String,
-    #[prost(string, tag = "3")]
-    pub(super) stream: String,
-    #[prost(uint32, tag = "4")]
-    pub(super) attempts: u32,
-    #[prost(string, tag = "5")]
-    pub(super) error: String,
-    #[prost(uint64, tag = "6")]
-    pub(super) at_ms: u64,
-}
-
-impl HeldEffect {
-    pub(super) fn new(at: Offset, events: &[RecordedEvent], failure: Option<FailedEvent>) -> Self {
-        let streams: VecSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
-        let streams = streams.iter().map(|it| (*it).to_owned()).collect();
-        let mut tags = Vec::new();
-        events.iter().for_each(|event| tags.extend(event.tags.iter().map(hash_of)));
-        Self { offset: at.0, streams, failure, tags, has_tags: true, ..Self::default() }
-    }
-
-    /// This effect as the first that a release of the `listed` ones leaves for its next transaction.
-    pub(super) fn resuming(self, streams: BTreeSet<String>, listed: &[Self]) -> Self {
-        let mut tags = Vec::new();
-        listed.iter().for_each(|it| tags.extend_from_slice(&it.tags));
-        Self {
-            streams: streams.into_iter().collect(),
-            tags: VecSet::from_iter(tags).to_vec(),
-            has_tags: listed.iter().all(|it| it.has_tags),
-            precedes_unlisted: true,
-            resumes_release: true,
-            ..self
-        }
-    }
-
-    /// True if it only waits behind the effects of `held`, and holds back no further stream.
-    pub(super) fn follows(&self, held: &[&DeadLetters]) -> bool {
-        self.failure.is_none()
-            && self.streams.iter().all(|stream| held.iter().any(|it| it.has_stream(stream)))
-    }
-
-    /// What must be listed of an effect that [follows](Self::follows) `held`, once the list is full.
-    pub(super) fn beyond_limit(self, held: &[&DeadLetters]) -> Option<Self> {
-        let has_tags = held.iter().any(|it| it.has_unknown_tags)
-            || self.has_tags
-                && self.tags.iter().all(|tag| held.iter().any(|it| it.tags.contains(tag)));
-        let is_implied = has_tags && held.iter().any(|it| it.has_unlisted);
-        (!is_implied).then_some(Self { has_tags, precedes_unlisted: true, ..self })
+impl Change {
+    /// True if the transaction leaves the list as it is.
+    pub(super) fn is_empty(&self) -> bool {
+        self.at == 0
     }
 }
 
-impl Part {
+impl StoredPart {
+    /// True if unlisted effects may follow an effect of this part.
     pub(super) fn has_unlisted(&self) -> bool {
         self.effects.iter().any(|effect| effect.precedes_unlisted)
     }
 }
 
-fn hash_of(tag: &Tag) -> u64 {
-    payload_hash(tag.as_str().as_bytes())
-}
-
 impl DeadLetters {
-    /// Joins the stored parts. A newer base has the effects of the tail.
-    pub(super) fn join(base: Part, tail: Part) -> Self {
-        let base_at = base.changed_at;
-        let base_len = base.effects.len();
-        let changed_at = base_at.max(tail.changed_at);
-        let mut joined = Self { changed_at, base_at, base_len, ..Self::default() };
-        let tail = tail.effects.into_iter().filter(|_| changed_at > base_at);
-        base.effects.into_iter().chain(tail).for_each(|effect| joined.push(effect));
+    /// Restores the list from its stored parts.
+    pub(super) fn join(base: StoredPart, tail: StoredPart) -> Self {
+        let mut joined = Self {
+            changed_at: base.changed_at.max(tail.changed_at),
+            base_changed_at: base.changed_at,
+            base_len: base.effects.len(),
+            ..Self::default()
+        };
+        joined.push_all(base.effects);
+        // Rewriting the base leaves the old tail in the database. That tail is outdated, since the new base has those
+        // of its effects that are still held.
+        if tail.changed_at > base.changed_at {
+            joined.push_all(tail.effects);
+        }
         joined
     }
 
-    /// The part that stores `change`, and whether it is the base.
-    pub(super) fn part_with(&self, change: &Change) -> (Part, bool) {
-        let is_base = self.rewrites_base(change);
-        let kept = &self.effects[if is_base { 0 } else { self.base_len }..];
-        let kept = if change.replaces { &[] } else { kept };
+    /// Returns the part that must be written to store `change`.
+    pub(super) fn part_with(&self, change: &Change) -> (StoredPart, PartKind) {
+        let kind = self.part_to_rewrite(change);
+        let kept: &[HeldEffect] = match kind {
+            PartKind::Base if change.replaces => &[],
+            PartKind::Base => &self.effects,
+            PartKind::Tail => &self.effects[self.base_len..],
+        };
         let effects = [kept, &change.added.effects[..]].concat();
-        (Part { changed_at: change.at, effects }, is_base)
+        (StoredPart { changed_at: change.at, effects }, kind)
     }
 
-    /// Applies `change`, once it is stored.
+    /// Applies `change`, after its transaction has been committed.
     pub(super) fn apply(&mut self, change: Change) {
-        let is_base = self.rewrites_base(&change);
+        let rewritten = self.part_to_rewrite(&change);
         if change.replaces {
             *self = Self::default();
         }
-        change.added.effects.into_iter().for_each(|effect| self.push(effect));
+        self.push_all(change.added.effects);
+
         self.changed_at = change.at;
-        if is_base {
-            (self.base_at, self.base_len) = (change.at, self.effects.len());
+        if rewritten == PartKind::Base {
+            self.base_changed_at = change.at;
+            self.base_len = self.effects.len();
         }
     }
 
-    /// A tail of about the square root of the base makes the fewest writes.
-    fn rewrites_base(&self, change: &Change) -> bool {
+    /// Decides which part stores `change`.
+    fn part_to_rewrite(&self, change: &Change) -> PartKind {
         let tail_len = self.effects.len() - self.base_len + change.added.effects.len();
-        change.replaces || change.added.has_unlisted || tail_len > self.base_len.isqrt()
+        // The fewest entries are written in total if the tail grows to about the square root of the base's length.
+        let is_tail_too_long = tail_len > self.base_len.isqrt();
+        if change.replaces || change.added.has_unlisted || is_tail_too_long {
+            PartKind::Base
+        } else {
+            PartKind::Tail
+        }
     }
 
+    /// Appends `effect`, which must be newer than all listed effects.
     pub(super) fn push(&mut self, effect: HeldEffect) {
         self.streams.extend(effect.streams.iter().cloned());
-        self.tags.extend(&effect.tags);
+        self.tag_hashes.extend(&effect.tags);
         self.failed += usize::from(effect.failure.is_some());
         self.has_unknown_tags |= !effect.has_tags;
         self.has_unlisted |= effect.precedes_unlisted;
-        self.is_releasing |= effect.resumes_release;
+        self.is_unparking |= effect.resumes_unparking;
         self.effects.push(effect);
     }
 
+    fn push_all(&mut self, effects: Vec<HeldEffect>) {
+        for effect in effects {
+            self.push(effect);
+        }
+    }
+
+    /// The listed effects, oldest first.
     pub(super) fn effects(&self) -> &[HeldEffect] {
         &self.effects
     }
 
+    /// True if a held effect is on `stream`, so that later effects on the stream must be parked.
     pub(super) fn has_stream(&self, stream: &str) -> bool {
         self.streams.contains(stream)
     }
 
+    /// True if a listed effect has an event with `tag`.
     pub(super) fn has_tag(&self, tag: &Tag) -> bool {
-        self.tags.contains(&hash_of(tag))
+        self.has_tag_hash(tag_hash(tag))
     }
 
-    /// The offset before the first effect that the rows lack; none if they lack none.
+    pub(super) fn has_tag_hash(&self, hash: u64) -> bool {
+        self.tag_hashes.contains(&hash)
+    }
+
+    /// The offset just before the first held effect, up to which the rows are complete. None if no effect is held.
     pub(super) fn complete_upto(&self) -> Option<Offset> {
         self.effects.first().map(|effect| Offset(effect.offset.saturating_sub(1)))
     }
 
-    /// The numbers of failed and of parked effects.
-    pub(super) fn counts(&self) -> (usize, usize) {
-        (self.failed, self.effects.len() - self.failed)
+    pub(super) fn counts(&self) -> HeldCounts {
+        HeldCounts { failed: self.failed, parked: self.effects.len() - self.failed }
     }
 
+    /// Describes each dead letter for operators. `incarnation` is that of the journal.
     pub(super) fn list(&self, incarnation: u64) -> Vec<DeadLetter> {
-        let failed = self.effects.iter().filter(|it| it.failure.is_some());
-        let mut parked: VecMap<_, _> =
-            failed.flat_map(|it| &it.streams).map(|it| (it, Vec::new())).collect();
-        for effect in self.effects.iter().filter(|it| it.failure.is_none()) {
-            for stream in &effect.streams {
-                if let Some(behind) = parked.get_mut(&stream) {
-                    behind.push(effect.offset);
-                }
-            }
-        }
-        let letter = |effect: &HeldEffect| {
+        let parked_by_stream = self.parked_by_stream();
+        let describe = |effect: &HeldEffect| {
             let failure = effect.failure.as_ref()?;
-            let mut behind = Vec::new();
-            effect.streams.iter().for_each(|it| behind.extend_from_slice(&parked[&it]));
+            let mut parked_offsets = Vec::new();
+            for stream in &effect.streams {
+                parked_offsets.extend_from_slice(&parked_by_stream[&stream]);
+            }
             Some(DeadLetter {
                 event: failure.name.clone(),
                 position: Position { incarnation, partition: 0, offset: Offset(effect.offset) },
@@ -235,17 +211,35 @@ impl DeadLetters {
                 attempts: failure.attempts,
                 error: failure.error.clone(),
                 at: Timestamp::from_millis(failure.at_ms),
-                parked: VecSet::from_iter(behind).len(),
+                // A parked effect may share several streams with the dead letter, and must count once.
+                parked: VecSet::from_iter(parked_offsets).len(),
                 is_retried: false,
                 request: None,
             })
         };
-        self.effects.iter().filter_map(letter).collect()
+        self.effects.iter().filter_map(describe).collect()
     }
 
+    /// Maps each stream that has a dead letter to the offsets of the listed effects that are parked on that stream.
+    fn parked_by_stream(&self) -> VecMap<&String, Vec<u64>> {
+        let failed = self.effects.iter().filter(|effect| effect.failure.is_some());
+        let failed_streams = failed.flat_map(|effect| &effect.streams);
+        let mut parked: VecMap<_, _> = failed_streams.map(|stream| (stream, Vec::new())).collect();
+
+        for effect in self.effects.iter().filter(|effect| effect.failure.is_none()) {
+            for stream in &effect.streams {
+                if let Some(offsets) = parked.get_mut(&stream) {
+                    offsets.push(effect.offset);
+                }
+            }
+        }
+        parked
+    }
+
+    /// The finding `table-dead-letters`, if the table with this name has a dead letter.
     pub(super) fn finding(&self, table: &str) -> Option<Finding> {
         let first = self.effects.iter().find_map(|effect| effect.failure.as_ref())?;
-        let (failed, parked) = self.counts();
+        let HeldCounts { failed, parked } = self.counts();
         let more = if self.has_unlisted { " or more" } else { "" };
         let message = format!(
             "table `{table}` lacks the rows of its dead letters ({failed}) and of the effects behind them \
@@ -264,19 +258,23 @@ mod tests {
     #[test]
     fn stored_parts_have_all_effects_and_are_rarely_long() {
         let mut letters = DeadLetters::default();
-        let mut parts = <[Part; 2]>::default();
+        let mut base = StoredPart::default();
+        let mut tail = StoredPart::default();
         let mut written = 0;
         for at in 1..=400 {
             let mut change = Change { at, replaces: at == 7, ..Change::default() };
             change.added.push(HeldEffect::new(Offset(at), &[], None));
-            let (part, is_base) = letters.part_with(&change);
+            let (part, kind) = letters.part_with(&change);
             written += part.effects.len();
-            parts[usize::from(!is_base)] = part;
+            match kind {
+                PartKind::Base => base = part,
+                PartKind::Tail => tail = part,
+            }
             letters.apply(change);
-            let [base, tail] = parts.clone();
-            assert_eq!(DeadLetters::join(base, tail).effects, letters.effects);
+            assert_eq!(DeadLetters::join(base.clone(), tail.clone()).effects, letters.effects);
         }
-        assert_eq!(letters.counts(), (0, 394));
+        assert_eq!(letters.counts().failed, 0);
+        assert_eq!(letters.counts().parked, 394);
         assert!(written < 400 * 25, "{written}");
     }
 }

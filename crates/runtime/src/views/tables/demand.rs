@@ -1,5 +1,8 @@
-//! Deferred tables, which gather events until a query needs them. A transaction writes each page that it changes, so
-//! a large one costs much less for each event.
+//! Lets a deferred table gather events until a query needs them.
+//!
+//! A table is *eager* if the commands of some service wait for its rows. It then writes each event at once. Otherwise
+//! the table is *deferred*: it writes later and in larger transactions, and its queries wait for the rows. That costs
+//! much less for each event, since a transaction writes each changed page of the database only once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +18,7 @@ use crate::base::late::Late;
 use crate::base::race::{race, unless};
 use crate::command::Running;
 
-/// How long a deferred table gathers events. The next query waits until they are written.
+/// The longest time for which a deferred table gathers events. The next query has to wait until they are written.
 const GATHER_TIME: Duration = Duration::from_millis(500);
 
 /// Decides when a table writes its events.
@@ -23,13 +26,13 @@ const GATHER_TIME: Duration = Duration::from_millis(500);
 pub(crate) struct Demand {
     /// True if the commands of a service wait for the table.
     is_eager: AtomicBool,
-    /// The offset up to which events are written without a pause.
+    /// The offset up to which the projector writes events without gathering more. Advancing it ends a gathering.
     wanted: Watermark,
-    /// Never advances. It is closed while transactions fail.
+    /// Closed while the table's transactions fail, which wakes the waiting queries. Its offset never advances.
     working: Watermark,
 }
 
-/// Runs each query once the table has all that the node has applied.
+/// Reads a deferred table. Each query first waits until the table has folded all effects that the node has applied.
 pub(crate) struct DeferredReader {
     pub(crate) table: Arc<TableState>,
     pub(crate) node: Late<dyn Running>,
@@ -44,32 +47,42 @@ impl Demand {
         self.is_eager.load(Ordering::Relaxed)
     }
 
+    /// Records whether the table can be written. While it cannot, the queries of a deferred table fail without a wait.
     pub(super) fn set_working(&self, is_working: bool) {
         if is_working { self.working.reopen() } else { self.working.close() }
     }
 
-    /// Waits until the effect at `next` is due. At half of `lag_limit` it is, so that no command waits for a table that
-    /// only gathers.
+    /// Waits until the projector should write the effect at `next`. An eager table does not wait.
+    ///
+    /// A deferred table waits until a query needs the effect, [`GATHER_TIME`] has passed, or the lag has reached half
+    /// of `lag_limit`. The last rule ensures that gathering alone never slows commands down.
     pub(super) async fn gather(&self, next: Offset, lag_limit: u64, node: &NodeContext) {
         if self.is_eager() {
             return;
         }
+
         let enough = Offset(next.0 + lag_limit / 2);
         let applied = node.journal.applied();
         let gathered = timeout(&*node.host, GATHER_TIME, applied.reach(enough));
-        if unless(self.wanted.reach(next), gathered).await.is_some() {
+        let is_wanted = unless(self.wanted.reach(next), gathered).await.is_none();
+        if !is_wanted {
+            // The gathered effects may need several transactions, and the projector must not pause between those.
             self.wanted.advance(applied.get());
         }
     }
 
-    /// Waits until `folded` reaches `offset`. False if the table stops, or is deferred and cannot be written.
+    /// Makes the table write the effects up to `offset`, and waits until `folded` reaches that offset. Returns false if
+    /// the table stops, or if it is deferred and cannot be written.
     pub(super) async fn catch_up(&self, folded: &Watermark, offset: Offset) -> bool {
         if self.is_eager() {
             return folded.reach(offset).await;
         }
+
         self.wanted.advance(offset);
-        let fails = self.working.reach(Offset(u64::MAX));
-        race(folded.reach(offset), fails).await == Err(true)
+        // `working` never reaches this offset, so the future ends only when the watermark is closed.
+        let outage = self.working.reach(Offset(u64::MAX));
+        // `race` returns the output of its first future as `Err`.
+        race(folded.reach(offset), outage).await == Err(true)
     }
 }
 
@@ -78,10 +91,12 @@ impl ReadTable for DeferredReader {
         Box::pin(async move {
             let table = &self.table;
             let node = self.node.get()?.commands().node.clone();
-            // Only `even_if_stopped` reads a stopped table.
+            // A stopped table cannot catch up. Only a caller that uses `even_if_stopped` gets here with such a table.
             if table.stopped().is_none() {
-                let caught_up = table.demand.catch_up(&table.folded, node.journal.applied().get());
-                if !timeout(&*node.host, node.limits.deadline, caught_up).await.unwrap_or(false) {
+                let catch_up = table.demand.catch_up(&table.folded, node.journal.applied().get());
+                let outcome = timeout(&*node.host, node.limits.deadline, catch_up).await;
+                let has_caught_up = outcome.unwrap_or(false);
+                if !has_caught_up {
                     let name = table.definition.name;
                     return Err(not_reached(&format!("its newest events in table `{name}`")));
                 }

@@ -1,78 +1,100 @@
-//! What a table's database stores beside its rows.
+//! Reads and encodes the *notes* of a table: named values that its database stores in the same transaction as the rows.
+//!
+//! There are three notes. One has the table's [`Proof`], and two have the base and the tail of its [`DeadLetters`].
 
 use catga_core::{Offset, TableError, TableStore};
 use prost::Message;
 
-use super::dead_letters::{Change, DeadLetters};
+use super::dead_letters::{Change, DeadLetters, PartKind};
 use crate::views::provenance::Proof;
 
+// The names of the notes.
 const PROOF: &str = "proof";
-const DEAD_LETTERS: &str = "dead-letters";
+const BASE: &str = "dead-letters";
 const TAIL: &str = "dead-letters-tail";
 
-/// Precedes dead letters with unlisted effects. No message begins so: earlier releases, which would lose those effects,
-/// cannot decode it.
-const HAS_UNLISTED: &[u8] = &[0];
+/// The prefix of a note whose dead letters have unlisted effects.
+///
+/// No protobuf message begins with this byte, so earlier releases fail to decode such a note. That is intended: they
+/// know nothing of unlisted effects, and would lose them.
+const UNLISTED_PREFIX: &[u8] = &[0];
 
-/// The position of a database, and its notes. They may be newer than the position, which then fences the next
-/// transaction.
+/// Tells an operator how to recover from rows that cannot be used. Several messages end with this text.
+pub(super) const HOW_TO_REBUILD: &str = "stop the nodes that use it, and remove its file or drop its schema: \
+                                         the next start rebuilds it";
+
+/// The name and the content of a note, as [`TableStore::commit_with`] takes them.
+pub(super) type EncodedNote = (&'static str, Vec<u8>);
+
+/// The position of a database, and its decoded notes.
+///
+/// The notes are read after the position, so they may be newer if another node has committed in between. The next
+/// transaction of this node is then fenced, since it expects the older position.
 #[derive(Debug, Default)]
 pub(super) struct Notes {
     pub(super) position: Offset,
-    /// None until a release with proofs has written to the table.
+    /// None until a release that stores proofs has written to the table.
     pub(super) proof: Option<Proof>,
-    /// None if they are unchanged.
+    /// None if the stored dead letters are those that the reader already has.
     pub(super) dead_letters: Option<DeadLetters>,
 }
 
 impl Notes {
-    /// Reads the notes of a store that was just at `position`. `known` are the dead letters that the caller has.
+    /// Reads the notes of a store, from which the caller has just read `position`. The dead letters are read only if
+    /// they may differ from the `known` ones.
     pub(super) async fn read(
         store: &dyn TableStore,
         position: Offset,
         known: &DeadLetters,
     ) -> Result<Self, TableError> {
-        let proof: Option<Proof> = read(store, PROOF).await?;
-        let dead_letters = match proof.as_ref().map_or(0, |proof| proof.dead_letters_at) {
-            // All transactions of one release change them at the same offset.
-            at if at == known.changed_at && at <= position.0 && !known.is_releasing => None,
-            _ => {
-                // The tail first, so that the base is never older than the one that it continues.
-                let tail = read(store, TAIL).await?.unwrap_or_default();
-                Some(DeadLetters::join(read(store, DEAD_LETTERS).await?.unwrap_or_default(), tail))
-            }
-        };
-        Ok(Self { position, proof, dead_letters })
+        let proof: Option<Proof> = read_note(store, PROOF).await?;
+
+        // One retry or discard may take several transactions, which all change the dead letters at the same offset.
+        // Between them, the position is before that offset. So equal offsets prove nothing while the stored or the
+        // known dead letters are in the middle of such a request.
+        let changed_at = proof.as_ref().map_or(0, |proof| proof.dead_letters_at);
+        if changed_at == known.changed_at && changed_at <= position.0 && !known.is_unparking {
+            return Ok(Self { position, proof, dead_letters: None });
+        }
+
+        // Another node may commit between the two reads. The tail is read first, so that the base is either the one
+        // that the tail continues, or a newer one that includes the tail.
+        let tail = read_note(store, TAIL).await?.unwrap_or_default();
+        let base = read_note(store, BASE).await?.unwrap_or_default();
+        Ok(Self { position, proof, dead_letters: Some(DeadLetters::join(base, tail)) })
     }
 
-    /// The notes of a transaction that makes `change` in the `known` dead letters.
+    /// Encodes the notes of a transaction that applies `change` to the `known` dead letters. Also records in `proof`
+    /// when the dead letters last changed.
     pub(super) fn encode(
         proof: &mut Proof,
         known: &DeadLetters,
         change: &Change,
-    ) -> Vec<(&'static str, Vec<u8>)> {
+    ) -> Vec<EncodedNote> {
         proof.dead_letters_at = known.changed_at.max(change.at);
         let mut notes = vec![(PROOF, proof.encode_to_vec())];
-        if change.at > 0 {
-            let (part, is_base) = known.part_with(change);
-            let mark = if part.has_unlisted() { HAS_UNLISTED } else { &[] };
-            let name = if is_base { DEAD_LETTERS } else { TAIL };
-            notes.push((name, [mark, &part.encode_to_vec()].concat()));
+
+        if !change.is_empty() {
+            let (part, kind) = known.part_with(change);
+            let prefix = if part.has_unlisted() { UNLISTED_PREFIX } else { &[] };
+            let name = match kind {
+                PartKind::Base => BASE,
+                PartKind::Tail => TAIL,
+            };
+            notes.push((name, [prefix, &part.encode_to_vec()].concat()));
         }
         notes
     }
 }
 
-async fn read<T: Message + Default>(
+/// Reads and decodes the note `name`; none if the database has no such note.
+async fn read_note<T: Message + Default>(
     store: &dyn TableStore,
     name: &'static str,
 ) -> Result<Option<T>, TableError> {
-    let decode = |bytes: Vec<u8>| T::decode(bytes.strip_prefix(HAS_UNLISTED).unwrap_or(&bytes));
-    let decoded = store.note(name).await?.map(decode).transpose();
-    decoded.map_err(|error| {
-        TableError::Damaged(format!("cannot decode its note `{name}`: {error}; {REBUILD}"))
+    let Some(bytes) = store.note(name).await? else { return Ok(None) };
+    let message = bytes.strip_prefix(UNLISTED_PREFIX).unwrap_or(&bytes);
+    T::decode(message).map(Some).map_err(|error| {
+        TableError::Damaged(format!("cannot decode its note `{name}`: {error}; {HOW_TO_REBUILD}"))
     })
 }
-
-/// How an operator gets past rows that cannot be used.
-pub(super) const REBUILD: &str = "stop the nodes that use it, and remove its file or drop its schema: the next start rebuilds it";

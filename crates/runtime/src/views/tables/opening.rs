@@ -1,22 +1,37 @@
+//! Opens the databases of a node's tables at the start, and creates a projector for each table.
+//!
+//! All databases are opened at once, each on its own thread. Their statements are checked too, so that a mistake in
+//! the SQL of a fold fails the start instead of the first event.
+
 use std::path::Path;
 use std::sync::Arc;
 
 use catga_core::{TableBackend, TableError, TablePlace, TableStore};
-use catga_host::Host;
+use catga_host::{Host, Task};
 use tokio::sync::oneshot;
 
 use super::dead_letters::DeadLetters;
-use super::folder::Folder;
+use super::fold_runner::FoldRunner;
 use super::notes::Notes;
 use super::queries::Queries;
-use super::{TableProjector, TableState, outside};
+use super::{TableProjector, TableState, outside_writes};
 use crate::base::supervisor::{Supervisor, WorkKind};
 use crate::{Limits, StartFault};
 
-/// An open database and what it has stored.
+/// An open database, and the notes that it had when it was opened.
 type OpenResult = Result<(Arc<dyn TableStore>, Notes), TableError>;
 
+/// A table whose database a thread is opening.
+struct Opening<'a> {
+    table: &'a TableState,
+    fold_runner: FoldRunner,
+    result: oneshot::Receiver<OpenResult>,
+    thread: Task,
+}
+
 /// Opens the database of each of `tables` on its own thread. Retries transient errors, such as a full disk.
+///
+/// `journal` is the data directory, if the node has one, and the incarnation of the journal.
 ///
 /// # Errors
 /// A fault for each table that cannot be opened, or has a statement that can never run.
@@ -27,64 +42,89 @@ pub(crate) async fn open(
     limits: &Limits,
     journal: (Option<&Path>, u64),
 ) -> Result<Vec<TableProjector>, Vec<StartFault>> {
-    let mut opening = Vec::new();
+    let (data_dir, incarnation) = journal;
+    let mut openings = Vec::new();
     for table in tables {
-        let definition = table.definition;
-        let place = place_of(table, &**host, limits, journal);
-        let (opened, result) = oneshot::channel::<OpenResult>();
-        let folder = Folder::new(table, supervisor.work(WorkKind::Table, definition.name));
-        let backend = backend.clone();
-        let work = folder.work.clone();
-        let machine = host.clone();
-        let open = async move {
-            // The first call reads the executable, and no command should wait for that.
-            machine.executable_hash();
-            // The start of the node may be cancelled meanwhile.
-            while !opened.is_closed() {
-                match open_one(&*backend, place.clone(), definition.statements).await {
-                    Err(TableError::Unavailable(why)) => machine.sleep(work.failed(&why)).await,
-                    result => {
-                        work.recovered();
-                        return drop(opened.send(result));
-                    }
-                }
-            }
-        };
-        opening.push((table, folder, result, host.spawn_thread("open table", Box::pin(open))));
+        let place = place_of(table, &**host, limits, data_dir, incarnation);
+        openings.push(start_opening(table, place, backend, host, supervisor));
     }
+
     let mut projectors = Vec::new();
     let mut faults = Vec::new();
-    for (table, folder, result, thread) in opening {
+    for Opening { table, fold_runner, result, thread } in openings {
         let opened = result.await;
         let ended = thread.await;
         match opened {
             Ok(Ok((store, notes))) => {
-                outside::check(table, &*store);
-                // A table that has adopted a copy is opened a second time.
-                let queries = || Queries::new(table.definition.name, store.clone(), host, limits);
-                table.queries.get_or_init(queries).set_store(Some(store.clone()));
-                projectors.push(TableProjector::new(store, folder, notes));
+                outside_writes::check(table, &*store);
+                // A table that has adopted a copy is opened a second time. Its `Queries` exist then, and only need the
+                // new store.
+                let new_queries =
+                    || Queries::new(table.definition.name, store.clone(), host, limits);
+                table.queries.get_or_init(new_queries).set_store(Some(store.clone()));
+                projectors.push(TableProjector::new(store, fold_runner, notes));
             }
-            Ok(Err(error)) => faults.push(fault(table, error.to_string())),
-            Err(_) => faults.push(fault(table, format!("its thread has ended: {ended:?}"))),
+            Ok(Err(error)) => faults.push(start_fault(table, error.to_string())),
+            Err(_) => faults.push(start_fault(table, format!("its thread has ended: {ended:?}"))),
         }
     }
     if faults.is_empty() { Ok(projectors) } else { Err(faults) }
 }
 
+/// Starts the thread that opens the database of `table`. The thread retries as long as the database is unavailable.
+fn start_opening<'a>(
+    table: &'a Arc<TableState>,
+    place: TablePlace,
+    backend: &Arc<dyn TableBackend>,
+    host: &Arc<dyn Host>,
+    supervisor: &Arc<Supervisor>,
+) -> Opening<'a> {
+    let definition = table.definition;
+    let (sender, result) = oneshot::channel::<OpenResult>();
+    let fold_runner = FoldRunner::new(table, supervisor.work(WorkKind::Table, definition.name));
+
+    let backend = backend.clone();
+    let work = fold_runner.work.clone();
+    let thread_host = host.clone();
+    let open = async move {
+        // The first call reads the whole executable. It is made here so that no command has to wait for it later.
+        thread_host.executable_hash();
+        // The channel closes if the start of the node is cancelled.
+        while !sender.is_closed() {
+            match open_one(&*backend, place.clone(), definition.statements).await {
+                Err(TableError::Unavailable(why)) => thread_host.sleep(work.failed(&why)).await,
+                // The database is open, or no retry can help.
+                outcome => {
+                    work.recovered();
+                    let _ = sender.send(outcome);
+                    return;
+                }
+            }
+        }
+    };
+
+    let thread = host.spawn_thread("open table", Box::pin(open));
+    Opening { table, fold_runner, result, thread }
+}
+
+/// Describes to the backend which database belongs to `table`, and where its file is.
 pub(super) fn place_of(
-    TableState { definition, .. }: &TableState,
+    table: &TableState,
     host: &dyn Host,
     limits: &Limits,
-    (data_dir, incarnation): (Option<&Path>, u64),
+    data_dir: Option<&Path>,
+    incarnation: u64,
 ) -> TablePlace {
+    let definition = &table.definition;
     let mut place =
         TablePlace::new(definition.name, definition.version, incarnation, definition.schema);
     place.dir = data_dir.and_then(|dir| host.files().real_path(&dir.join("tables")));
-    (place.now_ms, place.statement_timeout) = (host.wall_ms(), limits.attempt_timeout);
+    place.now_ms = host.wall_ms();
+    place.statement_timeout = limits.attempt_timeout;
     place
 }
 
+/// Makes one attempt to open a database, check `statements` against its schema, and read its notes.
 async fn open_one(
     backend: &dyn TableBackend,
     place: TablePlace,
@@ -100,10 +140,12 @@ async fn open_one(
             error => error,
         })?;
     }
-    let notes = Notes::read(&*store, store.position().await?, &DeadLetters::default()).await?;
+
+    let position = store.position().await?;
+    let notes = Notes::read(&*store, position, &DeadLetters::default()).await?;
     Ok((store, notes))
 }
 
-fn fault(table: &TableState, reason: String) -> StartFault {
+fn start_fault(table: &TableState, reason: String) -> StartFault {
     StartFault::Table { name: table.definition.name, reason }
 }

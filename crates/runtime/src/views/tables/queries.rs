@@ -1,3 +1,8 @@
+//! Runs the SQL queries of a table on a small pool of threads, since a database may block.
+//!
+//! A query waits for a permit, and is then sent to an idle thread or to a new one. If the query takes too long or its
+//! caller drops the future, the database is told to cancel it.
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -20,32 +25,35 @@ const WAITING_MAX: usize = 1024;
 
 /// Runs the queries of one table on blocking threads, which are started on demand and then reused.
 pub(super) struct Queries {
+    /// The name of the table.
     table: &'static str,
     host: Arc<dyn Host>,
     /// The timeout of a query, including its wait for a thread.
     time_max: Duration,
     /// One permit for each thread that may be used.
-    permits: Arc<Semaphore>,
-    /// One permit for each query that may wait.
-    waiting: Semaphore,
-    /// The second in which a failed query was last logged.
-    logged_in: AtomicU64,
+    thread_permits: Arc<Semaphore>,
+    /// One permit for each query that may wait for a thread.
+    waiting_permits: Semaphore,
+    /// The second in which a failed query was last logged, counted from 1; zero if none was logged.
+    last_logged_second: AtomicU64,
     shared: Arc<Mutex<Shared>>,
 }
 
+/// The state that the threads share with [`Queries`].
 struct Shared {
     /// None once the table is closed.
     store: Option<Arc<dyn TableStore>>,
-    /// The threads that wait for a query.
-    idle: Vec<oneshot::Sender<Job>>,
+    /// A channel to each thread that waits for a query. Dropping a channel ends its thread.
+    idle_threads: Vec<oneshot::Sender<QueryJob>>,
 }
 
 /// A query that is sent to a thread.
-struct Job {
+struct QueryJob {
     query: TableQuery,
     cancelled: Cancelled,
     store: Arc<dyn TableStore>,
     result: oneshot::Sender<Result<RowSet, TableError>>,
+    /// Moves to the thread, so that a cancelled query counts until the database has really ended it.
     permit: OwnedSemaphorePermit,
 }
 
@@ -69,32 +77,33 @@ impl Queries {
             table,
             host: host.clone(),
             time_max: limits.deadline,
-            permits: Arc::new(Semaphore::new(THREADS)),
-            waiting: Semaphore::new(WAITING_MAX),
-            logged_in: AtomicU64::new(0),
-            shared: Arc::new(Mutex::new(Shared { store: Some(store), idle: Vec::new() })),
+            thread_permits: Arc::new(Semaphore::new(THREADS)),
+            waiting_permits: Semaphore::new(WAITING_MAX),
+            last_logged_second: AtomicU64::new(0),
+            shared: Arc::new(Mutex::new(Shared { store: Some(store), idle_threads: Vec::new() })),
         }
     }
 
     /// Rejects all further queries, ends the threads and returns the database.
     pub(super) fn close(&self) -> Option<Arc<dyn TableStore>> {
-        self.permits.close();
+        self.thread_permits.close();
         let mut shared = self.shared.lock();
-        shared.idle.clear();
+        shared.idle_threads.clear();
         shared.store.take()
     }
 
+    /// The size of the database's files on this node; none if it has no files here, or is closed.
     pub(super) fn file_bytes(&self) -> Option<u64> {
         let store = self.shared.lock().store.clone()?;
         store.file_bytes()
     }
 
-    /// None once the table is closed.
+    /// The database; none once the table is closed.
     pub(super) fn store(&self) -> Option<Arc<dyn TableStore>> {
         self.shared.lock().store.clone()
     }
 
-    /// Replaces the database, before the node has started.
+    /// Replaces the database. Call this only before the node has started.
     pub(super) fn set_store(&self, store: Option<Arc<dyn TableStore>>) {
         self.shared.lock().store = store;
     }
@@ -106,108 +115,127 @@ impl Queries {
         let sync = async move {
             let synced = store.sync().await.map_err(|error| error.to_string());
             drop(store);
-            // Fails if the caller has gone.
+            // Sending fails if the caller no longer waits.
             let _ = result.send(synced);
         };
         drop(self.host.spawn_thread("table sync", Box::pin(sync)));
         received.await.unwrap_or_else(|_| Err("its thread has ended".to_owned()))
     }
 
+    /// Runs `query` within the time limit, and turns the errors of the database into faults.
     pub(super) async fn run(&self, query: TableQuery) -> Result<RowSet, Fault> {
         if let Err(reason) = query.check() {
-            return Err(self.invalid(&query.sql, reason));
+            return Err(self.invalid_query(&query.sql, reason));
         }
+
         let sql = query.sql.clone();
         let cancelled = CancelOnDrop(Cancelled::default());
-        let result = timeout(&*self.host, self.time_max, self.run_on_thread(query, &cancelled.0));
-        let Ok(result) = result.await else {
+        let running = timeout(&*self.host, self.time_max, self.run_on_thread(query, &cancelled.0));
+        let Ok(outcome) = running.await else {
             let limit = self.time_max;
             let what = format!("took longer than {limit:?} (`limits.deadline`); an index may help");
-            return Err(self.fault(FaultCode::DeadlineBeforeStart, &what, &sql, ""));
+            return Err(self.logged_fault(FaultCode::DeadlineBeforeStart, &what, &sql, ""));
         };
-        result?.map_err(|error| match error {
+
+        outcome?.map_err(|error| match error {
             TableError::TooLarge(_) => {
-                self.fault(FaultCode::AnswerTooLarge, &format!("failed: {error}"), &sql, "")
+                self.logged_fault(FaultCode::AnswerTooLarge, &format!("failed: {error}"), &sql, "")
             }
             TableError::Unavailable(reason) => {
-                self.fault(FaultCode::Overloaded, "cannot run now; try again", &sql, &reason)
+                self.logged_fault(FaultCode::Overloaded, "cannot run now; try again", &sql, &reason)
             }
-            error => self.invalid(&sql, &error.to_string()),
+            error => self.invalid_query(&sql, &error.to_string()),
         })
     }
 
+    /// Sends `query` to a thread, and returns the answer of the database. The outer error means that there is no such
+    /// answer, as when too many queries wait or the table is closed.
     async fn run_on_thread(
         &self,
         query: TableQuery,
         cancelled: &Cancelled,
     ) -> Result<Result<RowSet, TableError>, Fault> {
-        let permit = self.permit().await?;
+        let permit = self.thread_permit().await?;
         let (result, received) = oneshot::channel();
-        let (store, idle) = {
+
+        let store;
+        let idle_thread;
+        {
             let mut shared = self.shared.lock();
-            (shared.store.clone().ok_or_else(shutting_down)?, shared.idle.pop())
-        };
-        let thread = idle.unwrap_or_else(|| self.start_thread());
-        let job = Job { query, cancelled: cancelled.clone(), store, result, permit };
-        // If the thread has ended, the result says so.
+            store = shared.store.clone().ok_or_else(shutting_down)?;
+            idle_thread = shared.idle_threads.pop();
+        }
+        let thread = idle_thread.unwrap_or_else(|| self.start_thread());
+
+        let job = QueryJob { query, cancelled: cancelled.clone(), store, result, permit };
+        // If the thread has ended, the job is dropped, and `received` reports that below.
         let _ = thread.send(job);
         received.await.map_err(|_| {
             Fault::internal(format!("the thread of a query of table `{}` has ended", self.table))
         })
     }
 
-    async fn permit(&self) -> Result<OwnedSemaphorePermit, Fault> {
-        if let Ok(permit) = self.permits.clone().try_acquire_owned() {
+    /// Waits for the permit to use a thread. Fails at once if [`WAITING_MAX`] queries are waiting already.
+    async fn thread_permit(&self) -> Result<OwnedSemaphorePermit, Fault> {
+        if let Ok(permit) = self.thread_permits.clone().try_acquire_owned() {
             return Ok(permit);
         }
-        let Ok(_waiting) = self.waiting.try_acquire() else {
+
+        let Ok(_waiting) = self.waiting_permits.try_acquire() else {
             let table = self.table;
             let message =
                 format!("{WAITING_MAX} queries wait for table `{table}`; try again later");
             return Err(Fault::new(FaultCode::Overloaded, message));
         };
-        self.permits.clone().acquire_owned().await.map_err(|_| shutting_down())
+        self.thread_permits.clone().acquire_owned().await.map_err(|_| shutting_down())
     }
 
-    /// Starts a thread, which ends when the table is closed.
-    fn start_thread(&self) -> oneshot::Sender<Job> {
-        let (sender, mut next) = oneshot::channel();
+    /// Starts a thread, and returns the channel for its first query. The thread ends when the table is closed.
+    fn start_thread(&self) -> oneshot::Sender<QueryJob> {
+        let (first_sender, mut next_job) = oneshot::channel();
+        // Weak, since the thread would otherwise keep its own channel alive, and never end.
         let shared = Arc::downgrade(&self.shared);
         let serve = async move {
-            while let Ok(Job { query, cancelled, store, result, permit }) = next.await {
+            while let Ok(QueryJob { query, cancelled, store, result, permit }) = next_job.await {
                 let rows = store.query(&query, &cancelled).await;
                 drop(store);
-                let thread;
-                (thread, next) = oneshot::channel();
+
+                // The thread becomes idle before it returns the permit, so that the next query starts no further
+                // thread. If the table is closed, `sender` is dropped, which ends the loop.
+                let (sender, receiver) = oneshot::channel();
+                next_job = receiver;
                 if let Some(shared) = shared.upgrade() {
                     let mut shared = shared.lock();
                     if shared.store.is_some() {
-                        shared.idle.push(thread);
+                        shared.idle_threads.push(sender);
                     }
                 }
                 drop(permit);
-                // Fails if the caller has gone.
+
+                // Sending fails if the caller no longer waits.
                 let _ = result.send(rows);
             }
         };
         drop(self.host.spawn_thread("table query", Box::pin(serve)));
-        sender
+        first_sender
     }
 
-    /// A fault whose message any caller may get. Only the log has the SQL and the error of the database.
+    /// Logs a failed query, and returns a fault that is safe to show to any caller. Only the log has the SQL and the
+    /// `reason` that the database gave.
     #[cold]
-    fn fault(&self, code: FaultCode, what: &str, sql: &str, reason: &str) -> Fault {
+    fn logged_fault(&self, code: FaultCode, what: &str, sql: &str, reason: &str) -> Fault {
         let message = format!("a query of table `{}` {what}", self.table);
-        // In an outage each query fails.
+        // In an outage every query fails, so at most one is logged in each second.
         let second = self.host.now().as_secs() + 1;
-        if self.logged_in.swap(second, Ordering::Relaxed) != second {
+        if self.last_logged_second.swap(second, Ordering::Relaxed) != second {
             tracing::warn!(target: LOG_TARGET, sql, reason, "{message}");
         }
         Fault::new(code, message)
     }
 
+    /// The internal fault for a query that no retry can help, such as one with invalid SQL.
     #[cold]
-    fn invalid(&self, sql: &str, reason: &str) -> Fault {
+    fn invalid_query(&self, sql: &str, reason: &str) -> Fault {
         Fault::internal(format!("a query of table `{}` failed: {reason}; `{sql}`", self.table))
     }
 }

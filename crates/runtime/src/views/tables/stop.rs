@@ -1,4 +1,16 @@
-//! Why a table stops, and how it comes back.
+//! Classifies the failures of a table's projector, and tracks whether the table is stopped.
+//!
+//! A stopped table refuses reads. If it has stopped because its dead letters were full, an operator can retry or
+//! discard some of them. The table then comes back in two steps:
+//!
+//! | state | commands wait for the table | reads | what ends the state | next state |
+//! |---|---|---|---|---|
+//! | running | yes | succeed | [`Stop::set`] | stopped |
+//! | stopped | no | fail | the table has folded the backlog that it had when it began to fold again | reopened |
+//! | reopened | yes | fail | the table has folded all effects from before it was reopened | running |
+//!
+//! [`Stop::set`] also leads from *reopened* back to *stopped*. The first step spares commands the wait for a long
+//! backlog. The second step ensures that a read finds the effects of the commands that did not wait.
 
 use catga_core::{Fault, Offset, Quarantined, TableError};
 use catga_journal::{Journal, Watermark};
@@ -8,13 +20,13 @@ use crate::views::projections::is_outage_of_reads;
 
 const LOG_TARGET: &str = "catga_runtime::read::tables::stop";
 
-/// Why the table does not advance.
+/// Why the projector has failed to advance the table.
 pub(super) enum Setback {
-    /// It may succeed later.
+    /// The database or the journal cannot be used now. A later attempt may succeed.
     Outage(String),
-    /// It has no room for one more effect in its dead letters, until an operator retries or discards one.
+    /// The dead letters have no room for one more effect, until an operator retries or discards one of them.
     Full(String),
-    /// It cannot succeed.
+    /// No attempt can succeed, so the table stops for good.
     Stop(String),
     /// The journal has closed.
     Closed,
@@ -39,42 +51,46 @@ impl From<Fault> for Setback {
     }
 }
 
-/// Says why a table refuses reads. Nothing waits for its watermark meanwhile.
+/// Whether a table is stopped, and why. It holds `None` while the table is running.
 #[derive(Debug, Default)]
 pub(super) struct Stop(Mutex<Option<Stopped>>);
 
+/// A table that is stopped or reopened. The table's `folded` watermark is closed in the first of these states.
 #[derive(Debug)]
 struct Stopped {
-    /// Leaked, since `Table::stopped` lends it for as long as the table exists. Only an operator ends a stop.
+    /// The reason is leaked, since `Table::stopped` lends it out for as long as the table exists. The leak is small,
+    /// because a stopped table can stop again only after an operator's retry or discard.
     why: &'static Quarantined,
-    /// The offset that the rows must reach for the next step of [`Stop::end_if_caught_up`].
-    due: Option<Offset>,
+    /// The offset that the table must fold to reach its next state. None until the table folds again.
+    target: Option<Offset>,
 }
 
 impl Stop {
+    /// Why the table refuses reads; none if it is running.
     pub(super) fn get(&self) -> Option<&'static Quarantined> {
         self.0.lock().as_ref().map(|stopped| stopped.why)
     }
 
-    /// Stops the table. Its rows stay as they are.
+    /// Stops the table, and closes its `folded` watermark so that no caller waits for it. The rows stay as they are.
     pub(super) fn set(&self, why: Quarantined, folded: &Watermark) {
         let Quarantined { projection, position, reason } = &why;
         tracing::error!(target: LOG_TARGET, table = projection, %position, reason, "table stopped");
-        *self.0.lock() = Some(Stopped { why: Box::leak(Box::new(why)), due: None });
+        *self.0.lock() = Some(Stopped { why: Box::leak(Box::new(why)), target: None });
         folded.close();
     }
 
-    /// Ends the stop of a table that folds again, in two steps. Callers wait for it once it has folded its backlog. They
-    /// may read it once it has everything that a caller did not wait for.
+    /// Moves a stopped table towards *running*, as far as it has caught up. The projector calls this after each batch.
     pub(super) fn end_if_caught_up(&self, folded: &Watermark, journal: &dyn Journal) {
         let mut stopped = self.0.lock();
-        let Some(Stopped { why, due }) = &mut *stopped else { return };
-        let due = due.get_or_insert_with(|| journal.applied().get());
-        if folded.get() >= *due && folded.is_closed() {
+        let Some(Stopped { why, target }) = &mut *stopped else { return };
+        let target = target.get_or_insert_with(|| journal.applied().get());
+
+        if folded.get() >= *target && folded.is_closed() {
             folded.reopen();
-            *due = journal.applied().get();
+            // Read after the reopening, so that the command of every later effect waits for the table.
+            *target = journal.applied().get();
         }
-        if folded.get() >= *due {
+        if folded.get() >= *target {
             tracing::info!(target: LOG_TARGET, table = why.projection, "the table runs again");
             *stopped = None;
         }

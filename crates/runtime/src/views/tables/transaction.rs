@@ -1,150 +1,188 @@
-use std::collections::BTreeSet;
+//! Turns a batch of events into the SQL statements of one transaction, and into a change of the table's dead letters.
+//!
+//! Nothing here touches the database. An effect is never split, so the rows have either all of its events or none.
+//!
+//! | the next effect of the batch | what the transaction does |
+//! |---|---|
+//! | is an operator's request | retries or discards a dead letter, in the child module `unparking` |
+//! | shares a stream with a held effect | holds the effect back as *parked* |
+//! | has a fold that fails, or a statement that failed in an earlier attempt | holds the effect back as a dead letter |
+//! | must be held back, but the dead letters are full | ends before the effect, which stops the table |
+//! | is any other effect | adds the statements of its events |
+
+mod unparking;
 
 use catga_core::{Fault, Offset, RecordedEvent, Statement};
 
-use super::batch::{BYTES_MAX, Batch, EVENTS_MAX, Step};
-use super::dead_letters::{Change, DeadLetters, FailedEvent, HeldEffect};
-use super::folder::Folder;
-use super::projector::PAGE;
-use super::requests::Request;
-use crate::base::race::yield_now;
+use self::unparking::Unparked;
+use super::batch::{Batch, FoldStep};
+use super::dead_letters::{Change, DeadLetters, HeldCounts};
+use super::fold_runner::FoldRunner;
+use super::held_effect::{FailedEvent, HeldEffect};
+use super::requests::{RecordedRequest, Request};
 use crate::command::Commands;
 
 /// The most characters of an error that a dead letter keeps.
 const ERROR_CHARS_MAX: usize = 500;
 
-/// What a batch changes in a table. An effect is never split: the rows have all of its events or none.
+/// What a batch changes in a table.
 pub(super) struct Transaction<'a> {
     pub(super) statements: Vec<Statement>,
-    /// The step of each statement.
-    pub(super) steps: Vec<Step>,
-    /// The offset that it reaches.
+    /// For each of `statements`, the call of a fold that has made it.
+    pub(super) steps: Vec<FoldStep>,
+    /// The offset that the transaction reaches. It is before the end of the batch if the table stops, or if a request
+    /// needs a further transaction.
     pub(super) upto: Offset,
-    /// Why the table stops at the next offset.
-    pub(super) stop: Option<String>,
-    /// The newest effect whose statements the rows have.
-    pub(super) last_stored: Offset,
-    /// An effect that it stores after a newer one.
+    /// Why the table must stop at the effect after `upto`, if it must.
+    pub(super) stop_reason: Option<String>,
+    /// The projector's progress once this transaction is committed.
+    pub(super) progress: Progress,
+    /// The first effect that this transaction stores after a newer effect. A retry or a discard can cause that.
     pub(super) overtaken: Option<Offset>,
+    /// What the transaction changes in the dead letters.
     pub(super) change: Change,
-    /// The newest request that was handled ahead of its offset, to make room.
-    pub(super) looked_ahead: Offset,
-    released: Released,
+    unparked: Unparked,
+    /// The dead letters before this transaction.
     pub(super) known: &'a DeadLetters,
+    /// False if the database stores no notes, and so cannot keep dead letters.
+    can_keep_dead_letters: bool,
     batch: &'a Batch,
-    folder: &'a Folder,
+    fold_runner: &'a FoldRunner,
     commands: &'a Commands,
 }
 
-/// How much of the held effects a transaction has folded.
-#[derive(Default)]
-struct Released {
-    effects: usize,
-    events: usize,
-    bytes: usize,
+/// The offsets that each transaction takes over from the one before it.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Progress {
+    /// The newest effect whose statements are stored. Storing an older effect afterwards is out of order.
+    pub(super) last_stored: Offset,
+    /// The newest request that was handled before the table reached it, to make room in full dead letters.
+    pub(super) looked_ahead: Offset,
 }
 
 impl<'a> Transaction<'a> {
-    /// Folds `batch`. If the store cannot keep dead letters, the first failure stops the table.
+    /// Folds `batch` for a table that has the `known` dead letters. If the database cannot keep dead letters, the first
+    /// effect that fails stops the table.
     pub(super) async fn fold(
         batch: &'a Batch,
-        (known, can_keep): (&'a DeadLetters, bool),
-        (last_stored, looked_ahead): (Offset, Offset),
-        folder: &'a Folder,
+        known: &'a DeadLetters,
+        can_keep_dead_letters: bool,
+        progress: Progress,
+        fold_runner: &'a FoldRunner,
         commands: &'a Commands,
     ) -> Result<Self, Fault> {
-        let mut this = Self {
+        let mut transaction = Self {
             statements: Vec::new(),
             steps: Vec::new(),
             upto: batch.upto,
-            stop: None,
-            last_stored,
+            stop_reason: None,
+            progress,
             overtaken: None,
             change: Change::default(),
-            looked_ahead,
-            released: Released::default(),
+            unparked: Unparked::default(),
             known,
+            can_keep_dead_letters,
             batch,
-            folder,
+            fold_runner,
             commands,
         };
-        if known.is_releasing && batch.upto.0 >= known.changed_at {
-            this.release(None, Offset(known.changed_at)).await?;
+
+        // A request that the last transaction left unfinished comes before all new effects.
+        if known.is_unparking && batch.upto.0 >= known.changed_at {
+            transaction.unpark(None, Offset(known.changed_at)).await?;
         }
+
         for events in batch.events.chunk_by(is_same_effect) {
-            let at = offset(&events[0]);
-            if at > this.upto {
+            let first = &events[0];
+            let at = offset_of(first);
+            if at > transaction.upto {
+                // The table stops, or an unfinished request has ended the transaction early.
                 break;
-            } else if !Request::is(&events[0]) {
-                this.store_or_hold(events, at, can_keep).await?;
-            } else if let Some(request) = Request::decode(&events[0], &folder.table.definition) {
-                this.handle(request, at).await?;
+            }
+            if !Request::is_request(first) {
+                transaction.store_or_hold(events, at).await?;
+            } else if let Some(request) = Request::decode(first, &fold_runner.table.definition) {
+                transaction.handle_request(request, at).await?;
             }
         }
-        Ok(this)
+        Ok(transaction)
     }
 
-    /// Folds or holds the `events` of one effect, or ends the transaction before it.
-    async fn store_or_hold(
-        &mut self,
-        events: &[RecordedEvent],
-        at: Offset,
-        can_keep: bool,
-    ) -> Result<(), Fault> {
+    /// Adds the statements of the effect at the offset `at`, which has these `events`, or holds the effect back. If
+    /// there is no room to hold it, the transaction ends before the effect.
+    async fn store_or_hold(&mut self, events: &[RecordedEvent], at: Offset) -> Result<(), Fault> {
         let journal = &*self.commands.node.journal;
-        let table = &self.folder.table.definition;
+        let table = &self.fold_runner.table.definition;
+        // The loop runs a second time if a request has made room. Its condition fails once the transaction has been
+        // ended before this effect.
         while at <= self.upto {
-            let failure = if events.iter().any(|event| self.is_held(event.meta.stream.as_str())) {
+            let is_parked = events.iter().any(|event| self.is_held(event.meta.stream.as_str()));
+            let failure = if is_parked {
                 None
             } else {
-                let Err(failure) = self.add_effect(events, at, 1) else { break };
-                // So that a rebuild stores the later effects of its streams in their order.
+                let attempts = 1;
+                let Err(failure) = self.add_effect(events, at, attempts) else {
+                    // The effect is stored.
+                    return Ok(());
+                };
+                // A rebuild meets a failing effect before the request that has discarded it. Skipping the effect at
+                // once parks no later effects, so they are stored in their order.
                 if Request::discarded(journal, table).await?.contains(&at) {
-                    break;
+                    return Ok(());
                 }
                 Some(failure)
             };
+
+            // If a request has just changed the dead letters at this offset, the effect is held even beyond the limits.
+            // The position must move past that change, since only a moved position fences other nodes.
             let effect = HeldEffect::new(at, events, failure);
-            // After a request the position must move to fence other nodes, so this effect may exceed the limits.
-            let is_after_request = self.change.at == at.0;
-            let Some(why) = self.no_room_for(&effect, can_keep).filter(|_| !is_after_request)
-            else {
+            let why_full = if self.has_changed_at(at) { None } else { self.no_room_for(&effect) };
+            let Some(why_full) = why_full else {
                 self.hold(effect, at);
-                break;
+                return Ok(());
             };
-            // The table would never reach the requests that make room.
-            for (recorded, request) in Request::all(journal, table).await? {
-                if recorded > at.max(self.looked_ahead) && at <= self.upto {
-                    self.looked_ahead = recorded;
-                    self.handle(request, at).await?;
+
+            // A request that makes room is later in the journal, and a table that stops here would never reach it. So
+            // the later requests are handled now.
+            for RecordedRequest { recorded_at, request } in Request::all(journal, table).await? {
+                if recorded_at > at.max(self.progress.looked_ahead) && at <= self.upto {
+                    self.progress.looked_ahead = recorded_at;
+                    self.handle_request(request, at).await?;
                 }
             }
-            if self.change.at != at.0 {
-                (self.stop, self.upto) = (Some(why), Offset(at.0 - 1));
+            if !self.has_changed_at(at) {
+                self.stop_reason = Some(why_full);
+                self.end_before(at);
             }
         }
         Ok(())
     }
 
-    /// Adds the statements of the `events` of one effect, or none of them.
+    /// Adds the statements of all `events` of one effect. If an event fails, adds none and returns the failure.
+    ///
+    /// `at` is the offset that the transaction has reached. `attempts` counts the attempts at the effect, with this
+    /// one.
     fn add_effect(
         &mut self,
         events: &[RecordedEvent],
         at: Offset,
         attempts: u32,
     ) -> Result<(), FailedEvent> {
-        let before = self.statements.len();
+        let len_before = self.statements.len();
         for event in events {
-            let step = Step { at, event: (event.meta.position.offset, event.meta.index) };
-            let failed = self.batch.error_at(step).cloned();
-            match failed.map_or_else(|| self.folder.fold(event), Err) {
+            let step = FoldStep { at, effect: offset_of(event), index: event.meta.index };
+            let folded = match self.batch.error_at(step) {
+                Some(database_error) => Err(database_error.clone()),
+                None => self.fold_runner.fold(event),
+            };
+            match folded {
                 Ok(rows) => {
                     self.statements.extend(rows.into_statements());
                     self.steps.resize(self.statements.len(), step);
                 }
                 Err(error) => {
-                    self.statements.truncate(before);
-                    self.steps.truncate(before);
+                    self.statements.truncate(len_before);
+                    self.steps.truncate(len_before);
                     return Err(FailedEvent {
                         index: event.meta.index,
                         name: event.name.to_string(),
@@ -156,191 +194,94 @@ impl<'a> Transaction<'a> {
                 }
             }
         }
-        if let Some(Step { event: (effect, _), .. }) = self.steps.get(before) {
-            self.overtaken = self.overtaken.or((*effect < self.last_stored).then_some(*effect));
-            self.last_stored = self.last_stored.max(*effect);
-        }
-        Ok(())
-    }
 
-    /// Retries or discards a dead letter, if the table has it.
-    async fn handle(&mut self, request: Request, at: Offset) -> Result<(), Fault> {
-        if self.held().iter().any(|held| held.effects().iter().any(|it| request.is_for(it))) {
-            self.release(Some(request), at).await?;
-        }
-        Ok(())
-    }
-
-    /// Folds the effects that no longer wait after `request`, or goes on with that. If they are more than a batch, the
-    /// transaction ends before `at`.
-    async fn release(&mut self, request: Option<Request>, at: Offset) -> Result<(), Fault> {
-        let mut all = Vec::new();
-        self.held().iter().for_each(|held| all.extend_from_slice(held.effects()));
-        self.check_held(request, at).await?;
-        self.change = Change { at: at.0, replaces: true, ..Change::default() };
-        let mut listed = all.iter().cloned().peekable();
-        let mut streams = BTreeSet::new();
-        while let Some(effect) = listed.next_if(|it| request.is_none() && !it.resumes_release) {
-            self.change.added.push(effect);
-        }
-        while let Some(effect) = listed.next_if(|it| !it.precedes_unlisted) {
-            streams.extend(effect.streams.iter().cloned());
-            self.reconsider(effect, request, at).await?;
-        }
-        // From here on, only the history has all held effects.
-        let mut after = listed.peek().map_or(at, |it| Offset(it.offset.saturating_sub(1)));
-        let commands = self.commands;
-        let filter = self.folder.table.provenance.filter();
-        let is_forgotten = |it: &HeldEffect| it.offset <= commands.node.journal.forgotten_upto().0;
-        while after < at {
-            let mut page =
-                commands.releases.page(&*commands.node.journal, after, &filter, PAGE).await?;
-            page.events.retain(|event| offset(event) < at);
-            for events in page.events.chunk_by(is_same_effect) {
-                let next = offset(&events[0]).0;
-                while let Some(effect) = listed.next_if(|it| it.offset < next && is_forgotten(it)) {
-                    streams.extend(effect.streams.iter().cloned());
-                    self.reconsider(effect, request, at).await?;
-                }
-                let known = listed.next_if(|it| it.offset == next);
-                if known.is_some()
-                    || events.iter().any(|it| streams.contains(it.meta.stream.as_str()))
-                {
-                    let HeldEffect { failure, streams: waiting, .. } = known.unwrap_or_default();
-                    let effect = HeldEffect::new(offset(&events[0]), events, failure);
-                    streams.extend(effect.streams.iter().cloned());
-                    streams.extend(waiting.iter().cloned());
-                    if self.is_full() && request.is_none_or(|it| it.effect.0 < effect.offset) {
-                        self.change.added.push(effect.resuming(streams, &all));
-                        listed.for_each(|it| self.change.added.push(it));
-                        self.upto = Offset(at.0 - 1);
-                        return Ok(());
-                    }
-                    self.reconsider(effect, request, at).await?;
-                }
+        // An effect without statements changes no rows, so its order does not matter.
+        if let Some(&FoldStep { effect, .. }) = self.steps.get(len_before) {
+            if effect < self.progress.last_stored {
+                self.overtaken.get_or_insert(effect);
+            } else {
+                self.progress.last_stored = effect;
             }
-            after = page.upto;
-            yield_now().await;
         }
-        while let Some(effect) = listed.next_if(is_forgotten) {
-            self.reconsider(effect, request, at).await?;
-        }
-        match listed.next() {
-            Some(it) => {
-                Err(Fault::internal(format!("its held effect {} is not in the history", it.offset)))
-            }
-            None => Ok(()),
-        }
-    }
-
-    /// Notes if held events are forgotten, unless `request` discards them. That happens while no node runs the table.
-    async fn check_held(&self, request: Option<Request>, at: Offset) -> Result<(), Fault> {
-        let after = self.held().iter().find_map(|held| held.complete_upto()).unwrap_or(at);
-        let wants = |event: &RecordedEvent| {
-            self.is_held(event.meta.stream.as_str())
-                && request.is_none_or(|it| !it.is_discard || it.effect != offset(event))
-                && self.folder.needs(event)
-        };
-        let journal = &*self.commands.node.journal;
-        self.folder.table.provenance.check_page(journal, (after, at), &wants).await
-    }
-
-    /// True if it has released a batch. Without stored unlisted effects, the list and `batch` bound a release.
-    fn is_full(&self) -> bool {
-        let Released { effects, events, bytes } = self.released;
-        let effects_max = self.commands.node.limits.parked.max(1);
-        self.known.has_unlisted
-            && (effects >= effects_max || events >= EVENTS_MAX || bytes >= BYTES_MAX)
-    }
-
-    /// Discards or folds a held `effect` if `request` allows that, or holds it again.
-    async fn reconsider(
-        &mut self,
-        mut effect: HeldEffect,
-        request: Option<Request>,
-        at: Offset,
-    ) -> Result<(), Fault> {
-        let request = request.filter(|it| it.is_for(&effect));
-        if request.is_some_and(|it| it.is_discard) {
-            return Ok(());
-        }
-        let is_released =
-            effect.failure.is_none() && !effect.streams.iter().any(|it| self.is_held(it));
-        if request.is_some() || is_released {
-            let filter = self.folder.table.provenance.filter();
-            let before = Offset(effect.offset.saturating_sub(1));
-            let mut events = self.commands.node.journal.page(before, &filter, 1).await?.events;
-            events.retain(|event| offset(event).0 == effect.offset);
-            let attempts = effect.failure.as_ref().map_or(1, |it| it.attempts.saturating_add(1));
-            let Err(failure) = self.add_effect(&events, at, attempts) else {
-                // A failed retry does not count, or it could fill each further batch too.
-                self.released.effects += 1;
-                self.released.events += events.len();
-                self.released.bytes +=
-                    events.iter().map(|event| event.payload.len()).sum::<usize>();
-                return Ok(());
-            };
-            effect.failure = Some(failure);
-        }
-        self.hold(effect, at);
         Ok(())
     }
 
+    /// Holds `effect` back, which changes the dead letters at the offset `at`. Once `limits.parked` effects are parked,
+    /// a further one usually stays unlisted and changes nothing.
     fn hold(&mut self, effect: HeldEffect, at: Offset) {
-        let held = self.held();
-        let is_full = self.counts().1 >= self.commands.node.limits.parked;
-        let listed = if is_full && effect.follows(&held) {
-            effect.beyond_limit(&held)
+        let held = self.held_lists();
+        let is_list_full = self.held_counts().parked >= self.commands.node.limits.parked;
+        let entry = if is_list_full && effect.can_be_unlisted(&held) {
+            effect.entry_beyond_limit(&held)
         } else {
             Some(effect)
         };
-        if let Some(effect) = listed {
+
+        if let Some(entry) = entry {
             self.change.at = at.0;
-            self.change.added.push(effect);
+            self.change.added.push(entry);
         }
     }
 
-    /// Why the table stops instead of holding one more `effect`.
-    fn no_room_for(&self, effect: &HeldEffect, can_keep: bool) -> Option<String> {
+    /// Returns why the table must stop instead of holding back `effect`; none if there is room for the effect.
+    fn no_room_for(&self, effect: &HeldEffect) -> Option<String> {
         const REMEDY: &str = "retry or discard the dead letters with `letters`";
-        let (failed, parked) = self.counts();
+        let HeldCounts { failed, parked } = self.held_counts();
         let limits = &self.commands.node.limits;
         match &effect.failure {
-            Some(FailedEvent { error, .. }) if !can_keep => {
+            Some(FailedEvent { error, .. }) if !self.can_keep_dead_letters => {
                 Some(format!("{error}; correct its fold, raise its version and restart the node"))
             }
             Some(FailedEvent { error, .. }) if failed >= limits.dead_letters => Some(format!(
                 "{error}; its dead letters have reached `limits.dead_letters`: {REMEDY}"
             )),
-            None if parked >= limits.parked && !effect.follows(&self.held()) => Some(format!(
-                "the effects behind its dead letters have reached `limits.parked`: {REMEDY}"
-            )),
+            None if parked >= limits.parked && !effect.can_be_unlisted(&self.held_lists()) => {
+                Some(format!(
+                    "the effects behind its dead letters have reached `limits.parked`: {REMEDY}"
+                ))
+            }
             _ => None,
         }
     }
 
-    /// The effects that the rows lack so far, oldest first.
-    fn held(&self) -> Vec<&DeadLetters> {
+    /// Ends the transaction just before the offset `at`.
+    fn end_before(&mut self, at: Offset) {
+        self.upto = Offset(at.0 - 1);
+    }
+
+    /// True if this transaction has last changed the dead letters at the offset `at`.
+    fn has_changed_at(&self, at: Offset) -> bool {
+        self.change.at == at.0
+    }
+
+    /// The lists that together have the effects held at this point of the transaction, the older list first.
+    fn held_lists(&self) -> Vec<&DeadLetters> {
         let added = &self.change.added;
         if self.change.replaces { vec![added] } else { vec![self.known, added] }
     }
 
-    /// The numbers of failed and of listed parked effects.
-    fn counts(&self) -> (usize, usize) {
-        let counts = self.held().into_iter().map(DeadLetters::counts);
-        counts.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
+    /// The numbers of listed effects at this point of the transaction.
+    fn held_counts(&self) -> HeldCounts {
+        let mut total = HeldCounts::default();
+        for list in self.held_lists() {
+            let counts = list.counts();
+            total.failed += counts.failed;
+            total.parked += counts.parked;
+        }
+        total
     }
 
+    /// True if an effect on `stream` is held at this point of the transaction.
     fn is_held(&self, stream: &str) -> bool {
-        !self.change.replaces && self.known.has_stream(stream)
+        (!self.change.replaces && self.known.has_stream(stream))
             || self.change.added.has_stream(stream)
     }
 }
 
-fn offset(event: &RecordedEvent) -> Offset {
+fn offset_of(event: &RecordedEvent) -> Offset {
     event.meta.position.offset
 }
 
-fn is_same_effect(one: &RecordedEvent, next: &RecordedEvent) -> bool {
-    offset(one) == offset(next)
+fn is_same_effect(event: &RecordedEvent, next: &RecordedEvent) -> bool {
+    offset_of(event) == offset_of(next)
 }

@@ -1,4 +1,8 @@
-//! The requests of a balanced node.
+//! The steps of a [`LeaderCall`] that only a balanced node takes.
+//!
+//! A balanced follower runs the handler of a command itself. It first asks for the leader's [head](LeaderCall::head),
+//! to learn how far it must catch up. After the handler has run, it asks the leader to [order](LeaderCall::order) the
+//! effect. It may also [send the command to a peer](LeaderCall::send_to_peer) that does not lead.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -15,31 +19,35 @@ use crate::base::race::unless;
 use crate::command::balance::{Balancer, Directory};
 use crate::command::forward::order::ORDER_BYTES_MAX;
 use crate::command::forward::{
-    EncodedAnswer, ForwardResponse, LeaderHead, Order, RequestBatcher, head_request,
+    EncodedAnswer, ForwardResponse, LeaderHead, Order, OrderVerdict, RequestBatcher, head_request,
 };
 
-/// How long a node that has applied an effect waits for the response before it asks for the leader's head.
+/// How long a follower that has applied the effect still waits for the response, before it asks whether the leader has
+/// applied the effect too. A response within this time saves the extra request.
 const RESPONSE_WAIT: Duration = Duration::from_millis(10);
 
 /// What a balanced follower does with a command, after it has asked for the head of the leader.
 pub(crate) enum NextStep {
-    /// It runs the handler from this head.
+    /// Catch up to this head, and run the handler on this node.
     RunHere(LeaderHead),
-    /// The leader's release has no balanced execution.
+    /// Send the command to the leader, whose release has no balanced execution.
     ForwardToLeader,
+    /// No head arrived. Choose the next target, and ask again.
     AskAgain,
 }
 
 impl<'a> LeaderCall<'a> {
-    /// Delays resolving the call from a locally applied effect until the leader has applied it too. If the call would
-    /// fail meanwhile, the effect still resolves it.
+    /// Keeps the call from getting ahead of the leader: an effect that this node has applied ends the call only once
+    /// the leader has applied it too. [`Balancer::wait_for_leader`] says why.
+    ///
+    /// If the call would fail during that wait, [`conclude`](Self::conclude) still ends it with the applied effect.
     pub(crate) fn behind_leader(mut self, balancer: &'a Balancer) -> Self {
         let applied = self.applied;
-        let counted_at = Arc::new(OnceLock::new());
-        self.counted_at = Some(Arc::clone(&counted_at));
+        let applied_locally = Arc::new(OnceLock::new());
+        self.applied_locally = Some(Arc::clone(&applied_locally));
         self.applied = Either::Right(Box::pin(async move {
             let offset = applied.await;
-            let _ = counted_at.set(offset);
+            let _ = applied_locally.set(offset);
             if !balancer.node.leads() {
                 balancer.node.host.sleep(RESPONSE_WAIT).await;
             }
@@ -49,23 +57,26 @@ impl<'a> LeaderCall<'a> {
         self
     }
 
-    /// True if the node that was called last still runs the command.
+    /// True if the receiver of the last attempt is still running the command, and should be asked again.
     pub(crate) fn is_running(&self) -> bool {
         self.is_running
     }
 
-    /// Notes that no node can take the command now.
+    /// Schedules a retry because no node can take the command at the moment.
     pub(crate) fn postpone(&mut self, why: String) {
-        self.retry(false, why);
+        self.retry(Outcome::NotExecuted, why);
     }
 
-    /// Schedules a retry after an attempt with a remote orderer ended in `fault`.
+    /// Schedules a retry after the handler ran on this node, and the commit through the leader ended in `fault`.
     pub(crate) fn failed_remotely(&mut self, fault: &Fault) {
-        self.retry(fault.outcome() == Outcome::Unknown, fault.message().to_owned());
+        self.retry(fault.outcome(), fault.message().to_owned());
     }
 
-    /// As [`send`](Self::send), to a peer that need not lead. Gives up when that peer stops answering.
-    pub(crate) async fn pass(
+    /// As [`send`](Self::send), to a peer that need not lead.
+    ///
+    /// The crash of a follower causes no election that would end the wait. So the attempt is also given up when
+    /// `directory` loses the peer.
+    pub(crate) async fn send_to_peer(
         &mut self,
         directory: &Directory,
         to: &NodeName,
@@ -74,13 +85,16 @@ impl<'a> LeaderCall<'a> {
         match unless(directory.lost(to), self.send(to, request)).await {
             Some(sent) => sent,
             None => {
-                self.retry(true, format!("{to} has stopped answering"));
+                self.retry(Outcome::Unknown, format!("{to} has stopped answering"));
                 Ok(None)
             }
         }
     }
 
     /// Asks `leader` for its head, and whether it has the handler of `command`.
+    ///
+    /// # Errors
+    /// `Ok(offset)` if this node applies the effect of an earlier attempt meanwhile.
     pub(crate) async fn head(
         &mut self,
         balancer: &Balancer,
@@ -88,60 +102,67 @@ impl<'a> LeaderCall<'a> {
         command: &str,
     ) -> Result<NextStep, Resolution> {
         let balance = balancer.balance.as_ref().expect("only a balanced node asks for the head");
-        let asked = self.context.host.now();
-        let request = head_request(command, self.until.saturating_sub(asked));
-        let response =
-            self.exchange(leader, balance.heads.send(leader, request, self.until)).await?;
+        let asked_at = self.context.host.now();
+        let request = head_request(command, self.until.saturating_sub(asked_at));
+        let pending = balance.heads.send(leader, request, self.until);
+        let response = self.wait_for_response(leader, pending).await?;
+
         let why = match response.map(ForwardResponse::decode) {
             Ok(Ok(ForwardResponse::Head(head))) => {
-                balancer.note_head(&head, asked);
+                balancer.note_head(&head, asked_at);
                 return Ok(NextStep::RunHere(head));
             }
+            // A release without balanced execution rejects the request, whose kind it does not know.
             Ok(Ok(ForwardResponse::Failed { retry: false, .. })) => {
                 return Ok(NextStep::ForwardToLeader);
             }
-            Ok(Ok(ForwardResponse::Failed { fault, .. })) => fault.message().to_owned(),
             Ok(Ok(ForwardResponse::NotLeader { term, leader: named })) => {
-                self.not_leader(leader, term, named);
+                self.redirected(leader, term, named);
                 return Ok(NextStep::AskAgain);
             }
+            Ok(Ok(ForwardResponse::Failed { fault, .. })) => fault.message().to_owned(),
             Ok(Ok(_)) => "its response belongs to another request".to_owned(),
             Ok(Err(why)) | Err(PeerError::NotSent(why) | PeerError::Unknown(why)) => why,
             Err(error @ PeerError::TimedOut) => error.to_string(),
         };
-        self.retry(false, format!("{leader} did not report its head: {why}"));
+        // A request for the head records nothing, so even a lost response leaves no doubt.
+        self.retry(Outcome::NotExecuted, format!("{leader} did not report its head: {why}"));
         Ok(NextStep::AskAgain)
     }
 
-    /// Sends `order` to `leader` once. Returns the verdict, and after a conflict the node at which the command
-    /// queues up.
+    /// Sends `order` to `leader` once, and returns the leader's verdict.
     ///
     /// # Errors
-    /// `NotLeader` and `InDoubt` if the command may be tried again.
+    /// `NotLeader` if the effect was not recorded, and `InDoubt` if it may have been; the command may be tried again
+    /// after both. Any other fault is final.
     pub(crate) async fn order(
         mut self,
         batcher: &Arc<RequestBatcher>,
         leader: &NodeName,
         order: Order,
-    ) -> Result<(Committed, Option<NodeName>), Fault> {
+    ) -> Result<OrderVerdict, Fault> {
+        // Tells `wait_for_response` which leader it waits for, so that the election of a newer one ends the wait.
         self.last_tried = Some(Leader { term: order.term, node: leader.clone() });
         let request = order.encode(self.until.saturating_sub(self.context.host.now()));
         if request.len() > ORDER_BYTES_MAX {
             let message = format!("the effect exceeds the limit of {ORDER_BYTES_MAX} bytes");
             return Err(Fault::new(FaultCode::CommandTooLarge, message));
         }
-        let response = match self.exchange(leader, batcher.send(leader, request, self.until)).await
-        {
+
+        let pending = batcher.send(leader, request, self.until);
+        let response = match self.wait_for_response(leader, pending).await {
             Ok(response) => response,
+            // This node has applied an effect of the command before the response arrived. That effect may stem from
+            // another attempt, so it is reported as a duplicate, and the recorded answer is used.
             Err(resolution) => {
-                let of = resolution?;
-                return Ok((Committed::new(Verdict::Duplicate { of }, of), None));
+                let offset = resolution?;
+                let committed = Committed::new(Verdict::Duplicate { of: offset }, offset);
+                return Ok(OrderVerdict { committed, queue_at: None });
             }
         };
+
         let (code, why) = match response.map(ForwardResponse::decode) {
-            Ok(Ok(ForwardResponse::Ordered { committed, queue_at })) => {
-                return Ok((committed, queue_at));
-            }
+            Ok(Ok(ForwardResponse::Ordered(verdict))) => return Ok(verdict),
             Ok(Ok(ForwardResponse::Failed { fault, retry: false })) => return Err(fault),
             Ok(Ok(ForwardResponse::Failed { fault, .. })) => match fault.outcome() {
                 Outcome::Unknown => (FaultCode::InDoubt, fault.message().to_owned()),

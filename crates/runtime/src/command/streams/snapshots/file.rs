@@ -1,3 +1,5 @@
+//! The format of a snapshot file: an encoded state, and the facts that tell whether a node may still use the state.
+
 use std::path::Path;
 
 use bytes::Bytes;
@@ -5,29 +7,37 @@ use catga_host::Files;
 use catga_journal::segment::{FileKind, read_whole};
 use prost::Message;
 
-/// The content of a snapshot. The position of its frame is the version of the stream.
+/// The content of a snapshot file.
+///
+/// The version of the state is not a field. It is stored as the position of the frame that encloses this content.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SnapshotFile {
+    /// The hash of the executable that wrote the snapshot.
     #[prost(fixed64, tag = "1")]
     pub(super) build: u64,
+    /// The incarnation of the journal whose events were folded.
     #[prost(fixed64, tag = "2")]
     pub(super) incarnation: u64,
+    /// The name of the stream, since many streams share the name of one file.
     #[prost(string, tag = "3")]
     pub(super) stream: String,
-    /// The aggregate's type, since two aggregates may fold one stream. It is comparable only within one build.
+    /// The Rust type of the aggregate, since two aggregates may fold one stream. Such names are comparable only within
+    /// one build.
     #[prost(string, tag = "4")]
     pub(super) type_name: String,
+    /// The state, as the codec of the aggregate has encoded it.
     #[prost(bytes = "bytes", tag = "5")]
     pub(super) state: Bytes,
-    /// The offset of the last event in the state, and the journal's stamp there.
+    /// The offset of the last event that is folded into the state.
     #[prost(uint64, tag = "6")]
     pub(super) offset: u64,
+    /// The journal's [stamp](crate::base::stamp::stamp) at `offset`, which identifies the history up to there.
     #[prost(fixed64, tag = "7")]
     pub(super) stamp: u64,
 }
 
 impl SnapshotFile {
-    /// Reads the version and the content; none if there is no file. Blocks.
+    /// Reads the version of the state and the content of the file; none if there is no file. Blocks the thread.
     pub(super) fn read(files: &dyn Files, path: &Path) -> Result<Option<(u64, Self)>, String> {
         let found = read_whole(files, path, FileKind::View).map_err(|error| error.to_string())?;
         let Some((version, content)) = found else { return Ok(None) };
@@ -35,6 +45,7 @@ impl SnapshotFile {
         Ok(Some((version, file)))
     }
 
+    /// Encodes the content for the file.
     pub(super) fn content(&self) -> Vec<u8> {
         self.encode_to_vec()
     }

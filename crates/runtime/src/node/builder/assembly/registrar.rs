@@ -104,15 +104,15 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         self.assembly.catalog.add_saga::<M, F, S>(self.service.clone(), self.views.clone());
         let layers = self.layers.clone();
         let views = self.views.clone();
-        self.assembly.sagas.push(Box::new(move |registry, scheduler, metrics| {
-            let scheduler = scheduler.clone();
+        self.assembly.sagas.push(Box::new(move |registry, jobs, metrics| {
+            let sagas = jobs.sagas.clone();
             let metrics = metrics.handler(M::NAME).of_saga();
             if const { size_of::<H>() == 0 } {
-                registry.insert::<M>(SagaDispatch { scheduler, layers, views, metrics });
+                registry.insert::<M>(SagaDispatch { sagas, layers, views, metrics });
             } else {
                 // No layer at all wraps the saga of a send or of a parent.
                 let layers = Arc::new(UnlessPassedJob(layers));
-                registry.insert::<M>(SagaDispatch { scheduler, layers, views, metrics });
+                registry.insert::<M>(SagaDispatch { sagas, layers, views, metrics });
             }
         }));
     }

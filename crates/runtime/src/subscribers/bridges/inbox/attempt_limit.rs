@@ -1,7 +1,7 @@
-//! How many rows of a table an inbox runs at once.
+//! Limits how many rows of a table an inbox runs at once, and adapts the limit to how long their commands take.
 //!
-//! Quick commands need many, to share the syncs of the journal. Slow ones may wait for one stream or one pool, and
-//! more of them would only conflict or time out.
+//! Quick commands need a high limit, so that many of them share each sync of the journal. Slow commands may all be
+//! waiting for one stream or one connection pool, and running more of them would only cause conflicts or timeouts.
 
 use std::time::Duration;
 
@@ -9,46 +9,58 @@ use catga_host::Host;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-const LEAST: usize = 8;
-const MOST: usize = 256;
+/// The lowest limit, which is also the initial one.
+const LIMIT_MIN: usize = 8;
+const LIMIT_MAX: usize = 256;
 
-/// Commands on one stream stop waiting for each other after this time.
-const SLOW: Duration = Duration::from_millis(100);
+/// An attempt that takes this long counts as slow. It is the time after which commands that queue for one stream stop
+/// waiting for each other.
+const SLOW_ATTEMPT: Duration = Duration::from_millis(100);
 
-/// Each slow attempt lowers the limit by one. Each quick one raises it by one, if it was reached.
-pub(crate) struct AttemptLimit {
+/// A semaphore whose size adapts. Each slow attempt lowers the limit by one. Each quick attempt raises it by one, if
+/// all permits are in use.
+pub(super) struct AttemptLimit {
     permits: Semaphore,
+    /// The number of all permits, free or in use.
     limit: Mutex<usize>,
 }
 
-/// Counts as a running attempt until it is dropped.
-pub(super) struct Turn<'a> {
-    of: &'a AttemptLimit,
+/// Counts as a running attempt. Dropping it ends the attempt, and adapts the limit.
+pub(super) struct AttemptPermit<'a> {
+    issuer: &'a AttemptLimit,
+    /// An `Option`, so that `drop` can take the permit and forget it.
     permit: Option<SemaphorePermit<'a>>,
     host: &'a dyn Host,
-    began: Duration,
+    began_at: Duration,
 }
 
 impl AttemptLimit {
-    pub(crate) fn new() -> Self {
-        Self { permits: Semaphore::new(LEAST), limit: Mutex::new(LEAST) }
+    pub(super) fn new() -> Self {
+        Self { permits: Semaphore::new(LIMIT_MIN), limit: Mutex::new(LIMIT_MIN) }
     }
 
-    pub(super) async fn turn<'a>(&'a self, host: &'a dyn Host) -> Turn<'a> {
+    /// Waits until another attempt may begin.
+    pub(super) async fn acquire<'a>(&'a self, host: &'a dyn Host) -> AttemptPermit<'a> {
         let permit = self.permits.acquire().await.ok();
-        Turn { of: self, permit, host, began: host.now() }
+        AttemptPermit { issuer: self, permit, host, began_at: host.now() }
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for AttemptPermit<'_> {
     fn drop(&mut self) {
-        let is_slow = self.host.now().saturating_sub(self.began) >= SLOW;
-        let mut limit = self.of.limit.lock();
-        if let Some(permit) = self.permit.take_if(|_| is_slow && *limit > LEAST) {
-            permit.forget();
-            *limit -= 1;
-        } else if !is_slow && *limit < MOST && self.of.permits.available_permits() == 0 {
-            self.of.permits.add_permits(1);
+        let is_slow = self.host.now().saturating_sub(self.began_at) >= SLOW_ATTEMPT;
+        let permits = &self.issuer.permits;
+        let mut limit = self.issuer.limit.lock();
+
+        if is_slow {
+            if *limit > LIMIT_MIN
+                && let Some(permit) = self.permit.take()
+            {
+                permit.forget();
+                *limit -= 1;
+            }
+        } else if *limit < LIMIT_MAX && permits.available_permits() == 0 {
+            permits.add_permits(1);
             *limit += 1;
         }
     }

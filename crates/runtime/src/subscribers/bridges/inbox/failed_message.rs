@@ -1,7 +1,8 @@
-//! The event that keeps a message which an inbox could not run.
+//! The event that keeps a message which an inbox could not run, so that an operator can read it and retry it.
 //!
-//! The message may have personal data, and the inbox cannot know whose. So a node with root keys encrypts the body as
-//! the data of a person of its own, and erases that person once the dead letter is retried or discarded.
+//! The message may have personal data, and the inbox cannot know whose. So a node with root keys makes up a person for
+//! this one message, and encrypts the body with that person's key. The key is erased once the dead letter is retried
+//! with success, or discarded.
 
 use std::collections::BTreeMap;
 
@@ -22,37 +23,46 @@ use crate::command::people::keys::{
 /// The name of the event that keeps a failed message.
 pub(crate) const FAILED: &str = "catga.inbox.failed";
 
+/// The version of the event's payload.
 const SCHEMA: u32 = 1;
 
-/// The maximum size of the event, before its encryption. It equals the upper bound of `limits.answer_bytes`.
+/// The maximum size of the event's payload, not counting the growth of an encrypted body. It equals the upper bound of
+/// `limits.answer_bytes`.
 const BYTES_MAX: usize = 4 << 20;
 
-/// A message that an inbox could not run. The owner of the inbox makes each such event a dead letter.
+/// The decoded event: a message that an inbox could not run, or a notice about a partition. The owner of the inbox
+/// makes each such event a dead letter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FailedMessage {
-    /// None if it was too large to keep, or if this is about a partition.
+    /// None if the message was too large to keep, or if this is a notice about a partition.
     pub(crate) message: Option<BrokerMessage>,
+    /// How many attempts at the message have failed.
     pub(crate) attempts: u32,
+    /// The name of the message and its last error, or the text of the notice.
     pub(crate) error: String,
+    /// Set if this is a notice about a partition.
     pub(crate) partition: Option<PartitionNotice>,
-    /// The person with whose key the body is encrypted.
+    /// The id of the made-up person with whose key the body is encrypted; none if the body is plain.
     pub(crate) person: Option<String>,
-    /// The seed for the ids of its sends. None if another message has that, or if an earlier build has kept this one.
+    /// The seed for the ids of the command's sends, which a retry uses again. None if an earlier message with the same
+    /// id has used that seed, or if an earlier build has written the event.
     pub(crate) origin: Option<String>,
 }
 
-/// Messages of a partition were removed before they were read, or the partition is another one.
+/// Tells operators that the broker has removed unread messages of a partition, or that the partition has other messages
+/// than before. In the second case the partition is halted until the notice is retried or discarded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PartitionNotice {
+    /// The name of the partition.
     pub(crate) name: String,
-    /// The offset from which a retry reads; none if the partition is not halted.
+    /// The offset from which the inbox reads after a retry of this notice; none if the notice halts nothing.
     pub(crate) retry_from: Option<u64>,
-    /// How often the partition was halted.
+    /// How often the partition was halted, including by this notice.
     pub(crate) halts: u32,
 }
 
-/// The payload is JSON, so that operators can read the message in the history.
+/// The stored form of a [`FailedMessage`]. It is JSON, so that operators can read the message in the history.
 #[derive(Serialize, Deserialize)]
 struct Payload {
     message: Option<StoredMessage>,
@@ -64,6 +74,7 @@ struct Payload {
     origin: Option<String>,
 }
 
+/// The stored form of a [`BrokerMessage`].
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct StoredMessage {
@@ -76,122 +87,152 @@ struct StoredMessage {
     body: Body,
 }
 
+/// The stored form of a body.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Body {
+    /// A plain body that is valid UTF-8.
     Text(String),
+    /// Any other plain body.
     Bytes(Vec<u8>),
-    /// An earlier build cannot decode this, and keeps the dead letter.
-    Encrypted {
-        person: String,
-        base64: String,
-    },
+    /// An earlier build cannot decode this variant. Its retry therefore fails, and the dead letter stays.
+    Encrypted { person: String, base64: String },
 }
 
 impl FailedMessage {
-    /// Encrypts the body if the node has root keys. Returns the writes that record its key.
+    /// Encrypts the body with a new key, if the node has root keys. Returns the writes that record the new key, which
+    /// must be committed with the event.
     pub(super) fn encrypt(&mut self, commands: &Commands) -> Result<Writes, Fault> {
-        let (Ok(cipher), Some(message)) = (commands.people.person_cipher(), &mut self.message)
-        else {
-            return Ok(Writes::default());
-        };
+        let Ok(cipher) = commands.people.person_cipher() else { return Ok(Writes::default()) };
+        let Some(message) = &mut self.message else { return Ok(Writes::default()) };
+
         let high = commands.node.host.random();
         let low = commands.node.host.random();
         let id = person_id(&format!("{OF_FAILED_MESSAGE}{high:016x}{low:016x}"));
-        let failed = |error| Fault::internal(format!("cannot encrypt a failed message: {error}"));
-        let key = cipher.create_key(&id).map_err(failed)?;
-        message.body = cipher.encrypt(&id, &key, &message.body).map_err(failed)?;
+
+        let to_fault = |error| Fault::internal(format!("cannot encrypt a failed message: {error}"));
+        let key = cipher.create_key(&id).map_err(to_fault)?;
+        message.body = cipher.encrypt(&id, &key, &message.body).map_err(to_fault)?;
         self.person = Some(id.to_string());
+
         let person = StagedPerson { person: Person::new(id, key, cipher.clone()), recorded: None };
         let (events, records) = people_added(&[person]);
         Ok(Writes { events, records, conditions: Vec::new() })
     }
 
-    pub(crate) async fn decrypt(&mut self, commands: &Commands) -> Result<(), String> {
-        let (Some(id), Some(message)) = (self.person.take(), &mut self.message) else {
-            return Ok(());
-        };
-        let failed = |why: &dyn std::fmt::Display| format!("cannot decrypt the message: {why}");
-        let person = commands.people.recorded_person(&id).await.map_err(|fault| failed(&fault))?;
+    /// Decrypts the body, if it is encrypted. Fails if its key was erased.
+    pub(super) async fn decrypt(&mut self, commands: &Commands) -> Result<(), String> {
+        let Some(id) = self.person.take() else { return Ok(()) };
+        let Some(message) = &mut self.message else { return Ok(()) };
+
+        let to_error = |why: &dyn std::fmt::Display| format!("cannot decrypt the message: {why}");
+        let person =
+            commands.people.recorded_person(&id).await.map_err(|fault| to_error(&fault))?;
         let RecordedPerson::Known { key, .. } = person else {
-            return Err(failed(&"its key was erased; discard it"));
+            return Err(to_error(&"its key was erased; discard it"));
         };
-        let cipher = commands.people.person_cipher().map_err(|fault| failed(&fault))?;
-        message.body = cipher.decrypt(&id, &key, &message.body).map_err(|why| failed(&why))?.into();
+
+        let cipher = commands.people.person_cipher().map_err(|fault| to_error(&fault))?;
+        let body = cipher.decrypt(&id, &key, &message.body).map_err(|why| to_error(&why))?;
+        message.body = body.into();
         Ok(())
     }
 
-    /// The write that erases the key of the failed message `event`, if it has one. A restore brings the key back, since
-    /// it may have lost the effect of the retry.
-    pub(crate) fn erasure(event: &RecordedEvent) -> Option<RecordWrite> {
-        Some(key_record(&Self::of(event).ok()?.person?, Bytes::new()))
+    /// The write that erases the key of the failed message in `event` when a retry succeeds; none if it has no key.
+    ///
+    /// Restoring an earlier backup brings the key back. That is intended: the restore has lost the effect of the retry,
+    /// so the message must be retried again.
+    pub(super) fn erasure_after_retry(event: &RecordedEvent) -> Option<RecordWrite> {
+        let id = Self::of(event).ok()?.person?;
+        Some(key_record(&id, Bytes::new()))
     }
 
-    /// As [`erasure`](Self::erasure), with the event that makes a restore erase the key again.
-    pub(crate) fn final_erasure(event: &RecordedEvent) -> Writes {
+    /// The writes that erase the key of the failed message in `event` for good; empty if it has no key.
+    ///
+    /// Unlike [`erasure_after_retry`](Self::erasure_after_retry), they include an event that makes a restore erase the
+    /// key again.
+    pub(super) fn erasure_after_discard(event: &RecordedEvent) -> Writes {
         let mut writes = Writes::default();
         if let Ok(Self { person: Some(id), .. }) = Self::of(event) {
-            writes.events.push(person_erased(&id, "the message was discarded").0);
+            // The records for the erasure of a real person are not used, since they also erase all stored error texts.
+            let (erased, _records) = person_erased(&id, "the message was discarded");
+            writes.events.push(erased);
             writes.records.push(key_record(&id, Bytes::new()));
         }
         writes
     }
 
+    /// Encodes the event for `stream`. If it would be too large, the message is left out, and only its error is kept.
     pub(crate) fn into_event(self, stream: StreamName) -> NewEvent {
         let Self { message, attempts, error, partition, person, origin } = self;
+        // Base64 makes an encrypted body a third larger.
         let bytes_max = if person.is_some() { BYTES_MAX / 3 * 4 } else { BYTES_MAX };
         let message = message.map(|message| StoredMessage::of(message, person));
         let mut payload =
             Payload { message, attempts, error: shortened(&error), partition, origin };
+
         let encode = |payload: &Payload| serde_json::to_vec(payload).expect("all keys are text");
         let mut bytes = encode(&payload);
         if bytes.len() > bytes_max {
             payload.message = None;
             bytes = encode(&payload);
         }
+
         let payload = bytes.into();
         NewEvent { stream, name: FAILED.into(), schema: SCHEMA, tags: Vec::new(), payload }
     }
 
-    pub(crate) fn of(event: &RecordedEvent) -> Result<Self, String> {
+    /// Decodes the failed message that `event` keeps. An encrypted body stays encrypted.
+    pub(super) fn of(event: &RecordedEvent) -> Result<Self, String> {
         Self::decode(event.schema, &event.payload).map_err(|why| {
             format!("cannot decode the failed message at {}: {why}", event.meta.position)
         })
     }
 
+    /// Decodes the `payload` of an event with the version `schema`.
     pub(crate) fn decode(schema: u32, payload: &[u8]) -> Result<Self, String> {
         if schema > SCHEMA {
             return Err(format!("it has version {schema}, and this node supports {SCHEMA}"));
         }
+
         let Payload { message, attempts, error, partition, origin } =
             serde_json::from_slice(payload).map_err(|error| error.to_string())?;
-        let (message, person) = message.map(StoredMessage::open).transpose()?.unzip();
+        let decoded = message.map(StoredMessage::into_message).transpose()?;
+        let (message, person) = decoded.unzip();
         Ok(Self { message, attempts, error, partition, person: person.flatten(), origin })
     }
 }
 
 impl StoredMessage {
+    /// `person` is set if the body of `message` is encrypted.
     fn of(message: BrokerMessage, person: Option<String>) -> Self {
         let BrokerMessage { id, key, route, content_type, attributes, headers, body, .. } = message;
         let body = match person {
             Some(person) => Body::Encrypted { person, base64: BASE64_STANDARD.encode(body) },
-            None => String::from_utf8(body.into())
-                .map_or_else(|it| Body::Bytes(it.into_bytes()), Body::Text),
+            None => match String::from_utf8(body.into()) {
+                Ok(text) => Body::Text(text),
+                Err(not_text) => Body::Bytes(not_text.into_bytes()),
+            },
         };
         Self { id, key, route, content_type, attributes, headers, body }
     }
 
-    /// Returns the message, and the person if its body is encrypted.
-    fn open(self) -> Result<(BrokerMessage, Option<String>), String> {
+    /// Returns the message and, if its body is encrypted, the id of the person who has the key.
+    fn into_message(self) -> Result<(BrokerMessage, Option<String>), String> {
         let mut message = BrokerMessage::default();
-        (message.id, message.key, message.route) = (self.id, self.key, self.route);
-        (message.attributes, message.headers) = (self.attributes, self.headers);
+        message.id = self.id;
+        message.key = self.key;
+        message.route = self.route;
         message.content_type = self.content_type;
+        message.attributes = self.attributes;
+        message.headers = self.headers;
+
         let (body, person) = match self.body {
             Body::Text(text) => (text.into_bytes(), None),
             Body::Bytes(bytes) => (bytes, None),
             Body::Encrypted { person, base64 } => {
-                (BASE64_STANDARD.decode(base64).map_err(|error| error.to_string())?, Some(person))
+                let bytes = BASE64_STANDARD.decode(base64).map_err(|error| error.to_string())?;
+                (bytes, Some(person))
             }
         };
         message.body = body.into();

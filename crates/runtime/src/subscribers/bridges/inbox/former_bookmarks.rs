@@ -1,5 +1,8 @@
-//! The bookmarks that an inbox has left without reading on from them. If the address of the brokers was wrong, their
-//! partition comes back, and the messages before them must not take effect again.
+//! Remembers the positions in a partition that an inbox had to leave, in case their messages come back.
+//!
+//! Suppose that an inbox has read up to offset 100, and is then started with the address of the wrong brokers. Their
+//! partition has other messages, so the inbox leaves its bookmark. Once the address is corrected, the inbox must return
+//! to that *former bookmark*, or the first 100 messages would take effect again.
 
 use std::cmp::Reverse;
 
@@ -8,7 +11,8 @@ use catga_core::sorted::sort_by_key;
 
 use super::partition_record::PartitionRecord;
 
-/// Each message writes them again, so they are few.
+/// The most former bookmarks of one partition. The number is small, since the effect of each message writes all of
+/// them.
 const BOOKMARKS_MAX: usize = 4;
 
 /// The former bookmarks of one partition, the oldest first.
@@ -21,34 +25,41 @@ impl FormerBookmarks {
         Self(pairs.map(|(&offset, &proof)| Bookmark { offset, proof }).collect())
     }
 
-    /// A record that has only them.
+    /// A record with these former bookmarks, and defaults in all other fields.
     pub(super) fn to_stored(&self) -> PartitionRecord {
-        let (former_offsets, former_proofs) = self.0.iter().map(|it| (it.offset, it.proof)).unzip();
+        let pairs = self.0.iter().map(|bookmark| (bookmark.offset, bookmark.proof));
+        let (former_offsets, former_proofs) = pairs.unzip();
         PartitionRecord { former_offsets, former_proofs, ..PartitionRecord::default() }
     }
 
-    /// Adds `bookmark` if it can be recognized, and forgets the oldest one if there are too many.
+    /// Adds `bookmark` as the newest, and forgets the oldest one if there are too many. A bookmark without a proof is
+    /// not added, since it could never be recognized.
     pub(super) fn keep(&mut self, bookmark: Bookmark) {
-        if is_proven(bookmark) {
-            self.remove(bookmark);
-            self.0.push(bookmark);
-            self.0 = self.0.split_off(self.0.len().saturating_sub(BOOKMARKS_MAX));
+        if !is_proven(bookmark) {
+            return;
         }
+
+        self.remove(bookmark);
+        self.0.push(bookmark);
+        let surplus = self.0.len().saturating_sub(BOOKMARKS_MAX);
+        self.0 = self.0.split_off(surplus);
     }
 
     pub(super) fn remove(&mut self, bookmark: Bookmark) {
         self.0.retain(|kept| *kept != bookmark);
     }
 
-    /// Those from `offset` on, the furthest first.
-    pub(super) fn reaching(&self, offset: u64) -> Vec<Bookmark> {
-        let mut found = Vec::from_iter(self.0.iter().copied().filter(|it| it.offset >= offset));
+    /// The former bookmarks at or after `offset`, the highest offset first.
+    pub(super) fn at_or_after(&self, offset: u64) -> Vec<Bookmark> {
+        let mut found: Vec<_> =
+            self.0.iter().copied().filter(|bookmark| bookmark.offset >= offset).collect();
         sort_by_key(&mut found, |bookmark| Reverse(bookmark.offset));
         found
     }
 }
 
-/// True if a message lies before `bookmark`, and it has a proof of that.
+/// True if there is a message before `bookmark`, and the bookmark has the proof by which an adapter recognizes that
+/// message.
 pub(super) fn is_proven(bookmark: Bookmark) -> bool {
     bookmark.offset > 0 && bookmark.proof != 0
 }

@@ -1,321 +1,296 @@
+//! Reads one partition of a topic for an inbox, from the position that the journal has recorded.
+//!
+//! That position is a [`Bookmark`]: an offset, and a proof by which the adapter recognizes the message before it. The
+//! effect of each message also records the next bookmark, on condition that the partition's record is unchanged. So no
+//! message takes effect twice, even if two nodes act as the owner of the inbox.
+//!
+//! | from    | when                                                               | to                       |
+//! |---------|--------------------------------------------------------------------|--------------------------|
+//! | loading | the record is not halted                                           | reading                  |
+//! | loading | the record is halted                                               | halted                   |
+//! | reading | the connection or the journal fails, or the record has changed     | loading, after a backoff |
+//! | reading | the partition does not match the bookmark, several times in a row  | halted                   |
+//! | halted  | an operator retries or discards the dead letter about the mismatch | reading                  |
+//!
+//! The child module [`mismatches`] handles a partition that has lost messages, or has other messages than before.
+
+mod mismatches;
+
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
-use catga_broker::{Bookmark, Divergence, Entry, Reading, Topic, Unavailable};
+use catga_broker::{Bookmark, Entry, Reading, Topic, Unavailable};
 use catga_core::{NO_CONTEXT, Offset, StreamName};
 use catga_host::timeout;
 use futures_util::StreamExt;
 
-use super::failed_message::PartitionNotice;
+use super::attempts::{Arrival, MessageOutcome, PartitionFence};
+use super::connection::Connection;
 use super::former_bookmarks::{FormerBookmarks, is_proven};
-use super::intake::{MessageOrigin, MessageOutcome};
-use super::partition_record::{PartitionRecord, record_writes};
-use crate::base::error_marks::name_of_message;
+use super::intake::{Intake, Interruption};
+use super::partition_record::{PartitionRecord, offset_moved};
 use crate::base::race::{race, yield_now};
+use crate::base::stored_texts::name_of_message;
 use crate::command::commit::Writes;
 use crate::command::stored::read;
-use crate::subscribers::bridges::connection::{Connection, Interruption};
-use crate::subscribers::bridges::{FailedMessage, Intake, with_call_timeout};
+use crate::subscribers::bridges::with_call_timeout;
 use crate::subscribers::is_settled;
 
-const LOG_TARGET: &str = "catga_runtime::read::bridge::partition";
-
-/// The minimum interval between offset commits for ignored messages.
+/// The least time between two commits that only pass ignored messages, so that not each of them costs an effect.
 const IGNORED_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The interval at which the backlog is asked for while one message takes long.
+/// How often the broker is asked for the backlog while one message takes long.
 const BACKLOG_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The failures in a row, about ten seconds, after which a divergence needs an operator. A new leader of a partition
-/// may briefly report an earlier end.
+/// How often in a row the partition must fail to match the bookmark before it is halted. That takes about ten seconds.
+/// A single mismatch proves nothing, since a new leader of a partition may briefly report an earlier end.
 const DIVERGENCES_MAX: u32 = 8;
 
-/// Consumes a partition from its recorded bookmark. Each effect records the next bookmark, on condition that the
-/// record is unchanged. So no message takes effect twice, even if two nodes act as the owner.
+/// The reader of one partition.
 pub(super) struct PartitionIntake<'a> {
     intake: &'a Intake<'a>,
     connection: Connection<'a>,
     topic: &'a dyn Topic,
     partition: String,
+    /// The key of the partition's record.
     key: StreamName,
-    /// The offset of the record's last write.
-    written: Option<Offset>,
+    /// The offset in the journal of the record's last write; none if there is no record yet.
+    written_at: Option<Offset>,
+    /// Where reading goes on.
     bookmark: Bookmark,
-    former: FormerBookmarks,
+    former_bookmarks: FormerBookmarks,
+    /// How often the partition was halted.
     halts: u32,
-    /// True if the bookmark has passed ignored messages since it was recorded.
-    is_unrecorded: bool,
-    /// Until when ignored messages are passed without a commit.
-    ignored_until: Duration,
-    /// The last dead letter about removed messages.
-    removal: Option<Offset>,
+    /// True if `bookmark` is ahead of the record, because it has passed ignored messages.
+    has_unrecorded_bookmark: bool,
+    /// Until this time, ignored messages are passed without a commit.
+    no_commit_until: Duration,
+    /// The offset in the journal of this reader's last notice about removed messages.
+    removal_notice_at: Option<Offset>,
+}
+
+/// Whether a write of the partition's record lets the inbox read on.
+#[derive(Clone, Copy)]
+enum PartitionState {
+    Reading,
+    Halted,
 }
 
 impl<'a> PartitionIntake<'a> {
-    pub(crate) fn new(intake: &'a Intake<'a>, topic: &'a dyn Topic, partition: String) -> Self {
+    pub(super) fn new(intake: &'a Intake<'a>, topic: &'a dyn Topic, partition: String) -> Self {
         Self {
             intake,
             connection: Connection::new(intake, Some(&partition)),
             topic,
             key: intake.target.inbox.partition_key(&partition),
             partition,
-            written: None,
+            written_at: None,
             bookmark: Bookmark::default(),
-            former: FormerBookmarks::default(),
+            former_bookmarks: FormerBookmarks::default(),
             halts: 0,
-            is_unrecorded: false,
-            ignored_until: Duration::ZERO,
-            removal: None,
+            has_unrecorded_bookmark: false,
+            no_commit_until: Duration::ZERO,
+            removal_notice_at: None,
         }
     }
 
-    /// Reads again after each failure, until this node no longer owns the inbox.
+    /// Reads the partition, and begins again after each failure, until this node no longer owns the inbox.
     pub(super) async fn run(mut self) {
-        let mut divergences = 0;
+        let mut divergences_in_a_row = 0;
         while let Err(Interruption::Failed(mut error)) = self.read().await {
-            divergences = error.divergence().map_or(0, |_| divergences + 1);
-            if let Some(divergence) = error.divergence().filter(|_| divergences >= DIVERGENCES_MAX)
+            let divergence = error.divergence();
+            divergences_in_a_row = if divergence.is_some() { divergences_in_a_row + 1 } else { 0 };
+            if let Some(divergence) = divergence
+                && divergences_in_a_row >= DIVERGENCES_MAX
             {
-                divergences = 0;
-                if let Err(Interruption::Failed(other)) = self.halt(&error, divergence).await {
-                    error = other;
+                divergences_in_a_row = 0;
+                if let Err(Interruption::Failed(halt_error)) = self.halt(&error, divergence).await {
+                    error = halt_error;
                 }
             }
-            if self.connection.failed(&error).await.is_err() {
+
+            if self.connection.back_off(&error).await.is_err() {
                 return;
             }
         }
     }
 
+    /// Loads the record, connects once, and takes messages until an interruption.
     async fn read(&mut self) -> Result<Infallible, Interruption> {
         self.load().await?;
-        self.return_to_former().await?;
+        self.return_to_former_bookmark().await?;
+
         let topic = self.topic;
         let host = self.intake.host();
         let mut readings =
             self.connection.open(topic.resume(&self.partition, self.bookmark)).await?;
         loop {
             let next = self.connection.next(&mut readings);
-            let reading = match self.is_unrecorded {
-                true => timeout(host, IGNORED_INTERVAL, next).await.ok(),
-                false => Some(next.await),
+            let reading = if self.has_unrecorded_bookmark {
+                timeout(host, IGNORED_INTERVAL, next).await.ok()
+            } else {
+                Some(next.await)
             };
+
             match reading.transpose()? {
-                // Without a proof, an adapter does not notice that its address leads to other brokers again.
+                // If the bookmark has no proof, the adapter cannot notice that its address leads to the former brokers
+                // again. So this entry may be a message that has already taken effect.
                 Some(Reading::Entry(..))
-                    if !is_proven(self.bookmark) && self.return_to_former().await? =>
+                    if !is_proven(self.bookmark) && self.return_to_former_bookmark().await? =>
                 {
-                    return Err(moved().into());
+                    return Err(offset_moved().into());
                 }
                 Some(Reading::Entry(entry, after)) => self.take(&entry, after).await?,
                 Some(Reading::Waiting(behind)) => self.connection.lane.set_behind(behind),
                 Some(Reading::Adopted(proof)) => {
                     self.record(Bookmark { proof, ..self.bookmark }).await?
                 }
-                Some(Reading::Removed(first)) => self.report_removed(first).await?,
+                Some(Reading::Removed(first_kept)) => self.pass_removed(first_kept).await?,
                 Some(Reading::Passed(after)) => self.record(after).await?,
-                // Otherwise ignored messages would count as lost once the broker removes them.
-                None => self.record(self.bookmark).await?,
+                // `Reading` is non-exhaustive.
                 Some(_) => {}
+                // Nothing has followed the ignored messages. The bookmark must be recorded all the same, or they would
+                // count as lost once the broker removes them.
+                None => self.record(self.bookmark).await?,
             }
         }
     }
 
-    /// Reads the record, and waits while it is halted.
+    /// Loads the partition's record from the journal, and waits while the partition is halted.
     async fn load(&mut self) -> Result<(), Interruption> {
         let journal = &*self.intake.handlers.commands.node.journal;
-        let mut settled = None;
+        // The last write of the record whose notice is known to be retried or discarded.
+        let mut settled_write = None;
         loop {
-            let (written, record) = read::<PartitionRecord>(journal, &self.key).await?.unzip();
+            let (written_at, record) = read::<PartitionRecord>(journal, &self.key).await?.unzip();
             let record = record.unwrap_or_default();
-            let PartitionRecord { offset, proof, is_halted, halts, notice, .. } = record;
-            self.former = FormerBookmarks::from_stored(&record);
-            (self.written, self.bookmark) = (written, Bookmark { offset, proof });
-            (self.halts, self.is_unrecorded) = (halts, false);
-            self.topic.recorded(&self.partition, offset);
-            if !is_halted || settled == written {
+            self.written_at = written_at;
+            self.bookmark = Bookmark { offset: record.offset, proof: record.proof };
+            self.former_bookmarks = FormerBookmarks::from_stored(&record);
+            self.halts = record.halts;
+            self.has_unrecorded_bookmark = false;
+            self.topic.recorded(&self.partition, record.offset);
+
+            // A discard does not write the record. It stays marked as halted, and has the offset at which to go on.
+            let is_discarded = settled_write == written_at;
+            if !record.is_halted || is_discarded {
                 return Ok(());
             }
-            if self.is_settled(notice.map(Offset).or(written)).await? {
-                // A retry has written the record, so read it again.
-                settled = written;
+
+            let notice_at = written_at.map(|written_at| record.notice_at(written_at));
+            if self.is_notice_settled(notice_at).await? {
+                // A retry writes another offset into the record, so the record must be read again.
+                settled_write = written_at;
                 continue;
             }
+
             let why = "it was created again or has lost messages; retry or discard the dead letter that says so";
-            self.intake.wait_after(&self.connection.lane.work, &why).await?;
+            self.intake.back_off(&self.connection.lane.work, &why).await?;
         }
     }
 
-    /// Moves on to a former bookmark if its partition is back, whatever the operator has chosen: the messages before it
-    /// have taken effect.
-    async fn return_to_former(&mut self) -> Result<bool, Interruption> {
-        let Some(former) = self.find_former(self.bookmark.offset).await? else { return Ok(false) };
-        self.former.remove(former);
-        if self.bookmark != former {
-            self.former.keep(self.bookmark);
-        }
-        self.record(former).await?;
-        tracing::warn!(target: LOG_TARGET,
-            inbox = self.intake.target.inbox.name,
-            partition = self.partition,
-            offset = former.offset,
-            "the partition has its former messages again; going on after them"
-        );
-        Ok(true)
-    }
-
-    /// The furthest former bookmark from `offset` on whose message the partition has.
-    async fn find_former(&mut self, offset: u64) -> Result<Option<Bookmark>, Interruption> {
-        for former in self.former.reaching(offset) {
-            if self.connection.open(self.topic.recognizes(&self.partition, former)).await? {
-                return Ok(Some(former));
-            }
-        }
-        Ok(None)
-    }
-
+    /// Takes the message of `entry`, and moves on to the bookmark `after` it.
     async fn take(&mut self, entry: &Entry, after: Bookmark) -> Result<(), Interruption> {
         let lane = self.connection.lane.clone();
         let host = self.intake.host();
+        // The message itself counts as waiting until it is done.
         lane.set_behind(entry.behind.saturating_add(1));
-        let name = name_of_message(&self.partition, entry.offset);
-        let fence = Some((&self.key, self.written));
-        let writes = self.writes(after, false);
-        let work = &lane.work;
-        let halts = self.halts;
-        let origin =
-            MessageOrigin { work, name, halts, fence, writes, is_looping: false, limit: None };
+
+        let mut arrival = Arrival::new(&lane.work, name_of_message(&self.partition, entry.offset));
+        arrival.partition =
+            Some(PartitionFence { key: &self.key, written_at: self.written_at, halts: self.halts });
+        arrival.writes = self.writes(after, PartitionState::Reading);
+        // `watch_backlog` never ends, so the race always ends with the outcome of the message.
         let Err(outcome) =
-            race(self.intake.take(&entry.message, origin), self.watch_backlog(entry.offset)).await;
+            race(self.intake.take(&entry.message, arrival), self.watch_backlog(entry.offset)).await;
+
         match outcome? {
-            MessageOutcome::Recorded(at) => self.recorded(at, after),
-            MessageOutcome::Ignored if host.now() < self.ignored_until => {
-                (self.bookmark, self.is_unrecorded) = (after, true);
+            MessageOutcome::Recorded(written_at) => self.adopt(after, written_at),
+            MessageOutcome::Ignored if host.now() < self.no_commit_until => {
+                self.bookmark = after;
+                self.has_unrecorded_bookmark = true;
+                // Nothing else is awaited here, so a long run of ignored messages could starve other tasks.
                 yield_now().await;
             }
             MessageOutcome::Ignored | MessageOutcome::Duplicate => {
                 self.record(after).await?;
-                self.ignored_until = host.now().saturating_add(IGNORED_INTERVAL);
+                self.no_commit_until = host.now().saturating_add(IGNORED_INTERVAL);
             }
         }
+
         lane.set_behind(entry.behind);
         lane.work.advanced();
         Ok(())
     }
 
-    /// Keeps the backlog current while the message at `offset` is not done.
+    /// Keeps the reported backlog current while the message at `offset` is not done.
     async fn watch_backlog(&self, offset: u64) -> Infallible {
         let host = self.intake.host();
         loop {
             host.sleep(BACKLOG_INTERVAL).await;
-            let backlog = async {
-                let mut readings =
-                    self.topic.resume(&self.partition, Bookmark { offset, proof: 0 }).await?;
-                loop {
-                    match readings.next().await.transpose()? {
-                        Some(Reading::Waiting(behind)) => return Ok(behind),
-                        Some(Reading::Entry(entry, _)) => {
-                            return Ok(entry.behind.saturating_add(1));
-                        }
-                        Some(_) => {}
-                        None => pending().await,
-                    }
-                }
-            };
-            if let Ok(behind) = with_call_timeout(host, backlog).await {
+            // After a failure the backlog just keeps its last value.
+            if let Ok(behind) = with_call_timeout(host, self.backlog_from(offset)).await {
                 self.connection.lane.set_behind(behind.max(1));
             }
         }
     }
 
-    /// Goes on at `first`. The loss is a dead letter unless the last one is still open, so that a topic that always
-    /// drops messages does not pause the inbox.
-    async fn report_removed(&mut self, first: u64) -> Result<(), Interruption> {
-        let from = self.bookmark.offset;
-        let last = first.saturating_sub(1);
-        let error = format!(
-            "the broker has removed the offsets {from} to {last} of `{}` before the inbox read them; recover those \
-             that were meant for it elsewhere, and discard this",
-            self.partition
-        );
-        let next = Bookmark { offset: first, ..self.bookmark };
-        if !self.is_settled(self.removal).await? {
-            tracing::error!(target: LOG_TARGET, inbox = self.intake.target.inbox.name, "{error}");
-            return self.record(next).await;
+    /// Asks the broker how many messages there are from `offset` on. This opens a second read of the partition, since
+    /// the first one is not polled while a message runs.
+    async fn backlog_from(&self, offset: u64) -> Result<u64, Unavailable> {
+        let bookmark = Bookmark { offset, proof: 0 };
+        let mut readings = self.topic.resume(&self.partition, bookmark).await?;
+        loop {
+            match readings.next().await.transpose()? {
+                Some(Reading::Waiting(behind)) => return Ok(behind),
+                Some(Reading::Entry(entry, _)) => return Ok(entry.behind.saturating_add(1)),
+                Some(_) => {}
+                // The read has ended without a number. The caller's timeout ends this wait.
+                None => pending().await,
+            }
         }
-        // A topic at wrong brokers may begin beyond the bookmark.
-        self.former.keep(self.bookmark);
-        self.notify(next, error, None).await?;
-        self.removal = self.written;
-        Ok(())
     }
 
-    /// Stops until an operator has chosen where to go on. Reading from the start could repeat commands, and reading
-    /// on could skip some.
-    async fn halt(
-        &mut self,
-        why: &Unavailable,
-        divergence: Divergence,
-    ) -> Result<(), Interruption> {
-        let Divergence { unread_from, resume_at } = divergence;
-        let unread_from = self.find_former(0).await?.map_or(unread_from, |former| former.offset);
-        let error = format!(
-            "{why}; retry this to read `{}` from offset {unread_from}, or discard it to read from offset {resume_at}. \
-             If the address of the brokers is or was wrong, correct it before you retry",
-            self.partition
-        );
-        self.former.keep(self.bookmark);
-        self.connection.lane.set_behind(0);
-        self.halts += 1;
-        self.notify(Bookmark { offset: resume_at, proof: 0 }, error, Some(unread_from)).await
-    }
-
-    /// Records `next` with a dead letter, which halts the partition if its retry sets an offset.
-    async fn notify(
-        &mut self,
-        next: Bookmark,
-        error: String,
-        retry_from: Option<u64>,
-    ) -> Result<(), Interruption> {
-        let partition =
-            Some(PartitionNotice { name: self.partition.clone(), retry_from, halts: self.halts });
-        let failed = FailedMessage { attempts: 1, error, partition, ..FailedMessage::default() };
-        let mut writes = self.writes(next, retry_from.is_some());
-        writes.events.push(failed.into_event(self.intake.target.inbox.stream()));
-        self.commit(writes, next).await
-    }
-
+    /// Records the bookmark `next` in an effect of its own.
     async fn record(&mut self, next: Bookmark) -> Result<(), Interruption> {
-        self.commit(self.writes(next, false), next).await
+        self.commit(self.writes(next, PartitionState::Reading), next).await
     }
 
+    /// Commits `writes`, which record the bookmark `next`. Fails if another effect has changed the record.
     async fn commit(&mut self, writes: Writes, next: Bookmark) -> Result<(), Interruption> {
-        let at = self.intake.handlers.commands.committer.commit_writes(writes, &NO_CONTEXT).await?;
-        self.recorded(at.ok_or_else(moved)?, next);
+        let committer = &self.intake.handlers.commands.committer;
+        let committed = committer.commit_writes(writes, &NO_CONTEXT).await?;
+        let written_at = committed.ok_or_else(offset_moved)?;
+        self.adopt(next, written_at);
         Ok(())
     }
 
-    fn recorded(&mut self, at: Offset, next: Bookmark) {
-        (self.written, self.bookmark, self.is_unrecorded) = (Some(at), next, false);
+    /// Moves on to the bookmark `next`, which the effect at `written_at` has recorded.
+    fn adopt(&mut self, next: Bookmark, written_at: Offset) {
+        self.written_at = Some(written_at);
+        self.bookmark = next;
+        self.has_unrecorded_bookmark = false;
         self.topic.recorded(&self.partition, next.offset);
     }
 
-    fn writes(&self, next: Bookmark, is_halted: bool) -> Writes {
-        let Bookmark { offset, proof } = next;
-        let halts = self.halts;
-        let record = PartitionRecord { offset, proof, is_halted, halts, ..self.former.to_stored() };
-        record_writes(self.key.clone(), self.written, &record)
+    /// The writes that record the bookmark `next`, on condition that the record is unchanged.
+    fn writes(&self, next: Bookmark, state: PartitionState) -> Writes {
+        let record = PartitionRecord {
+            offset: next.offset,
+            proof: next.proof,
+            is_halted: matches!(state, PartitionState::Halted),
+            halts: self.halts,
+            ..self.former_bookmarks.to_stored()
+        };
+        record.writes(self.key.clone(), self.written_at)
     }
 
-    /// True unless the effect at `notice` has a dead letter that is still open.
-    async fn is_settled(&self, notice: Option<Offset>) -> Result<bool, Interruption> {
-        let Some(at) = notice else { return Ok(true) };
+    /// True if an operator has retried or discarded the notice that the journal has at `notice_at`, or if there is no
+    /// notice.
+    async fn is_notice_settled(&self, notice_at: Option<Offset>) -> Result<bool, Interruption> {
+        let Some(notice_at) = notice_at else { return Ok(true) };
         let journal = &*self.intake.handlers.commands.node.journal;
-        Ok(is_settled(journal, self.intake.target.inbox.name, at).await?)
+        Ok(is_settled(journal, self.intake.target.inbox.name, notice_at).await?)
     }
-}
-
-pub(super) fn moved() -> Unavailable {
-    Unavailable::new("another effect has moved the offset; reading from there")
 }

@@ -1,68 +1,92 @@
-//! What the journal stores of a partition that an inbox reads.
+//! The record in which the journal stores how far an inbox has read in one partition of a topic.
+//!
+//! The record is always written on condition that it is unchanged. So of two nodes that both act as the owner of the
+//! inbox, only one can move the offset.
 
+use catga_broker::Unavailable;
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
 
+use super::Inbox;
 use super::failed_message::PartitionNotice;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::subscribers::bridges::Inbox;
 
-/// The record of a partition. Earlier releases know only the offset, and drop the rest when they write it.
+/// The position of an inbox in a partition. Earlier releases know only `offset`, and drop the other fields when they
+/// write the record.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct PartitionRecord {
+    /// The offset in the partition at which reading goes on.
     #[prost(uint64, tag = "1")]
-    pub(crate) offset: u64,
+    pub(super) offset: u64,
+    /// The [number](catga_broker::Bookmark::proof) by which the adapter recognizes the message before `offset`.
     #[prost(fixed64, tag = "2")]
     pub(super) proof: u64,
-    /// True if the effect that wrote this has a dead letter, which must be retried or discarded first.
+    /// True if the inbox may read on only after an operator has retried or discarded a [`PartitionNotice`].
     #[prost(bool, tag = "3")]
     pub(super) is_halted: bool,
+    /// How often the partition was halted.
     #[prost(uint32, tag = "4")]
-    pub(crate) halts: u32,
-    /// The effect that has that dead letter, if a handover has copied this record.
+    pub(super) halts: u32,
+    /// The offset in the journal of the notice that halts the partition. Normally the effect that wrote this record has
+    /// the notice, and the field is none. It is set if a handover has copied the record from another inbox.
     #[prost(uint64, optional, tag = "5")]
     pub(super) notice: Option<u64>,
-    /// With the proofs, the [former bookmarks](super::former_bookmarks).
+    /// The offsets of the [former bookmarks](super::former_bookmarks).
     #[prost(uint64, repeated, packed = "false", tag = "6")]
     pub(super) former_offsets: Vec<u64>,
+    /// The proofs of the former bookmarks, in the same order.
     #[prost(fixed64, repeated, packed = "false", tag = "7")]
     pub(super) former_proofs: Vec<u64>,
 }
 
 impl PartitionRecord {
-    /// The effect whose dead letter halts the partition, if this record was `written` at that offset.
-    pub(super) fn notice_at(&self, written: Offset) -> Offset {
-        self.notice.map_or(written, Offset)
+    /// The offset in the journal of the notice that halts the partition. `written_at` is the offset of this record's
+    /// last write.
+    pub(super) fn notice_at(&self, written_at: Offset) -> Offset {
+        self.notice.map_or(written_at, Offset)
+    }
+
+    /// The writes that store this record under `key`, on condition that the key was last written at `written_at`. With
+    /// none, the condition is that the key has no record.
+    pub(super) fn writes(&self, key: StreamName, written_at: Option<Offset>) -> Writes {
+        let mut writes = Writes::default();
+        writes.require(key.clone(), written_at);
+        writes.put(key, encode(self));
+        writes
     }
 }
 
 impl PartitionNotice {
-    /// The writes of a retry of the notice that the effect at `at` has recorded.
-    pub(crate) async fn retry_writes(
+    /// The writes for an operator's retry of this notice, which the journal has at the offset `notice_at`. They end the
+    /// halt of the partition, and move the inbox to [`retry_from`](Self::retry_from).
+    pub(super) async fn retry_writes(
         &self,
         journal: &dyn Journal,
         inbox: &Inbox,
-        at: Offset,
+        notice_at: Offset,
     ) -> Result<Writes, Fault> {
-        let Some(offset) = self.retry_from else { return Ok(Writes::default()) };
+        // A notice about removed messages has halted nothing, so its retry changes nothing.
+        let Some(retry_from) = self.retry_from else { return Ok(Writes::default()) };
+
         let key = inbox.partition_key(&self.name);
         let stored = read::<PartitionRecord>(journal, &key).await?;
-        let halted = stored.filter(|(written, it)| it.notice_at(*written) == at);
-        let (written, mut record) = halted.unwrap_or((at, PartitionRecord::default()));
-        (record.offset, record.proof) = (offset, 0);
-        (record.is_halted, record.halts, record.notice) = (false, self.halts, None);
-        Ok(record_writes(key, Some(written), &record))
+        let halted_by_this_notice =
+            stored.filter(|(written_at, record)| record.notice_at(*written_at) == notice_at);
+        // If the inbox has read on since the notice, the writes get an outdated condition, and the retry fails.
+        let (written_at, mut record) =
+            halted_by_this_notice.unwrap_or((notice_at, PartitionRecord::default()));
+
+        record.offset = retry_from;
+        record.proof = 0;
+        record.is_halted = false;
+        record.halts = self.halts;
+        record.notice = None;
+        Ok(record.writes(key, Some(written_at)))
     }
 }
 
-pub(super) fn record_writes(
-    key: StreamName,
-    written: Option<Offset>,
-    record: &PartitionRecord,
-) -> Writes {
-    let mut writes = Writes::default();
-    writes.require(key.clone(), written);
-    writes.put(key, encode(record));
-    writes
+/// The error of a reader whose partition record has changed since the reader loaded it.
+pub(super) fn offset_moved() -> Unavailable {
+    Unavailable::new("another effect has moved the offset; reading from there")
 }

@@ -1,70 +1,75 @@
+//! Reads a queue for an inbox: takes one message at a time, and acknowledges it once its effect is recorded.
+//!
+//! If the acknowledgement is lost, the broker delivers the message again. The inbox then recognizes the id as a
+//! duplicate, and only acknowledges the message.
+
 use std::convert::Infallible;
 
 use bytes::Bytes;
 use catga_broker::{Delivery, Queue};
 
-use super::intake::{MessageOrigin, MessageOutcome};
-use crate::command::commit::Writes;
-use crate::subscribers::bridges::connection::{Connection, Interruption};
-use crate::subscribers::bridges::{Intake, with_call_timeout};
+use super::attempts::{Arrival, MessageOutcome};
+use super::connection::Connection;
+use super::intake::{Intake, Interruption};
+use crate::subscribers::bridges::with_call_timeout;
 
-/// How often a message without an id may take effect in a row. A handler that outlasts the broker's timeout for an
-/// acknowledgement would run it for ever.
+/// How often in a row a message without an id may take effect before it becomes a dead letter. If its handler outlasts
+/// the broker's timeout for an acknowledgement, the message would otherwise run for ever.
 const EFFECTS_MAX: u32 = 3;
 
-/// The body of the last message whose effect was not acknowledged, and the number of such effects.
+/// The last message, until it is acknowledged. It may have no id, so it is recognized by its body.
 #[derive(Default)]
 struct Unacknowledged {
     body: Bytes,
+    /// How often the message has taken effect.
     effects: u32,
 }
 
 impl Intake<'_> {
-    /// Takes one message at a time, and acknowledges it once its effect is recorded.
+    /// Takes the messages of `queue`, and reconnects after each failure, until this node no longer owns the inbox.
     pub(super) async fn take_queue(&self, queue: &dyn Queue) {
         let mut connection = Connection::new(self, None);
-        let mut last = Unacknowledged::default();
+        // This outlives each connection, since an unacknowledged message comes again on the next one.
+        let mut unacknowledged = Unacknowledged::default();
         while let Err(Interruption::Failed(error)) =
-            self.consume(queue, &mut connection, &mut last).await
-            && connection.failed(&error).await.is_ok()
-        {}
+            self.consume(queue, &mut connection, &mut unacknowledged).await
+        {
+            if connection.back_off(&error).await.is_err() {
+                return;
+            }
+        }
     }
 
+    /// Connects once, and takes messages until an interruption.
     async fn consume(
         &self,
         queue: &dyn Queue,
         connection: &mut Connection<'_>,
-        last: &mut Unacknowledged,
+        unacknowledged: &mut Unacknowledged,
     ) -> Result<Infallible, Interruption> {
         let mut deliveries = connection.open(queue.consume()).await?;
         let work = &connection.lane.work;
         loop {
+            // A queue does not report its backlog, so the inbox can count as stalled only while it has a message.
             work.set_waiting(false);
             let Delivery { message, acknowledge } = connection.next(&mut deliveries).await?;
             work.set_waiting(true);
+
             let name = match &message.id {
                 Some(id) => format!("message `{id:.100}`"),
                 None => "a message".to_owned(),
             };
-            if last.body != message.body {
-                *last = Unacknowledged { body: message.body.clone(), effects: 0 };
+            if unacknowledged.body != message.body {
+                *unacknowledged = Unacknowledged { body: message.body.clone(), effects: 0 };
             }
-            let is_looping = last.effects >= EFFECTS_MAX;
-            let writes = Writes::default();
-            let origin = MessageOrigin {
-                work,
-                name,
-                halts: 0,
-                fence: None,
-                writes,
-                is_looping,
-                limit: None,
-            };
-            if let MessageOutcome::Recorded(_) = self.take(&message, origin).await? {
-                last.effects = last.effects.saturating_add(1);
+            let mut arrival = Arrival::new(work, name);
+            arrival.is_looping = unacknowledged.effects >= EFFECTS_MAX;
+            if let MessageOutcome::Recorded(_) = self.take(&message, arrival).await? {
+                unacknowledged.effects = unacknowledged.effects.saturating_add(1);
             }
+
             with_call_timeout(self.host(), acknowledge).await?;
-            *last = Unacknowledged::default();
+            *unacknowledged = Unacknowledged::default();
             work.advanced();
         }
     }

@@ -1,76 +1,160 @@
-//! Runs the message of a dead letter with the ids that its sends and sagas would have had at its first attempt.
+//! Runs the message of an inbox's dead letter again, when an operator retries it.
 //!
-//! After a restore the source may deliver that message again, and external systems must then get the same keys.
+//! The ids of a command's sends and sagas derive from a seed, its *origin*. A retry uses the origin that the message
+//! had at its first attempt. After a restore the source may deliver that message once more, and external systems must
+//! then get the same idempotency keys as from the retry.
 
 use catga_broker::{BrokerMessage, Source};
-use catga_core::{EncodedCommand, Fault, Offset, RecordedEvent};
+use catga_core::{EncodedCommand, Fault, NO_CONTEXT, Offset, RecordedEvent};
 use catga_journal::Journal;
 
+use super::Inbox;
+use super::failed_message::FailedMessage;
+use super::message_effect::MessageEffect;
 use super::partition_record::PartitionRecord;
-use crate::base::error_marks;
-use crate::command::catalog::JoinedError;
+use crate::base::stored_texts;
+use crate::base::work_error::WorkError;
+use crate::command::catalog::{Handlers, JoinedError};
+use crate::command::commit::Writes;
 use crate::command::sends::ids::{IN_USE, OF_MESSAGE};
 use crate::command::stored::read;
-use crate::subscribers::bridges::{FailedMessage, Inbox, MessageEffect};
 
-impl MessageEffect<'_> {
-    /// Makes one attempt at the `command` of a failed message with this `origin`. The origin of this effect is used
-    /// only if the message has none, or if another message has used that.
-    pub(crate) async fn rerun(
-        self,
-        origin: Option<&str>,
-        command: &EncodedCommand,
-    ) -> Result<Offset, JoinedError> {
-        if let Some(origin) = origin {
-            let Self { handlers, context, saga_key, .. } = &self;
-            let writes = self.writes.clone();
-            let first =
-                MessageEffect { handlers, context, origin, key: None, saga_key: *saga_key, writes };
-            match first.run(command).await {
-                Err(JoinedError::Fault(fault)) if fault.code() == IN_USE => {}
-                ran => return ran,
-            }
-        }
-        self.run(command).await
-    }
+/// The retry of one dead letter of an inbox.
+pub(super) struct DeadLetterRerun<'a> {
+    pub(super) inbox: &'a Inbox,
+    pub(super) handlers: &'a Handlers,
+    /// The event that keeps the failed message.
+    pub(super) event: &'a RecordedEvent,
+    /// The origin to use if that of the first attempt is unknown, or if another message has used it.
+    pub(super) fallback_origin: &'a str,
+}
 
-    /// The origin of a message that has failed with `error` in an earlier build, which stored none in `event`.
-    pub(crate) async fn derived_origin(
-        &self,
-        inbox: &Inbox,
-        (event, message, error): (&RecordedEvent, &BrokerMessage, &str),
-        command: &EncodedCommand,
-    ) -> Result<Option<String>, Fault> {
-        // The inbox may have had another name.
-        let origin = |name: &str| format!("{OF_MESSAGE}{}/{name}", event.meta.stream.key());
-        let key = inbox.key_of(message, Some(command), &self.handlers.catalog);
-        Ok(match (&key, &inbox.source, error_marks::split_message_name(error)) {
-            _ if error_marks::has_foreign_id(error) => None,
-            (Some(key), ..) => Some(origin(key.as_str())),
-            (None, Source::Topic(_), Some((name, partition))) => {
-                match halts_before(&*self.handlers.commands.node.journal, event, partition).await? {
-                    0 => Some(origin(name)),
-                    halts => Some(origin(&format!("{name}/{halts}"))),
+impl DeadLetterRerun<'_> {
+    /// Makes one attempt at the dead letter, in one effect with `writes`. Returns the offset of that effect.
+    pub(super) async fn run(&self, mut writes: Writes) -> Result<Offset, WorkError> {
+        let inbox = self.inbox;
+        let commands = &*self.handlers.commands;
+        let mut failed = FailedMessage::of(self.event).map_err(WorkError::plain)?;
+        failed.decrypt(commands).await.map_err(WorkError::plain)?;
+
+        match (failed.message, failed.partition) {
+            (Some(message), _) => {
+                // An earlier release has kept the message without the attributes that this call finds in its headers.
+                let message = message.with_attributes_of_other_bindings().unwrap_or(message);
+                let mapped =
+                    inbox.command_of(&commands.node, &message).map_err(WorkError::plain)?;
+
+                // If this release ignores the message, only `writes` are committed, below.
+                if let Some(command) = mapped {
+                    let effect = MessageEffect {
+                        handlers: self.handlers,
+                        context: &inbox.context_of(&message),
+                        origin: self.fallback_origin,
+                        // The effect that kept the failed message has already recorded its key.
+                        key: None,
+                        saga_key: inbox.saga_key_of(&message),
+                        writes,
+                    };
+                    let first_origin = match failed.origin {
+                        Some(stored) => Some(stored),
+                        None => self.derive_first_origin(&message, &failed.error, &command).await?,
+                    };
+                    let ran = run_with_first_origin(effect, first_origin.as_deref(), &command);
+                    return ran.await.map_err(WorkError::from);
                 }
             }
-            (None, ..) => None,
-        })
+            (None, Some(notice)) => {
+                let notice_at = self.event.meta.position.offset;
+                let journal = &*commands.node.journal;
+                writes.append(notice.retry_writes(journal, inbox, notice_at).await?);
+            }
+            (None, None) => {
+                let why =
+                    format!("the message was too large to keep; discard it: {}", failed.error);
+                return Err(WorkError::plain(why));
+            }
+        }
+
+        let committed = commands.committer.commit_writes(writes, &NO_CONTEXT).await?;
+        committed
+            .ok_or_else(|| WorkError::plain("the inbox has read on in the partition; discard this"))
+    }
+
+    /// Derives the origin that `message` had at its first attempt, for the dead letter of an earlier build, which has
+    /// not stored it. `error` is the stored error of the message.
+    ///
+    /// Returns none if that origin was random, or belongs to another message with the same id.
+    async fn derive_first_origin(
+        &self,
+        message: &BrokerMessage,
+        error: &str,
+        command: &EncodedCommand,
+    ) -> Result<Option<String>, Fault> {
+        if stored_texts::has_foreign_id(error) {
+            return Ok(None);
+        }
+
+        // The name of the inbox is taken from the event's stream, because the inbox may have been renamed.
+        let origin = |name: &str| format!("{OF_MESSAGE}{}/{name}", self.event.meta.stream.key());
+        if let Some(key) = self.inbox.message_key(message, Some(command), &self.handlers.catalog) {
+            return Ok(Some(origin(key.as_str())));
+        }
+
+        // Without a key, only the message of a topic has a stable origin. Its error begins with its partition and
+        // offset.
+        if !matches!(self.inbox.source, Source::Topic(_)) {
+            return Ok(None);
+        }
+        let Some((name, partition)) = stored_texts::split_message_name(error) else {
+            return Ok(None);
+        };
+        let journal = &*self.handlers.commands.node.journal;
+        match halts_before(journal, self.event, partition).await? {
+            0 => Ok(Some(origin(name))),
+            halts => Ok(Some(origin(&format!("{name}/{halts}")))),
+        }
     }
 }
 
-/// How often `partition` was halted before the failed message `event`. Earlier notices may be forgotten, later ones not.
+/// Makes one attempt at `command`, with `first_origin` in place of the origin of `effect`.
+///
+/// The origin of `effect` is used only if there is no first origin, or if another message has already used it.
+async fn run_with_first_origin(
+    effect: MessageEffect<'_>,
+    first_origin: Option<&str>,
+    command: &EncodedCommand,
+) -> Result<Offset, JoinedError> {
+    if let Some(origin) = first_origin {
+        let as_first_attempt =
+            MessageEffect { origin, key: None, writes: effect.writes.clone(), ..effect };
+        match as_first_attempt.run(command).await {
+            Err(JoinedError::Fault(fault)) if fault.code() == IN_USE => {}
+            result => return result,
+        }
+    }
+    effect.run(command).await
+}
+
+/// How often `partition` had been halted when `event` recorded its failed message.
+///
+/// The notices of earlier halts may be forgotten, but those after an open dead letter are not. So this finds the next
+/// halt, and subtracts one from its number.
 async fn halts_before(
     journal: &dyn Journal,
     event: &RecordedEvent,
     partition: &str,
 ) -> Result<u32, Fault> {
     let key = Inbox::partition_key_of(&event.meta.stream.key(), partition);
-    let halts = read::<PartitionRecord>(journal, &key).await?.map_or(0, |(_, it)| it.halts);
-    if halts == 0 {
+    let halts_so_far =
+        read::<PartitionRecord>(journal, &key).await?.map_or(0, |(_, record)| record.halts);
+    if halts_so_far == 0 {
         return Ok(0);
     }
-    let later = journal.stream_after(&event.meta.stream, event.meta.version).await?.events;
-    let mut notices = later.iter().filter_map(|it| FailedMessage::of(it).ok()?.partition);
-    let next = notices.find(|it| it.name == partition && it.retry_from.is_some());
-    Ok(next.map_or(halts, |it| it.halts.saturating_sub(1)))
+
+    let later_events = journal.stream_after(&event.meta.stream, event.meta.version).await?.events;
+    let next_halt = later_events
+        .iter()
+        .filter_map(|later| FailedMessage::of(later).ok()?.partition)
+        .find(|notice| notice.name == partition && notice.retry_from.is_some());
+    Ok(next_halt.map_or(halts_so_far, |notice| notice.halts.saturating_sub(1)))
 }

@@ -1,21 +1,27 @@
-//! An inbox as a subscriber. Its intake records each message that it cannot run as an event, in one effect with the
-//! offset or the key of the message. The subscriber makes that event a dead letter, and runs the message again on
-//! request.
+//! The side of an inbox that is a subscriber: it runs the intake, and manages the dead letters of failed messages.
+//!
+//! The dead letters of subscribers are events, but an inbox fails on messages. So the intake records each message that
+//! it cannot run as a [`FailedMessage`] event, in one effect with the offset or the key of the message. The inbox
+//! subscribes to these events, and makes each one a dead letter. Operators then retry or discard it like any other.
+//!
+//! A failed message is *settled* once it is retried with success, or discarded. When all failed messages in the inbox's
+//! stream are settled, the journal may forget them.
 
 use catga_core::sorted::VecSet;
 use catga_core::{Condition, Fault, FaultCode, NO_CONTEXT, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, Watermark};
 use futures_util::future::join;
 
+use super::Inbox;
+use super::failed_message::{FAILED, FailedMessage};
+use super::intake::{InboxTarget, Intake};
+use super::rerun::DeadLetterRerun;
 use crate::base::context::Feature;
-use crate::base::error_marks::Marks;
 use crate::base::race::{race, unless};
+use crate::base::work_error::WorkError;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::streams::retention_queue::RetentionQueue;
-use crate::subscribers::bridges::{
-    FAILED, FailedMessage, Inbox, InboxTarget, Intake, MessageEffect,
-};
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::cursors::progress::{SubscriberProgress, read_progress};
 use crate::subscribers::cursors::recording::Recorder;
@@ -23,27 +29,34 @@ use crate::subscribers::dead_letters::queue::{FailedEvent, QueueChange};
 use crate::subscribers::dead_letters::requests::own_event;
 use crate::subscribers::delivery::outcome::{DeliveryOutcome, StopReason};
 use crate::subscribers::delivery::owner::Owner;
-use crate::subscribers::delivery::run::{failed, permanent};
+use crate::subscribers::delivery::target::DeliveryError;
 use crate::subscribers::{PAGE, SIGNALLED};
 
-/// The event after which the failed messages before it are forgotten.
+/// The name of the event that marks all earlier failed messages of its stream as settled, so that they are forgotten.
 const SETTLED: &str = "catga.inbox.settled";
 
-/// Runs `epoch`, and consumes messages from when it has `settled` its other names until it ends.
+/// Runs the intake of an inbox beside `epoch`, the future that runs the subscriber while this node owns it. Returns why
+/// the epoch has ended, once the intake has stopped too.
+///
+/// The epoch signals `names_checked` when it has a cursor, and has checked the inbox against its possible former names.
 pub(crate) async fn beside_intake(
-    Owner { subscription, commands, .. }: &Owner,
+    owner: &Owner,
     target: &InboxTarget,
-    settled: &Watermark,
+    names_checked: &Watermark,
     epoch: impl Future<Output = StopReason>,
 ) -> StopReason {
+    let Owner { subscription, commands, .. } = owner;
     let released = &Watermark::default();
+
     let intake = async {
-        let started = async {
-            // Otherwise the cursor could begin after a failed message, or the offsets before those of another name.
-            settled.reach(SIGNALLED).await;
+        let ready = async {
+            // An earlier start could record a failed message before the point at which the cursor begins. It could also
+            // run messages again that the inbox has already taken under a former name.
+            names_checked.reach(SIGNALLED).await;
             target.handlers.wait().await
         };
-        let Some(handlers) = unless(released.reach(SIGNALLED), started).await else { return };
+        let Some(handlers) = unless(released.reach(SIGNALLED), ready).await else { return };
+
         let is_paused =
             &|| subscription.is_paused() || subscription.is_paused_by_operator(commands);
         let run = target.inbox.run.expect("the builder has set it");
@@ -54,219 +67,230 @@ pub(crate) async fn beside_intake(
         released.advance(SIGNALLED);
         reason
     };
-    join(epoch, intake).await.0
+
+    // The intake is joined and not dropped, so that it completes the commands that are running.
+    let (reason, ()) = join(epoch, intake).await;
+    reason
 }
 
-/// Makes the event a dead letter if it is a failed message of this inbox.
+/// Delivers `event`, a failed message, to the inbox's subscriber, which makes it a dead letter.
 pub(crate) async fn dead_letter_failed_message(
     recorder: &mut Recorder<'_>,
     target: &InboxTarget,
     event: &RecordedEvent,
 ) -> Result<(), StopReason> {
     let next = recorder.progress.after(EventPosition::of(event));
+    // The failed messages of all inboxes have the same event name. Those of other inboxes are passed.
     if event.meta.stream != target.inbox.stream() {
         recorder.advance(next);
         return Ok(());
     }
-    let (attempts, error) = failure_of(event);
+
+    let (attempts, error) = attempts_and_error(event);
     recorder.dead_letter(event, (attempts, &error), next).await
 }
 
-/// Makes one attempt at a failed message, in one effect with `next`.
+/// Makes one attempt at the failed message that `event` keeps. On success, the same effect records `next` as the
+/// subscriber's progress, and erases the key with which the message is encrypted.
 pub(crate) async fn retry_failed_message(
     recorder: &mut Recorder<'_>,
     target: &InboxTarget,
     event: &RecordedEvent,
     mut next: SubscriberProgress,
 ) -> Result<DeliveryOutcome, StopReason> {
-    let owner @ Owner { commands, work, .. } = recorder.owner;
-    let inbox = &target.inbox;
+    let owner = recorder.owner;
+    let node = &owner.commands.node;
     let meta = &event.meta;
     let handlers = race(owner.stopped(), target.handlers.wait()).await?;
+
     let mut writes = recorder.writes(&mut next);
-    writes.records.extend(FailedMessage::erasure(event));
-    let origin = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
-    let watch = commands.node.error_texts.watch();
-    let run = async {
-        let mut failed = FailedMessage::of(event)?;
-        failed.decrypt(commands).await?;
-        match (failed.message, failed.partition) {
-            (Some(message), _) => {
-                // An earlier release has kept it without these attributes.
-                let message = message.with_attributes_of_other_bindings().unwrap_or(message);
-                if let Some(command) = inbox.command_of(&commands.node, &message)? {
-                    let context = &inbox.context_of(&message);
-                    let saga_key = inbox.saga_key_of(&message);
-                    let effect =
-                        MessageEffect { handlers, context, origin, key: None, saga_key, writes };
-                    let mut first = failed.origin;
-                    if first.is_none() {
-                        let kept = (event, &message, &*failed.error);
-                        let derived = effect.derived_origin(inbox, kept, &command);
-                        first = derived.await.map_err(|fault| fault.to_string())?;
-                    }
-                    let ran = effect.rerun(first.as_deref(), &command).await;
-                    return ran.map_err(|error| error.to_string());
-                }
-            }
-            (None, Some(notice)) => {
-                let retry =
-                    notice.retry_writes(&*commands.node.journal, inbox, meta.position.offset);
-                writes.append(retry.await.map_err(|fault| fault.to_string())?);
-            }
-            (None, None) => {
-                let error = failed.error;
-                return Err(format!("the message was too large to keep; discard it: {error}"));
-            }
-        }
-        let committed = commands.committer.commit_writes(writes, &NO_CONTEXT).await;
-        let committed = committed.map_err(|fault| fault.to_string())?;
-        committed.ok_or_else(|| "the inbox has read on in the partition; discard this".to_owned())
-    };
-    let attempt = work.attempt(origin, commands.node.limits.attempt_timeout, Box::pin(run));
-    // If the outcome is unknown, either this effect or the next one of the epoch conflicts.
-    match race(owner.stopped(), attempt).await?.unwrap_or_else(|why| Err(why.to_string())) {
+    writes.records.extend(FailedMessage::erasure_after_retry(event));
+
+    // This text identifies the dead letter. It names the attempt for the supervisor, and can seed the ids of sends.
+    let dead_letter_id = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
+    let watch = node.error_texts.watch();
+    let rerun =
+        DeadLetterRerun { inbox: &target.inbox, handlers, event, fallback_origin: dead_letter_id };
+    let run = Box::pin(rerun.run(writes));
+    let attempt = owner.work.attempt(dead_letter_id, node.limits.attempt_timeout, run);
+
+    // An attempt with an unknown outcome can be treated as failed. Its effect and the next effect of this owner have
+    // the same condition on the cursor, so only one of them counts.
+    match race(owner.stopped(), attempt).await?.unwrap_or_else(|why| Err(why.into())) {
         Ok(offset) => recorder.adopt(offset, next),
         Err(error) => {
-            let error = commands.node.error_texts.clean(watch, error);
-            let error =
-                if Marks::of(&error).is_awaited() { failed(error) } else { permanent(error) };
+            let error = error.cleaned(&node.error_texts, watch);
+            // Only an unavailable journal or view is worth another attempt without a new request of an operator.
+            let error = if error.hints.is_awaited() {
+                DeliveryError::Failed(error)
+            } else {
+                DeliveryError::Permanent(error)
+            };
             return Ok(DeliveryOutcome::Failed(error));
         }
     }
-    forget_settled(recorder, &meta.stream).await.map(|()| DeliveryOutcome::Delivered)
+
+    forget_settled(recorder, &meta.stream).await?;
+    Ok(DeliveryOutcome::Delivered)
 }
 
-/// Records `next`, which lacks the failed message at `position`, and removes that message.
+/// Discards the failed message at `position`, and erases the key with which it is encrypted. `next` is the subscriber's
+/// progress without that dead letter.
 pub(crate) async fn discard_failed_message(
     recorder: &mut Recorder<'_>,
     position: EventPosition,
     next: SubscriberProgress,
 ) -> Result<(), StopReason> {
     let event = position.read(recorder.owner.journal()).await?;
-    let writes = event.as_ref().map(FailedMessage::final_erasure).unwrap_or_default();
-    recorder.record_with(writes, next).await?;
-    match event {
-        Some(event) => forget_settled(recorder, &event.meta.stream).await,
-        None => Ok(()),
+    let erasure = event.as_ref().map(FailedMessage::erasure_after_discard).unwrap_or_default();
+    recorder.record_with(erasure, next).await?;
+
+    if let Some(event) = event {
+        forget_settled(recorder, &event.meta.stream).await?;
     }
+    Ok(())
 }
 
-/// Lets the journal forget the failed messages in `stream`, once none of them is a dead letter.
+/// Lets the journal forget the failed messages in `stream`, if all of them are settled.
 pub(crate) async fn forget_settled(
     recorder: &mut Recorder<'_>,
     stream: &StreamName,
 ) -> Result<(), StopReason> {
     let commands = &recorder.owner.commands;
     let progress = &recorder.progress;
-    if progress.queue().entries.iter().any(|it| it.stream == *stream) {
+    let has_dead_letter = progress.queue().entries.iter().any(|entry| entry.stream == *stream);
+    if has_dead_letter {
         return Ok(());
     }
-    let Some((last, mut writes)) = settlement(commands, stream).await? else { return Ok(()) };
-    if !progress.cursor.is_past(EventPosition::of(&last)) {
+
+    let Some((last_failed, mut writes)) = forgetting_writes(commands, stream).await? else {
+        return Ok(());
+    };
+    // A failed message after the cursor is not settled: it is yet to become a dead letter.
+    if !progress.cursor.is_past(EventPosition::of(&last_failed)) {
         return Ok(());
     }
-    let version = last.meta.version;
+
+    // The condition fails if the intake records another failed message meanwhile. That conflict can be ignored, since
+    // this function is called again once the new message is settled.
+    let version = last_failed.meta.version;
     writes.conditions.push(Condition::StreamAt { stream: stream.clone(), version });
-    // After a conflict there is a new dead letter, whose end comes here again.
     let caused = (recorder.owner.wall_time(), &NO_CONTEXT, None);
     recorder.commit(writes, caused, progress.clone()).await.map(drop)
 }
 
-/// The last failed message in `stream`, and the writes after which the journal forgets all up to it.
-async fn settlement(
+/// Returns the last failed message in `stream`, and the writes that let the journal forget it and all before it.
+///
+/// Returns none if the journal cannot forget events, or if `stream` does not end with a failed message.
+async fn forgetting_writes(
     commands: &Commands,
     stream: &StreamName,
 ) -> Result<Option<(RecordedEvent, Writes)>, Fault> {
     if !commands.node.has(Feature::Forgetting) {
         return Ok(None);
     }
+
     let page = commands.node.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
-    let last = page.events.into_iter().max_by_key(|event| event.meta.version);
-    let Some(last) = last.filter(|it| &*it.name == FAILED) else { return Ok(None) };
+    let last_event = page.events.into_iter().max_by_key(|event| event.meta.version);
+    let Some(last_failed) = last_event.filter(|event| &*event.name == FAILED) else {
+        return Ok(None);
+    };
+
     let mut writes = Writes::default();
     writes.events.push(own_event(stream.clone(), SETTLED, b"{}"[..].into()));
+    let settled_version = last_failed.meta.version + 1;
     let now_ms = commands.balancer.journal_time_ms();
-    RetentionQueue::Streams.push(now_ms, stream, last.meta.version + 1, &mut writes);
-    Ok(Some((last, writes)))
+    RetentionQueue::Streams.push(now_ms, stream, settled_version, &mut writes);
+    Ok(Some((last_failed, writes)))
 }
 
-/// The writes that discard all failed messages of `inbox`, which no node runs. Empty for another subscriber.
+/// The writes that discard all failed messages of `inbox`, when an operator removes it. No node may be running the
+/// inbox. If the name belongs to another kind of subscriber, the writes are empty.
 pub(crate) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writes, Fault> {
     let journal = &*commands.node.journal;
-    let own = Inbox::stream_of(inbox);
     let progress = match read_progress(journal, inbox).await {
-        // A subscriber whose records are unreadable can be removed too.
+        Ok(stored) => stored.map(|(_, progress)| progress).unwrap_or_default(),
+        // It must be possible to remove a subscriber whose records are unreadable.
         Err(fault) if fault.code() == FaultCode::Unreadable => SubscriberProgress::default(),
-        read => read?.unwrap_or_default().1,
+        Err(fault) => return Err(fault),
     };
+
     let mut writes = Writes::default();
-    let mut streams = vec![own];
-    let failed = progress.queue().failed().filter(|it| it.event_name == FAILED);
-    let positions: Vec<_> = failed.map(|it| it.position).collect();
+    // After a handover, some dead letters are in the stream of the inbox's former name.
+    let mut streams = vec![Inbox::stream_of(inbox)];
+    let dead_letters = progress.queue().failed().filter(|failed| failed.event_name == FAILED);
+    let positions: Vec<_> = dead_letters.map(|failed| failed.position).collect();
     for position in positions {
         if let Some(event) = position.read(journal).await? {
-            writes.append(FailedMessage::final_erasure(&event));
+            writes.append(FailedMessage::erasure_after_discard(&event));
             streams.push(event.meta.stream);
         }
     }
     for event in failed_after(journal, inbox, progress.cursor).await? {
-        writes.append(FailedMessage::final_erasure(&event));
+        writes.append(FailedMessage::erasure_after_discard(&event));
     }
+
     for stream in VecSet::from_iter(streams) {
-        if let Some((_, settled)) = settlement(commands, &stream).await? {
-            writes.append(settled);
+        if let Some((_, forgetting)) = forgetting_writes(commands, &stream).await? {
+            writes.append(forgetting);
         }
     }
     Ok(writes)
 }
 
-/// The dead letters that `inbox` would make of its failed messages after `cursor`.
+/// The dead letters that `inbox` has yet to make, of its failed messages after `cursor`. In a handover, the successor
+/// of the inbox adds them to its own queue.
 pub(crate) async fn unlisted_failures(
     journal: &dyn Journal,
     inbox: &str,
     cursor: Cursor,
 ) -> Result<Vec<QueueChange>, Fault> {
-    let change = |message: &RecordedEvent| {
-        let (attempts, error) = failure_of(message);
-        let event = FailedEvent::new(message, attempts, &error, message.meta.at);
+    let to_dead_letter = |message: &RecordedEvent| {
+        let (attempts, error) = attempts_and_error(message);
+        let event = FailedEvent::new(message, attempts, &WorkError::plain(error), message.meta.at);
         QueueChange::Failed { stream: message.meta.stream.clone(), parks: false, event }
     };
-    Ok(failed_after(journal, inbox, cursor).await?.iter().map(change).collect())
+    let messages = failed_after(journal, inbox, cursor).await?;
+    Ok(messages.iter().map(to_dead_letter).collect())
 }
 
-/// The failed messages of `inbox` after its `cursor`, which are no dead letters yet.
+/// Reads the failed messages of `inbox` after its `cursor`. They are not dead letters yet.
 async fn failed_after(
     journal: &dyn Journal,
     inbox: &str,
     cursor: Cursor,
 ) -> Result<Vec<RecordedEvent>, Fault> {
     let stream = Inbox::stream_of(inbox);
+    let head = journal.applied().get();
     let mut failed = Vec::new();
     let mut after = cursor.upto;
-    let head = journal.applied().get();
     while after < head {
         let mut page = journal.stream_page(&stream, after, PAGE).await?;
-        page.events.retain(|it| &*it.name == FAILED && !cursor.is_past(EventPosition::of(it)));
+        page.events
+            .retain(|event| &*event.name == FAILED && !cursor.is_past(EventPosition::of(event)));
         failed.append(&mut page.events);
         after = page.upto;
     }
     Ok(failed)
 }
 
-/// The attempts and the error of a failed message.
-fn failure_of(event: &RecordedEvent) -> (u32, String) {
-    FailedMessage::of(event).map_or_else(|error| (1, error), |it| (it.attempts, it.error))
+/// The number of attempts and the error of the failed message that `event` keeps. If the event cannot be decoded, the
+/// error says so.
+fn attempts_and_error(event: &RecordedEvent) -> (u32, String) {
+    match FailedMessage::of(event) {
+        Ok(failed) => (failed.attempts, failed.error),
+        Err(error) => (1, error),
+    }
 }
 
-/// True once the dead letter of the failed message at `offset` is retried or discarded.
+/// True once the failed message that the journal has at `offset` is retried with success, or discarded.
 pub(crate) async fn is_settled(
     journal: &dyn Journal,
     inbox: &str,
     offset: Offset,
 ) -> Result<bool, Fault> {
+    let Some((_, progress)) = read_progress(journal, inbox).await? else { return Ok(false) };
     let position = EventPosition { offset, index: 0 };
-    Ok(read_progress(journal, inbox).await?.is_some_and(|(_, progress)| {
-        progress.cursor.is_past(position) && progress.queue().get(position).is_none()
-    }))
+    // Until the cursor passes the event, the queue lacks it only because it is not a dead letter yet.
+    Ok(progress.cursor.is_past(position) && progress.queue().get(position).is_none())
 }

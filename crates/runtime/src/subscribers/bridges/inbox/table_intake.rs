@@ -1,5 +1,15 @@
-//! Takes the rows of the program's own database: those of one key in order, and all others concurrently, so that they
-//! share the syncs of the journal.
+//! Reads the table of commands in the program's own database for an inbox.
+//!
+//! A transaction of the program sends a command by adding a row to that table. Rows with the same key are taken in
+//! order. All other rows run concurrently, so that they share the syncs of the journal.
+//!
+//! | a row is      | until                                          | and then is                                 |
+//! |---------------|------------------------------------------------|---------------------------------------------|
+//! | waiting       | the earlier rows of its key are recorded       | running                                     |
+//! | running       | the journal has its command, or its failure    | recorded, and the next row of its key runs  |
+//! | recorded      | the database has confirmed the acknowledgement | acknowledged, which ends it                 |
+//!
+//! While it is connected, the reader also deletes old rows, and reports rows that this release cannot read.
 
 use std::collections::{HashMap, VecDeque};
 use std::convert::Infallible;
@@ -13,71 +23,99 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
 use super::attempt_limit::AttemptLimit;
-use super::intake::{MessageOrigin, MessageOutcome};
+use super::attempts::{Arrival, MessageOutcome};
+use super::connection::Connection;
+use super::intake::{Intake, Interruption};
 use super::restore_hold::RestoreHold;
 use super::waiting_rows::report_waiting_rows;
 use crate::base::context::NodeContext;
 use crate::base::race::race;
 use crate::base::supervisor::Work;
-use crate::command::commit::Writes;
 use crate::command::lineage::{Lineage, is_resumed};
-use crate::subscribers::bridges::connection::{Connection, Interruption};
-use crate::subscribers::bridges::{Intake, with_call_timeout};
+use crate::subscribers::bridges::with_call_timeout;
 
+/// The wait between two deletions of old rows.
 const CLEANING_INTERVAL: Duration = Duration::from_hours(1);
 
-/// The wait after a failed cleaning. It is long, since each reads all open jobs.
+/// The wait after a failed cleaning. It is long, since each cleaning reads all open jobs.
 const CLEANING_RETRY: Duration = Duration::from_secs(60);
 
-/// Runs a [`TableIntake`].
+/// Creates and runs a [`TableIntake`]. The node's builder supplies this function and sets [`TableIntake::open_for`] in
+/// it, so that bridges need not know the records of sends and sagas.
 pub(crate) type TakeTable = for<'a> fn(&'a Intake<'a>, &'a dyn CommandTable) -> BoxFuture<'a, ()>;
 
+/// The reader of a table of commands.
 pub(crate) struct TableIntake<'a> {
     pub(crate) intake: &'a Intake<'a>,
     pub(crate) table: &'a dyn CommandTable,
-    /// Finds the age of the oldest work that is not finished.
+    /// Finds the age of the oldest open saga, send or dead letter. Cleaning keeps the rows that such work may need.
     pub(crate) open_for: fn(&NodeContext) -> BoxFuture<'_, Result<Duration, Fault>>,
 }
 
-/// How far a row has come.
+/// The stage that a row has completed.
 enum Stage {
+    /// The journal has recorded the row at this offset or before. The offset is zero if the inbox ignores the row.
     Recorded(Box<CommandRow>, Offset),
     Acknowledged,
 }
 
-type Running<'a> = BoxFuture<'a, Result<Stage, Interruption>>;
+/// Takes one row through its next stage.
+type StageFuture<'a> = BoxFuture<'a, Result<Stage, Interruption>>;
+
+/// Keeps the rows of each key in order.
+#[derive(Default)]
+struct KeyOrder {
+    /// For each key that has a running row, the rows that wait behind it. The table limits how many rows it delivers
+    /// without an acknowledgement, so the queues are bounded.
+    waiting: HashMap<String, VecDeque<CommandRow>>,
+}
 
 impl TableIntake<'_> {
+    /// Takes the rows of the table, and reconnects after each failure, until this node no longer owns the inbox.
     pub(crate) async fn run(self) {
         let mut connection = Connection::new(self.intake, None);
-        while let Err(Interruption::Failed(error)) = self.consume(&mut connection).await
-            && connection.failed(&error).await.is_ok()
-        {}
+        while let Err(Interruption::Failed(error)) = self.consume(&mut connection).await {
+            if connection.back_off(&error).await.is_err() {
+                return;
+            }
+        }
     }
 
+    /// Connects once, and takes rows until an interruption. Fails at once while the inbox waits for an operator's
+    /// `resume`, after a restore of the journal or of the database.
     async fn consume(&self, connection: &mut Connection<'_>) -> Result<Infallible, Interruption> {
         let commands = &*self.intake.handlers.commands;
         let journal = &*commands.node.journal;
+
+        // A restored journal may be a copy for tests, which must not take the rows that are meant for the original.
         let restores = Lineage::read(journal).await?.restores();
-        // A copy for tests must not take the rows of its original.
         if !restores.is_empty() && !is_resumed(journal).await? {
-            return Err(
-                Unavailable::new("the journal was restored; the rows wait until `resume`").into()
-            );
+            let error = Unavailable::new("the journal was restored; the rows wait until `resume`");
+            return Err(error.into());
         }
+
+        // With the list of restores, the table can redeliver the acknowledged rows that a backup lacks.
         let mut consumer = self.intake.target.inbox.consumer();
         consumer.incarnation = journal.incarnation();
-        consumer.restores = restores.iter().map(|it| (it.incarnation, it.offset.0)).collect();
+        consumer.restores =
+            restores.iter().map(|backup| (backup.incarnation, backup.offset.0)).collect();
+
+        // The hold is checked after connecting, so that no restore of the database is missed in between.
         let hold = RestoreHold::read(commands, consumer.inbox).await?;
         let rows = connection.open(self.table.rows(&consumer)).await?;
         connection.open(Box::pin(hold.check(self.table, &consumer))).await?;
+
         let report = report_waiting_rows(&commands.node, self.table, &consumer);
-        let upkeep = race(self.keep_clean(&consumer), report);
-        let Err(end) = race(self.take_rows(connection, rows), upkeep).await;
-        end
+        let maintenance = race(self.keep_clean(&consumer), report);
+        // The maintenance never ends, so the race always ends with the result of `take_rows`.
+        let Err(result) = race(self.take_rows(connection, rows), maintenance).await;
+        result
     }
 
-    /// A failure drops the running rows. They come again in the same order, and their ids show which have counted.
+    /// Takes and acknowledges `rows` until an interruption.
+    ///
+    /// A failure drops the rows that are in progress. The table delivers them again in the same order, and their ids
+    /// then show which of them have already taken effect.
     async fn take_rows(
         &self,
         connection: &Connection<'_>,
@@ -85,77 +123,71 @@ impl TableIntake<'_> {
     ) -> Result<Infallible, Interruption> {
         let lane = &connection.lane;
         let limit = AttemptLimit::new();
-        let mut held = 0;
+        let mut unacknowledged = 0;
         let mut running = FuturesUnordered::new();
-        // The rows behind the running one of each key. The table limits their number.
-        let mut waiting = HashMap::<String, VecDeque<CommandRow>>::new();
+        let mut key_order = KeyOrder::default();
+
         let interruption = loop {
-            lane.set_behind(held);
-            let advanced = async {
+            lane.set_behind(unacknowledged);
+            let next_stage = async {
+                // If no row is in progress, only a new row can end the wait.
                 let Some(stage) = running.next().await else { return pending().await };
                 stage
             };
-            match race(connection.next(&mut rows), advanced).await {
-                Err(Ok(row)) => {
-                    held += 1;
-                    if let Some(earlier) =
-                        row.message.key.as_ref().and_then(|key| waiting.get_mut(key))
-                    {
-                        earlier.push_back(row);
-                    } else {
-                        waiting.extend(row.message.key.clone().map(|key| (key, VecDeque::new())));
+
+            // `race` returns the output of its first future, a new row, as `Err`.
+            match race(connection.next(&mut rows), next_stage).await {
+                Err(Ok(new_row)) => {
+                    unacknowledged += 1;
+                    if let Some(row) = key_order.admit(new_row) {
                         running.push(self.record(row, &lane.work, &limit));
                     }
                 }
                 Ok(Ok(Stage::Recorded(row, offset))) => {
-                    if let Some(key) = &row.message.key {
-                        match waiting.get_mut(key).and_then(VecDeque::pop_front) {
-                            Some(next) => running.push(self.record(next, &lane.work, &limit)),
-                            None => drop(waiting.remove(key)),
-                        }
+                    if let Some(next_row) = key_order.next_after(&row) {
+                        running.push(self.record(next_row, &lane.work, &limit));
                     }
                     running.push(self.acknowledge(*row, offset));
                 }
                 Ok(Ok(Stage::Acknowledged)) => {
-                    held -= 1;
+                    unacknowledged -= 1;
                     lane.work.advanced();
                 }
-                Ok(Err(interruption)) | Err(Err(interruption)) => break interruption,
+                // The connection or one of the rows was interrupted.
+                Err(Err(interruption)) | Ok(Err(interruption)) => break interruption,
             }
         };
-        while matches!(interruption, Interruption::Stopped)
-            && let Some(stage) = running.next().await
-        {
-            if let Ok(Stage::Recorded(row, offset)) = stage {
-                running.push(self.acknowledge(*row, offset));
+
+        // A node that gives up the inbox completes and acknowledges the running rows, but begins no waiting row.
+        if matches!(interruption, Interruption::Stopped) {
+            while let Some(stage) = running.next().await {
+                if let Ok(Stage::Recorded(row, offset)) = stage {
+                    running.push(self.acknowledge(*row, offset));
+                }
             }
         }
         Err(interruption)
     }
 
+    /// Runs the command of `row`, or records the row as a failed message.
     fn record<'a>(
         &'a self,
         row: CommandRow,
         work: &'a Work,
         limit: &'a AttemptLimit,
-    ) -> Running<'a> {
+    ) -> StageFuture<'a> {
         Box::pin(async move {
             let name = format!("message `{}`", row.message.id.as_deref().unwrap_or_default());
-            let writes = Writes::default();
-            let origin = MessageOrigin {
-                work,
-                name,
-                halts: 0,
-                fence: None,
-                writes,
-                is_looping: false,
-                limit: Some(limit),
-            };
-            let offset = match self.intake.take(&row.message, origin).await? {
+            let mut arrival = Arrival::new(work, name);
+            arrival.limit = Some(limit);
+
+            let offset = match self.intake.take(&row.message, arrival).await? {
                 MessageOutcome::Recorded(offset) => offset,
-                // The engine may know an id before `applied` includes its effect.
+                // The acknowledgement needs an offset at or after the earlier effect of the row. The engine may know an
+                // id before `applied` includes its effect, so the node catches up first.
                 MessageOutcome::Duplicate => {
-                    self.intake.handlers.commands.node.current_journal().await?.applied().get()
+                    let node = &self.intake.handlers.commands.node;
+                    node.current_journal().await?.applied().get()
                 }
                 MessageOutcome::Ignored => Offset::ZERO,
             };
@@ -163,13 +195,15 @@ impl TableIntake<'_> {
         })
     }
 
-    fn acknowledge(&self, row: CommandRow, offset: Offset) -> Running<'_> {
+    /// Tells the table that the journal has recorded `row` at `offset` or before.
+    fn acknowledge(&self, row: CommandRow, offset: Offset) -> StageFuture<'_> {
         Box::pin(async move {
             with_call_timeout(self.intake.host(), (row.acknowledge)(offset.0)).await?;
             Ok(Stage::Acknowledged)
         })
     }
 
+    /// Lets the table delete the rows that no restore and no saga needs any more: at once, and then every hour.
     async fn keep_clean(&self, consumer: &Consumer) -> Infallible {
         let node = &self.intake.handlers.commands.node;
         let work = self.intake.lane(Some("cleaning")).work;
@@ -177,6 +211,7 @@ impl TableIntake<'_> {
             let open_for = (self.open_for)(node).await.map_err(Unavailable::new)?;
             self.table.clean(consumer, open_for).await
         };
+
         loop {
             while let Err(error) = clean().await {
                 work.failed(&error);
@@ -185,5 +220,28 @@ impl TableIntake<'_> {
             work.advanced();
             node.host.sleep(CLEANING_INTERVAL).await;
         }
+    }
+}
+
+impl KeyOrder {
+    /// Returns `row` if it may run at once. Otherwise queues it behind the earlier rows of its key.
+    fn admit(&mut self, row: CommandRow) -> Option<CommandRow> {
+        let Some(key) = &row.message.key else { return Some(row) };
+        if let Some(queue) = self.waiting.get_mut(key) {
+            queue.push_back(row);
+            return None;
+        }
+        self.waiting.insert(key.clone(), VecDeque::new());
+        Some(row)
+    }
+
+    /// Notes that the row `recorded` no longer runs. Returns the next row of its key, which may run at once.
+    fn next_after(&mut self, recorded: &CommandRow) -> Option<CommandRow> {
+        let key = recorded.message.key.as_ref()?;
+        let next_row = self.waiting.get_mut(key).and_then(VecDeque::pop_front);
+        if next_row.is_none() {
+            self.waiting.remove(key);
+        }
+        next_row
     }
 }

@@ -1,3 +1,8 @@
+//! Reads a topic for an inbox: lists its partitions, and runs a [`PartitionIntake`] for each of them.
+//!
+//! The partitions are read concurrently, and each in order. The list is fetched again from time to time, since a topic
+//! may get more partitions.
+
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
@@ -9,51 +14,59 @@ use catga_host::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
-use super::partition::{PartitionIntake, moved};
-use super::partition_record::{PartitionRecord, record_writes};
+use super::intake::{Intake, Interruption};
+use super::partition::PartitionIntake;
+use super::partition_record::{PartitionRecord, offset_moved};
 use crate::base::race::race;
 use crate::command::commit::Writes;
 use crate::command::stored::read;
-use crate::subscribers::bridges::connection::Interruption;
-use crate::subscribers::bridges::{Intake, with_call_timeout};
+use crate::subscribers::bridges::with_call_timeout;
 
 /// The wait between two checks for new partitions.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
 
 impl Intake<'_> {
-    /// Reads all partitions concurrently, and each in order.
+    /// Reads all partitions of `topic`, until this node no longer owns the inbox.
     pub(super) async fn take_topic(&self, topic: &dyn Topic) {
-        let mut known = VecSet::new();
-        // No reader fails. The tasks of jobs have this type too, so they share its code.
+        let mut known_partitions = VecSet::new();
+        // A reader never fails. It returns a `Result` because the tasks of jobs do, so that both share one compiled
+        // copy of `FuturesUnordered`.
         let mut readers = FuturesUnordered::<BoxFuture<'_, Result<(), Fault>>>::new();
         loop {
-            let wait = if known.is_empty() { Duration::ZERO } else { DISCOVERY_INTERVAL };
-            let reading = async {
+            let wait =
+                if known_partitions.is_empty() { Duration::ZERO } else { DISCOVERY_INTERVAL };
+            let run_readers = async {
                 while readers.next().await.is_some() {}
                 pending::<Infallible>().await
             };
-            let Err(discovered) = race(self.discover(topic, wait), reading).await;
+            // `run_readers` never ends, so the race always ends with the discovery.
+            let Err(discovered) = race(self.discover(topic, wait), run_readers).await;
+            // The discovery fails only if this node no longer owns the inbox.
             let Ok(partitions) = discovered else { break };
+
             for partition in partitions {
-                if known.insert(partition.clone()) {
-                    readers
-                        .push(Box::pin(PartitionIntake::new(self, topic, partition).run().map(Ok)));
+                if known_partitions.insert(partition.clone()) {
+                    let reader = PartitionIntake::new(self, topic, partition);
+                    readers.push(Box::pin(reader.run().map(Ok)));
                 }
             }
         }
+
+        // The readers are not dropped, so that each completes the command that it is running.
         while readers.next().await.is_some() {}
     }
 
-    /// Returns at least one partition, after `wait`.
+    /// Sleeps for `wait`, and then lists the partitions of `topic`. Retries until it has found at least one.
     async fn discover(
         &self,
         topic: &dyn Topic,
         wait: Duration,
     ) -> Result<Vec<String>, Interruption> {
         self.sleep(wait).await?;
+
         let work = self.lane(None).work;
         loop {
-            let error = match race(self.stopped(), self.partitions(topic)).await? {
+            let error = match race(self.stopped(), self.list_partitions(topic)).await? {
                 Ok(partitions) if partitions.is_empty() => "it has no partitions".to_owned(),
                 Ok(partitions) => {
                     work.recovered();
@@ -61,30 +74,38 @@ impl Intake<'_> {
                 }
                 Err(error) => error.to_string(),
             };
-            self.wait_after(&work, &error).await?;
+            self.back_off(&work, &error).await?;
         }
     }
 
-    /// Lists the partitions. If the inbox is new, one effect records where it begins in all of them.
-    async fn partitions(&self, topic: &dyn Topic) -> Result<Vec<String>, Unavailable> {
+    /// Makes one attempt to list the partitions of `topic`.
+    ///
+    /// If the inbox is new and is not to begin at the oldest messages, this also records its first offsets.
+    async fn list_partitions(&self, topic: &dyn Topic) -> Result<Vec<String>, Unavailable> {
         let partitions = with_call_timeout(self.host(), topic.partitions()).await?;
-        let Some(starts) = topic.starts() else { return Ok(partitions) };
+        let Some(fetch_starts) = topic.starts() else { return Ok(partitions) };
+
         let commands = &self.handlers.commands;
         let inbox = &self.target.inbox;
         for partition in &partitions {
             let key = inbox.partition_key(partition);
             let record = read::<PartitionRecord>(&*commands.node.journal, &key).await;
+            // The inbox is not new. A partition without a record was added later, and is read from its beginning.
             if record.map_err(Unavailable::new)?.is_some() {
                 return Ok(partitions);
             }
         }
+
+        // One effect has all offsets. Otherwise a crash in between would make the rest look like added partitions.
         let mut writes = Writes::default();
-        for (partition, offset) in with_call_timeout(self.host(), starts).await? {
+        for (partition, offset) in with_call_timeout(self.host(), fetch_starts).await? {
             let record = PartitionRecord { offset, ..PartitionRecord::default() };
-            writes.append(record_writes(inbox.partition_key(&partition), None, &record));
+            writes.append(record.writes(inbox.partition_key(&partition), None));
         }
-        let written = commands.committer.commit_writes(writes, &NO_CONTEXT).await;
-        written.map_err(Unavailable::new)?.ok_or_else(moved)?;
+        let committed = commands.committer.commit_writes(writes, &NO_CONTEXT).await;
+        if committed.map_err(Unavailable::new)?.is_none() {
+            return Err(offset_moved());
+        }
         Ok(partitions)
     }
 }

@@ -1,4 +1,8 @@
-//! Reports the rows of the program's own database that wait for another release for longer than a rollout takes.
+//! Reports rows in the program's own database that this release cannot read, once they have waited for too long.
+//!
+//! During a rollout, a new replica may send a command that the replica with the inbox does not know yet. Such a row
+//! stays in the table until a newer release has the inbox. If it waits for longer than a rollout takes, its name may be
+//! misspelt, so the node's health gets a finding.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -10,33 +14,39 @@ use crate::base::supervisor::WorkKind;
 
 const LOG_TARGET: &str = "catga_runtime::read::bridge::waiting_rows";
 
-/// The bounds of the time between two checks, which is `limits.stall_wait`. Each check opens a connection.
+/// The time between two checks is `limits.stall_wait`, clamped to these bounds. The lower bound exists because each
+/// check opens a connection.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
-/// The checks in a row that may find waiting rows. The next one logs them, and the one after it makes the finding: by
-/// default after two minutes.
+/// How many checks in a row may find waiting rows without a report. The third check logs the rows, and the fourth one
+/// causes the finding. By default that is after two minutes.
 const QUIET_CHECKS: u32 = 2;
 
+/// Checks the table for waiting rows at intervals, and reports them to the supervisor as an outage.
 pub(super) async fn report_waiting_rows(
     node: &NodeContext,
     table: &dyn CommandTable,
     consumer: &Consumer,
 ) -> Infallible {
-    // No lane of the inbox, whose status would then say that it retries.
+    // This work is not a lane of the inbox's monitor. Otherwise the inbox would have the status `Retrying`, although it
+    // takes all other rows.
     let work = node.supervisor.work(WorkKind::Inbox, &format!("{}/waiting", consumer.inbox));
     let interval = node.limits.stall_wait.clamp(INTERVAL_MIN, INTERVAL_MAX);
-    let mut checks = 0;
+
+    let mut quiet_checks = 0;
     loop {
         node.host.sleep(interval).await;
         match table.waiting(consumer).await {
-            Ok(Some(_)) if checks < QUIET_CHECKS => checks += 1,
-            Ok(Some(rows)) => _ = work.failed(&advice(&rows)),
+            Ok(Some(_)) if quiet_checks < QUIET_CHECKS => quiet_checks += 1,
+            Ok(Some(rows)) => {
+                work.failed(&advice(&rows));
+            }
             Ok(None) => {
-                checks = 0;
+                quiet_checks = 0;
                 work.recovered();
             }
-            // The connection that takes the rows reports an outage of the database.
+            // An outage of the database is already reported by the connection that takes the rows.
             Err(error) => {
                 tracing::debug!(target: LOG_TARGET, %error, "{work} cannot look for rows")
             }
@@ -44,7 +54,9 @@ pub(super) async fn report_waiting_rows(
     }
 }
 
-fn advice(WaitingRows { name, version, count }: &WaitingRows) -> String {
+/// Tells an operator which rows wait, and what to do about them.
+fn advice(rows: &WaitingRows) -> String {
+    let WaitingRows { name, version, count } = rows;
     let version = version.map(|version| format!(" in version {version}")).unwrap_or_default();
     format!(
         "this release cannot read `{name}`{version}, so {count} rows wait, with the later rows of their keys; deploy \

@@ -1,3 +1,5 @@
+//! Lets a program name several event types at once, as a tuple: `outbox.events::<(Placed, Shipped)>()`.
+
 use catga_core::{EventVisitor, StreamEvent, StreamPlace};
 
 use crate::Outbox;
@@ -18,6 +20,7 @@ pub trait EventSet {
     }
 }
 
+/// Implements [`EventSet`] for the tuple of all given type parameters, and then for each shorter tuple.
 macro_rules! event_sets {
     () => {};
     ($first:ident $($rest:ident)*) => {

@@ -1,7 +1,24 @@
-//! The deliveries of an outbox: a window of events at a time.
+//! Publishes the events of an outbox, many at a time, and keeps the order within each stream and each message key.
 //!
-//! Each round publishes the first unconfirmed event of each stream and of each key. So neither a rejection nor a
-//! broken connection lets an event overtake an earlier one.
+//! The events of one page of the journal form the *window*. They are published in *rounds*, each of which is one call
+//! to the broker. A round has only the first unconfirmed event of each stream and of each key. So neither a rejection
+//! nor a broken connection lets an event overtake an earlier one. If the window has `a1`, `a2` and `b1` of the streams
+//! `a` and `b`, the first round publishes `a1` and `b1`, and the second round `a2`.
+//!
+//! Each event in the window has a [`PublishState`]:
+//!
+//! | from          | when                                              | to            |
+//! |---------------|---------------------------------------------------|---------------|
+//! | (read)        | the event's stream has a dead letter              | `Blocked`     |
+//! | (read)        | the event is mapped to a message                  | `Unconfirmed` |
+//! | (read)        | the outbox has no message for the event           | `Confirmed`   |
+//! | (read)        | the mapping fails, and is not retried             | `Failed`      |
+//! | (read)        | this release cannot decode the event              | `Unreadable`  |
+//! | `Unconfirmed` | the broker confirms the message                   | `Confirmed`   |
+//! | `Unconfirmed` | the broker rejects the message                    | `Failed`      |
+//! | `Unconfirmed` | the broker is unavailable; the outbox reconnects  | `Unconfirmed` |
+//!
+//! Events leave the window at its front, so the cursor moves in the order of the journal.
 
 use std::collections::VecDeque;
 
@@ -9,12 +26,13 @@ use catga_broker::{BrokerMessage, PublishError, Publisher};
 use catga_core::RecordedEvent;
 use catga_core::sorted::VecSet;
 
-use crate::base::error_marks::Marks;
+use super::target::{OutboxTarget, Unpublishable};
 use crate::base::error_texts::ErrorWatch;
 use crate::base::race::race;
 use crate::base::supervisor::Work;
+use crate::base::work_error::WorkError;
 use crate::subscribers::WINDOW;
-use crate::subscribers::bridges::{OutboxTarget, Retried, Unpublishable};
+use crate::subscribers::bridges::monitor::RetriedItem;
 use crate::subscribers::cursors::cursor::{EventPosition, ProcessedRange};
 use crate::subscribers::cursors::progress::SubscriberProgress;
 use crate::subscribers::cursors::recording::Recorder;
@@ -23,47 +41,61 @@ use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::delivery::run::permanent;
 use crate::subscribers::delivery::target::{DeliveryError, SubscriptionTarget};
 
-/// The state of an event in the window.
-enum PublishState {
-    Unconfirmed(Box<BrokerMessage>),
-    Confirmed,
-    Failed(String),
-    Unreadable(String),
-    /// Its stream has a dead letter.
-    Blocked,
-}
-
-type Window<'e> = VecDeque<(&'e RecordedEvent, PublishState)>;
-
-/// The connection of an outbox.
+/// Publishes the events of an outbox while this node owns it, and keeps the connection to the broker.
 pub(crate) struct Publishing<'o> {
     owner: &'o Owner,
     outbox: &'o OutboxTarget,
-    /// The event at which the last page has ended, and why it cannot be decoded.
+    /// Set if [`publish_page`](Self::publish_page) has stopped at an event that this release cannot decode: that event,
+    /// and the error. The caller takes both, and pauses the outbox.
     pub(crate) unreadable: Option<(RecordedEvent, String)>,
+    /// The connection to the broker; none before the first connection, and after an outage.
     publisher: Option<Box<dyn Publisher>>,
-    /// The most events of a round since the last outage. A broker may store what it does not confirm, as RabbitMQ does
-    /// if one of two queues is full. So an outage repeats one event, and each confirmed round doubles the limit.
+    /// The most events that the next round may have; none until the first outage.
+    ///
+    /// A broker may store a message without confirming it, as RabbitMQ does if one of two queues is full. Each attempt
+    /// then adds a copy of every message in the round. So an outage lowers the limit to one event, and each round
+    /// without an outage doubles the limit.
     round_max: Option<usize>,
 }
 
+/// The events that are read from the journal and not passed by the cursor yet, oldest first.
+type Window<'e> = VecDeque<WindowEntry<'e>>;
+
+/// An event in the window.
+struct WindowEntry<'e> {
+    event: &'e RecordedEvent,
+    state: PublishState,
+}
+
+/// How far an event in the window has come, and so what happens once it is at the front.
+enum PublishState {
+    /// The message must be published, for the first time or again.
+    Unconfirmed(Box<BrokerMessage>),
+    /// The broker has the message, or there is nothing to publish. The cursor passes the event.
+    Confirmed,
+    /// The event becomes a dead letter with this error.
+    Failed(String),
+    /// This release cannot decode the event, so the outbox pauses at it.
+    Unreadable(String),
+    /// The event's stream has a dead letter, behind which the event is parked.
+    Blocked,
+}
+
 impl<'o> Publishing<'o> {
-    /// None unless `owner` runs an outbox.
+    /// Returns none if the subscriber of `owner` is not an outbox.
     pub(crate) fn of(owner: &'o Owner) -> Option<Self> {
         let SubscriptionTarget::Outbox(outbox) = &owner.subscription.target else { return None };
         Some(Self { owner, outbox, unreadable: None, publisher: None, round_max: None })
     }
 
-    fn work(&self) -> Work {
-        self.outbox.work(&self.owner.commands.node.supervisor)
-    }
-
-    /// Connects before the first event, so that wrong options show in the node's health. After a failure, waits for
-    /// the backoff and returns false.
+    /// Connects even if there is no event to publish, so that wrong options show in the node's health.
+    ///
+    /// Returns true if the outbox is connected. After a failure, waits for the backoff and returns false.
     pub(crate) async fn connect_early(&mut self) -> Result<bool, StopReason> {
         if self.publisher.is_some() {
             return Ok(true);
         }
+
         let is_connected = self.connect().await?;
         if is_connected {
             self.work().recovered();
@@ -71,7 +103,9 @@ impl<'o> Publishing<'o> {
         Ok(is_connected)
     }
 
-    /// Publishes the events after the cursor. False if the cursor has not passed all of them.
+    /// Publishes those of `events` that are after the cursor. Returns true if the cursor has passed all of them.
+    ///
+    /// It stops early if there is no room for more dead letters, or at an [unreadable](Self::unreadable) event.
     pub(crate) async fn publish_page(
         &mut self,
         recorder: &mut Recorder<'_>,
@@ -83,20 +117,23 @@ impl<'o> Publishing<'o> {
             if recorder.progress.cursor.is_past(EventPosition::of(event)) {
                 continue;
             }
-            let state = match recorder.progress.queue().blocks(&event.meta.stream) {
-                true => PublishState::Blocked,
-                false => self.prepare(event).await?,
-            };
-            let is_last = matches!(state, PublishState::Unreadable(_));
-            window.push_back((event, state));
-            if is_last {
-                return self.publish_window(recorder, window, watch).await.map(|_| false);
+
+            let is_blocked = recorder.progress.queue().blocks(&event.meta.stream);
+            let state = if is_blocked { PublishState::Blocked } else { self.map(event).await? };
+            let is_unreadable = matches!(state, PublishState::Unreadable(_));
+            window.push_back(WindowEntry { event, state });
+
+            // The outbox is going to pause at this event, so only the events before it are published.
+            if is_unreadable {
+                self.publish_window(recorder, window, watch).await?;
+                return Ok(false);
             }
         }
         self.publish_window(recorder, window, watch).await
     }
 
-    /// Publishes a dead letter, or an event that has waited behind one, and adopts `next` as the progress.
+    /// Publishes a single event: a dead letter that is retried, or an event that was parked behind a dead letter. On
+    /// success, `next` becomes the progress of the outbox.
     pub(crate) async fn publish_one(
         &mut self,
         recorder: &mut Recorder<'_>,
@@ -104,10 +141,13 @@ impl<'o> Publishing<'o> {
         next: SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
         let watch = self.owner.commands.node.error_texts.watch();
+        let state = self.map(event).await?;
         let mut window = Window::new();
-        window.push_back((event, self.prepare(event).await?));
+        window.push_back(WindowEntry { event, state });
+
+        // An outage leaves the event unconfirmed, so the round repeats until the broker answers.
         loop {
-            match &window[0].1 {
+            match &window[0].state {
                 PublishState::Unconfirmed(_) => self.publish_round(&mut window, &[0]).await?,
                 PublishState::Confirmed | PublishState::Blocked => {
                     recorder.advance(next);
@@ -118,31 +158,37 @@ impl<'o> Publishing<'o> {
                     return Ok(DeliveryOutcome::Failed(permanent(error)));
                 }
                 PublishState::Unreadable(error) => {
-                    return Ok(DeliveryOutcome::Failed(DeliveryError::Unreadable(error.clone())));
+                    let error = WorkError::plain(error);
+                    return Ok(DeliveryOutcome::Failed(DeliveryError::Unreadable(error)));
                 }
             }
         }
     }
 
+    /// Empties `window` from the front, and publishes a round whenever the first event is unconfirmed. Returns true if
+    /// the cursor has passed all events.
     async fn publish_window(
         &mut self,
         recorder: &mut Recorder<'_>,
         mut window: Window<'_>,
         watch: ErrorWatch,
     ) -> Result<bool, StopReason> {
-        while let Some((event, state)) = window.front() {
+        while let Some(WindowEntry { event, state }) = window.front() {
+            // The event may need a place in the queue of dead letters.
             if recorder.full_reason().is_some() {
                 return Ok(false);
             }
+
             let position = EventPosition::of(event);
-            let stream = &event.meta.stream;
-            let is_blocked = recorder.progress.queue().blocks(stream);
+            // An earlier event of this window may have become a dead letter since the window was filled.
+            let is_blocked = recorder.progress.queue().blocks(&event.meta.stream);
             match state {
                 PublishState::Confirmed => recorder.advance(recorder.progress.after(position)),
                 PublishState::Failed(error) if !is_blocked => {
                     let error = self.owner.commands.node.error_texts.clean(watch, error);
+                    let attempts = 1;
                     let next = recorder.progress.after(position);
-                    recorder.dead_letter(event, (1, &error), next).await?
+                    recorder.dead_letter(event, (attempts, &error), next).await?
                 }
                 PublishState::Unreadable(error) if !is_blocked => {
                     self.unreadable = Some(((*event).clone(), error.clone()));
@@ -151,38 +197,54 @@ impl<'o> Publishing<'o> {
                 PublishState::Unconfirmed(_) if !is_blocked => {
                     self.owner.check_active()?;
                     recorder.record_if_due().await?;
+
                     let mut round = Self::next_round(recorder, &window);
                     round.truncate(self.round_max.unwrap_or(WINDOW));
                     self.publish_round(&mut window, &round).await?;
+                    // The event stays at the front, since the round may have left it unconfirmed.
                     continue;
                 }
+                // The event's stream has a dead letter.
                 _ => recorder.park(event, ProcessedRange::through(event)),
             }
             window.pop_front();
         }
-        recorder.record_if_due().await.map(|()| true)
+
+        recorder.record_if_due().await?;
+        Ok(true)
     }
 
-    /// The indexes of the unconfirmed events that are the first of both their stream and their key.
+    /// Chooses the unconfirmed events that wait for no earlier event of their stream or of their key. Returns their
+    /// indexes in `window`.
     fn next_round(recorder: &Recorder<'_>, window: &Window<'_>) -> Vec<usize> {
-        let mut streams = VecSet::new();
-        let mut keys = VecSet::new();
+        let mut busy_streams = VecSet::new();
+        let mut busy_keys = VecSet::new();
         let mut round = Vec::new();
-        for (index, (event, state)) in window.iter().take(WINDOW).enumerate() {
+        for (index, WindowEntry { event, state }) in window.iter().take(WINDOW).enumerate() {
+            if matches!(state, PublishState::Confirmed) {
+                continue;
+            }
+
+            // A failed event holds back its stream too, since it is about to become a dead letter.
             let stream = &event.meta.stream;
-            let is_first = !matches!(state, PublishState::Confirmed) && streams.insert(stream);
-            if let PublishState::Unconfirmed(message) = state
-                && !recorder.progress.queue().blocks(stream)
-                && message.key.as_ref().is_none_or(|key| keys.insert(key))
-                && is_first
-            {
+            let is_first_of_stream = busy_streams.insert(stream);
+
+            let PublishState::Unconfirmed(message) = state else { continue };
+            // A dead letter blocks only its stream. An event that will be parked does not hold back its key.
+            if recorder.progress.queue().blocks(stream) {
+                continue;
+            }
+
+            let is_first_of_key = message.key.as_ref().is_none_or(|key| busy_keys.insert(key));
+            if is_first_of_stream && is_first_of_key {
                 round.push(index);
             }
         }
         round
     }
 
-    /// Makes one attempt at the events of `round`, and waits after an outage.
+    /// Makes one attempt to publish the events at the indexes `round`, and updates their states. After an outage, drops
+    /// the connection and waits for the backoff.
     async fn publish_round(
         &mut self,
         window: &mut Window<'_>,
@@ -190,79 +252,96 @@ impl<'o> Publishing<'o> {
     ) -> Result<(), StopReason> {
         self.owner.check_not_draining()?;
         let Some(publisher) = &mut self.publisher else {
+            // The events stay unconfirmed, so the caller repeats the round.
             return self.connect().await.map(drop);
         };
-        let messages = round.iter().filter_map(|&index| match &window[index].1 {
-            PublishState::Unconfirmed(message) => Some((**message).clone()),
+
+        let message_at = |&index: &usize| match &window[index].state {
+            PublishState::Unconfirmed(message) => Some(BrokerMessage::clone(message)),
             _ => None,
-        });
-        let messages: Vec<_> = messages.collect();
+        };
+        let messages: Vec<_> = round.iter().filter_map(message_at).collect();
         let results = OutboxTarget::publish(self.owner.host(), &mut **publisher, &messages).await;
+
         let mut outage = None;
         for (&index, result) in round.iter().zip(results) {
             match result {
-                Ok(()) => window[index].1 = PublishState::Confirmed,
+                Ok(()) => window[index].state = PublishState::Confirmed,
                 Err(PublishError::Rejected(why)) => {
-                    window[index].1 = PublishState::Failed(format!("the broker rejects it: {why}"));
+                    let error = format!("the broker rejects it: {why}");
+                    window[index].state = PublishState::Failed(error);
                 }
                 Err(PublishError::Unavailable(error)) => outage = Some(error),
             }
         }
-        let Some(error) = outage else {
-            self.work().advanced();
-            self.round_max = self.round_max.map(|it| WINDOW.min(it * 2));
-            return Ok(());
-        };
-        (self.publisher, self.round_max) = (None, Some(1));
-        self.wait_after(error.to_string()).await
+
+        if let Some(error) = outage {
+            self.publisher = None;
+            self.round_max = Some(1);
+            return self.back_off(error.to_string()).await;
+        }
+        self.work().advanced();
+        self.round_max = self.round_max.map(|round_max| WINDOW.min(round_max * 2));
+        Ok(())
     }
 
-    async fn prepare(&mut self, event: &RecordedEvent) -> Result<PublishState, StopReason> {
+    /// Maps `event` to its message, and returns the state in which it enters the window.
+    ///
+    /// After a retryable fault the mapping runs again, while all later events wait.
+    async fn map(&mut self, event: &RecordedEvent) -> Result<PublishState, StopReason> {
         if let Err(why) = self.owner.subscription.check_taken(event) {
             return Ok(PublishState::Failed(why));
         }
+
         let work = self.work();
         let host = self.owner.host();
-        let period = self.owner.commands.node.limits.retry_period;
-        let mut give_up_at = host.now().saturating_add(period);
+        let retry_period = self.owner.commands.node.limits.retry_period;
+        let mut give_up_at = host.now().saturating_add(retry_period);
         let mut retried = None;
         loop {
-            match race(self.owner.stopped(), self.outbox.message(&work, event)).await? {
+            let mapped = race(self.owner.stopped(), self.outbox.message_of(&work, event)).await?;
+            let error = match mapped {
                 Ok(Some(message)) => return Ok(PublishState::Unconfirmed(Box::new(message))),
                 Ok(None) => return Ok(PublishState::Confirmed),
                 Err(Unpublishable::Failed(error)) => return Ok(PublishState::Failed(error)),
                 Err(Unpublishable::Unreadable(error)) => {
                     return Ok(PublishState::Unreadable(error));
                 }
-                // The mapping may have a retryable fault for this event alone.
-                Err(Unpublishable::NotNow(error))
-                    if (host.now() >= give_up_at && !Marks::of(&error).is_awaited())
-                        || retried.as_ref().is_some_and(Retried::is_skipped) =>
-                {
-                    return Ok(PublishState::Failed(error));
-                }
-                Err(Unpublishable::NotNow(error)) => {
-                    retried.get_or_insert_with(|| self.outbox.monitor.retried());
-                    if Marks::of(&error).is_awaited() {
-                        give_up_at = host.now().saturating_add(period);
-                    }
-                    self.wait_after(error).await?;
-                }
+                Err(Unpublishable::Retryable(error)) => error,
+            };
+
+            // An unavailable journal or view is awaited without a limit. Any other retryable fault may concern this
+            // event alone, and must not stop the outbox for ever.
+            let is_awaited = error.hints.is_awaited();
+            let is_overdue = host.now() >= give_up_at && !is_awaited;
+            if is_overdue || retried.as_ref().is_some_and(RetriedItem::is_skipped) {
+                return Ok(PublishState::Failed(error.text));
             }
+
+            retried.get_or_insert_with(|| self.outbox.monitor.begin_retries());
+            if is_awaited {
+                give_up_at = host.now().saturating_add(retry_period);
+            }
+            self.back_off(error.text).await?;
         }
     }
 
-    /// Makes one attempt to connect. After a failure, waits for the backoff and returns false.
+    /// Makes one attempt to connect, and returns true on success. After a failure, waits for the backoff.
     async fn connect(&mut self) -> Result<bool, StopReason> {
         match race(self.owner.stopped(), self.outbox.connect(self.owner.host())).await? {
             Ok(publisher) => self.publisher = Some(publisher),
-            Err(error) => self.wait_after(error.to_string()).await?,
+            Err(error) => self.back_off(error.to_string()).await?,
         }
         Ok(self.publisher.is_some())
     }
 
-    async fn wait_after(&mut self, error: String) -> Result<(), StopReason> {
-        let wait = self.outbox.failed(&self.work(), &error);
+    /// Reports `error` as an outage, and waits until the next attempt is due.
+    async fn back_off(&mut self, error: String) -> Result<(), StopReason> {
+        let wait = self.outbox.report_outage(&self.work(), &error);
         self.owner.sleep(wait).await
+    }
+
+    fn work(&self) -> Work {
+        self.outbox.work(&self.owner.commands.node.supervisor)
     }
 }

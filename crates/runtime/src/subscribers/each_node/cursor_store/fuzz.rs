@@ -1,3 +1,5 @@
+//! Fuzzes the names of cursor files, and the reading of damaged ones.
+
 use std::sync::Arc;
 
 use catga_core::Offset;

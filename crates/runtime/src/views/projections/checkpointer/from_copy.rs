@@ -1,4 +1,7 @@
-//! Makes a checkpoint from a copy of the last one, while the view goes on folding.
+//! Makes a checkpoint without locking the live state, so that the projection goes on folding.
+//!
+//! For example, the last checkpoint is at offset 500 and the live state at 900. The checkpoint is restored into a
+//! second state, the copy. The copy folds the events from 501 to 900, and is then written as the new checkpoint.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -6,50 +9,64 @@ use std::sync::atomic::Ordering;
 use catga_core::Offset;
 use tokio::sync::OwnedMutexGuard;
 
-use super::{Checkpointer, Drafted};
-use crate::views::projections::{ErasedProjection, PAGE};
+use super::Checkpointer;
+use super::writing::DraftResult;
+use crate::views::projections::PAGE;
+use crate::views::projections::erased::ErasedProjection;
 
 impl Checkpointer {
-    /// Folds the events since the last checkpoint into a copy of it and writes that. Writes the live state if the
-    /// checkpoint or the events cannot be read. Blocks.
-    pub(super) async fn save_copy(self: Arc<Self>, lock: OwnedMutexGuard<()>) {
+    /// Writes a checkpoint from a copy, and then releases the write `lock`. Blocks.
+    ///
+    /// If the last checkpoint or the later events cannot be read, this writes the live state instead. The live state
+    /// may have folded those events before they were lost.
+    pub(super) async fn write_from_copy(self: Arc<Self>, lock: OwnedMutexGuard<()>) {
+        // This runs at most twice: if a streamed draft cannot be read back, the second one is encoded in memory.
         while let Some(draft) = self.draft_from_copy().await {
-            if self.write(draft, self.is_inherited.load(Ordering::Relaxed)).await.is_ok() {
+            // The copy continues the last checkpoint, so it is inherited if that checkpoint is.
+            let is_inherited = self.is_checkpoint_inherited.load(Ordering::Relaxed);
+            if self.write(draft, is_inherited).await.is_ok() {
                 return;
             }
         }
-        self.save_live(lock, None).await;
+        self.write_from_live(lock, None).await;
     }
 
-    /// None if the checkpoint or the events cannot be read. The live state may have folded them before they were lost.
-    async fn draft_from_copy(&self) -> Option<Drafted> {
-        let upto = self.cell.offset();
-        let copy = match self.checkpointed() {
-            Some(_) => self.stored().ok()?.into_copy(&*self.cell),
+    /// Makes a copy, brings it up to the offset of the live state, and encodes it. Returns none if the file of the last
+    /// checkpoint or one of the later events cannot be read.
+    async fn draft_from_copy(&self) -> Option<DraftResult> {
+        let live_offset = self.cell.offset();
+        let restored = match self.checkpointed() {
+            Some(_) => self.read_last().ok()?.into_copy(&*self.cell),
             None => Ok(Some(self.cell.empty())),
         };
-        Some(match copy {
+        let copy = match restored {
+            Ok(Some(copy)) => copy,
+            // The projection has no checkpoints.
+            Ok(None) => return Some(Ok(None)),
+            // The file is intact, but the program cannot decode the state.
             Err(error) => {
-                self.schedule.lock().checkpoint_lost();
-                *self.save_error.lock() = Some(error.clone());
-                Err(error)
+                self.schedule.lock().note_checkpoint_lost();
+                *self.state_error.lock() = Some(error.clone());
+                return Some(Err(error));
             }
-            Ok(None) => Ok(None),
-            Ok(Some(copy)) => match self.fold(&*copy, upto).await {
-                Ok(true) => self.draft(Some(&*copy)).await,
-                Ok(false) => return None,
-                Err(error) => Err(error),
-            },
-        })
+        };
+
+        match self.catch_up(&*copy, live_offset).await {
+            Ok(true) => Some(self.draft(Some(&*copy)).await),
+            Ok(false) => None,
+            Err(error) => Some(Err(error)),
+        }
     }
 
-    /// Folds the events of the journal up to `upto` into `copy`. Returns false if one of them is forgotten or unreadable.
-    async fn fold(&self, copy: &dyn ErasedProjection, upto: Offset) -> Result<bool, String> {
+    /// Folds pages of the journal into `copy` until the copy has reached `upto`. Returns false if one of the events is
+    /// forgotten or cannot be read, and an error if a fold fails.
+    async fn catch_up(&self, copy: &dyn ErasedProjection, upto: Offset) -> Result<bool, String> {
         let journal = &*self.journal;
         let filter = self.provenance.filter();
         while copy.offset() < upto {
             let after = copy.offset();
             let Ok(page) = journal.page(after, &filter, PAGE).await else { return Ok(false) };
+            // A page leaves forgotten events out without an error, so they need a separate check.
             if self.provenance.has_forgotten(journal, (after, page.upto)).await.unwrap_or(true) {
                 return Ok(false);
             }

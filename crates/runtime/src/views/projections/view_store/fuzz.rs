@@ -1,3 +1,5 @@
+//! Fuzzes the reading of checkpoints: a damaged file, or one with another key, is never taken for the stored state.
+
 use std::sync::Arc;
 
 use catga_core::Offset;
@@ -15,7 +17,7 @@ fn a_damaged_checkpoint_of_a_view_is_not_used() {
     let dir = tempfile::tempdir().expect("a directory");
     let store = ViewStore::new(Arc::new(Disk), dir.path());
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
-    runtime.block_on(store.write(&ORDERS, (Offset(3), None), STATE)).expect("written");
+    runtime.block_on(store.write(&ORDERS, Offset(3), None, STATE)).expect("written");
     let good = std::fs::read(store.path(ORDERS.projection)).expect("it is there");
     catga_fuzz::target!(400, 256, |input: &[u8]| {
         let mut choices = Choices::new(input);

@@ -1,0 +1,102 @@
+//! Reads an error of the program: the text of all its causes, and the [`Fault`] among them.
+//!
+//! For `Fault::invalid("no such mailbox")` inside anyhow's `.context("cannot confirm")`, the text is
+//! `cannot confirm: invalid-message: no such mailbox`, and the fault says that no retry can help.
+//!
+//! A downcast of each `source()` would miss many faults. `#[error(transparent)]`, [`Failure`](crate::Failure) and
+//! `io::Error` forward `source()` to the error that they wrap, so that error is no link of the chain. But they all
+//! forward `Display` too. So this file prints each link, and a fault reports itself while it is printed.
+
+use std::cell::Cell;
+use std::error::Error;
+use std::fmt::Display;
+use std::iter;
+
+use crate::Fault;
+
+/// Ends a chain whose errors name each other as their source.
+const CAUSES_MAX: usize = 32;
+
+thread_local! {
+    static SEARCH: Cell<Search> = const { Cell::new(Search::Idle) };
+}
+
+/// Whether this thread is reading a chain, and what it has found.
+#[derive(Default)]
+enum Search {
+    #[default]
+    Idle,
+    Running,
+    Found(Fault),
+}
+
+/// An error of any type, after its type is gone.
+#[derive(Clone, Debug)]
+pub struct ErrorChain {
+    /// The error and its causes, joined by colons.
+    pub text: String,
+    /// The outermost fault in the chain.
+    pub fault: Option<Fault>,
+}
+
+impl ErrorChain {
+    /// Reads `error` and its sources.
+    pub fn of_error(error: &dyn Error) -> Self {
+        Self::with_causes(&error, error.source())
+    }
+
+    /// Reads an error whose sources cannot be reached. With `{:#}`, anyhow and eyre print their causes themselves.
+    pub fn of_display(error: &dyn Display) -> Self {
+        Self::with_causes(&format_args!("{error:#}"), None)
+    }
+
+    /// Reads `error`, then `first_cause` and its sources.
+    #[cold]
+    pub(crate) fn with_causes(error: &dyn Display, first_cause: Option<&dyn Error>) -> Self {
+        let _guard = SearchGuard { outer: replace_search(Search::Running) };
+
+        let mut text = error.to_string();
+        for cause in iter::successors(first_cause, |&cause| cause.source()).take(CAUSES_MAX) {
+            let cause = cause.to_string();
+            // Many errors, such as those of sqlx, print their source too.
+            if !text.contains(&cause) {
+                text = format!("{text}: {cause}");
+            }
+        }
+
+        let fault = match replace_search(Search::Idle) {
+            Search::Found(fault) => Some(fault),
+            Search::Idle | Search::Running => None,
+        };
+        Self { text, fault }
+    }
+}
+
+impl Fault {
+    /// Reports this fault to the [`ErrorChain`] that this thread is reading, if any. An error that contains a fault and
+    /// does not print it calls this in its `Display`.
+    #[doc(hidden)]
+    pub fn report_to_chain(&self) {
+        let search = match replace_search(Search::Idle) {
+            Search::Running => Search::Found(self.clone()),
+            unchanged => unchanged,
+        };
+        replace_search(search);
+    }
+}
+
+fn replace_search(search: Search) -> Search {
+    // The destructor of another thread-local value may log a fault.
+    SEARCH.try_with(|current| current.replace(search)).unwrap_or_default()
+}
+
+/// Restores the outer search, also if the `Display` of the program panics.
+struct SearchGuard {
+    outer: Search,
+}
+
+impl Drop for SearchGuard {
+    fn drop(&mut self) {
+        replace_search(std::mem::take(&mut self.outer));
+    }
+}

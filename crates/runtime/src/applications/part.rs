@@ -1,0 +1,29 @@
+//! Stops serving other applications when a node shuts down, and sends them the last responses.
+
+use catga_host::timeout;
+
+use crate::applications::Applications;
+use crate::base::part::{Part, Phase, Shutdown, Stopping};
+
+const LOG_TARGET: &str = "catga_runtime::node::shutdown";
+
+impl Part for Applications {
+    fn stop<'a>(&'a self, phase: Phase, shutdown: &'a Shutdown<'a>) -> Stopping<'a> {
+        let server = self.server.as_ref()?;
+        let node = shutdown.node;
+        match phase {
+            Phase::StopExports => Some(Box::pin(async move {
+                if timeout(&*node.host, node.limits.drain_wait, server.drain()).await.is_err() {
+                    shutdown.note_incomplete();
+                }
+            })),
+            Phase::Flush => Some(Box::pin(async move {
+                if !server.flush(&*node.host, shutdown.time_left()).await {
+                    tracing::warn!(target: LOG_TARGET, node = %node.name, "answers to other applications were not sent");
+                    shutdown.note_incomplete();
+                }
+            })),
+            _ => None,
+        }
+    }
+}

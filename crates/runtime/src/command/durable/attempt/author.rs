@@ -1,0 +1,180 @@
+//! What a command contributes while [`from_tx`](crate::command::effect::from_tx) turns its transaction into an effect:
+//! the gate of releases, the cause, the answer, and the queues of streams and tags.
+
+use catga_core::{Failure, Fault, FaultCode, Offset, RejectionKind, Staged, StreamName, Tx};
+use catga_engine::RecordedAnswer;
+
+use super::{Attempt, Unanswered};
+use crate::command::admission::job_keys::is_job;
+use crate::command::durable::conflict::{Conflict, Subject};
+use crate::command::durable::outcome::unreadable_answer;
+use crate::command::durable::typed_call::Handled;
+use crate::command::effect::Author;
+use crate::command::sends::ids::{OF_MESSAGE, check_unused};
+use crate::command::sends::names::Replaced;
+use crate::command::sends::{Cause, CurrentJob, SendOrigin, cause_of_call};
+
+/// An attempt from the return of its handler to the proposal of its effect.
+pub(super) struct CommandAuthor<'t, 'r, 'a> {
+    pub(super) attempt: &'t mut Attempt<'r, 'a>,
+    pub(super) answer: &'t Handled,
+    /// Set by `prepare_sends` if a job has called the command. Boxed, so that other commands move and drop only a null
+    /// pointer.
+    pub(super) cause: Option<Box<Cause>>,
+    /// The answer as the effect records it. Set by `encode_answer`.
+    pub(super) recorded: RecordedAnswer,
+    /// The streams that the effect changes and whose permits the attempt holds. Set by `accept`.
+    pub(super) changed: Vec<StreamName>,
+}
+
+/// Why an attempt has proposed no effect.
+pub(super) enum Unproposed {
+    /// A check that reads the journal, or the gate of releases, has failed.
+    NotAdmitted(Fault),
+    /// The handler's answer is of a kind that is not recorded.
+    UnrecordedAnswer,
+    /// The answer or the transaction cannot be recorded.
+    Failed(Fault),
+    /// Other commands wait for one of its tags, so the attempt conflicts at once.
+    Queued(Unanswered),
+}
+
+impl From<Fault> for Unproposed {
+    fn from(fault: Fault) -> Self {
+        Self::Failed(fault)
+    }
+}
+
+impl<'t, 'r, 'a> CommandAuthor<'t, 'r, 'a> {
+    pub(super) fn new(attempt: &'t mut Attempt<'r, 'a>, answer: &'t Handled) -> Self {
+        Self { attempt, answer, cause: None, recorded: RecordedAnswer::None, changed: Vec::new() }
+    }
+}
+
+impl Author for CommandAuthor<'_, '_, '_> {
+    type Error = Unproposed;
+
+    fn not_admitted(fault: Fault) -> Unproposed {
+        Unproposed::NotAdmitted(fault)
+    }
+
+    /// The gate also holds back the events that an older node cannot read.
+    async fn wait_for_upgrades(&self, tx: &Tx) -> Result<(), Unproposed> {
+        let run = &*self.attempt.run;
+        let gate = &run.path.commands.gate;
+        gate.admit_tx(&run.call, tx, self.answer.is_ok()).await.map_err(Unproposed::NotAdmitted)
+    }
+
+    fn ran_ahead(&self) -> bool {
+        self.attempt.reader.ran_ahead()
+    }
+
+    async fn prepare_sends(&mut self, tx: &Tx) -> Result<(), Unproposed> {
+        let run = &*self.attempt.run;
+        let journal = &*run.path.commands.node.journal;
+        let context = run.context;
+
+        // Only the origin of a broker message can recur, and with it the ids of the sends.
+        if let Some(job) = run.call.joined
+            && job.origin.starts_with(OF_MESSAGE)
+            && self.answer.is_ok()
+            && tx.has_sends()
+        {
+            let sends = tx.staged_sends();
+            let check = Box::pin(check_unused(journal, context, job.origin, &sends));
+            check.await.map_err(Unproposed::NotAdmitted)?;
+        }
+
+        // The cause may take a read of the journal. Only sends and the jobs of other applications pass it on.
+        let calling_job = CurrentJob::of_call(journal, context);
+        if calling_job.is_some() && (tx.has_sends() || is_job(context)) {
+            let cause = cause_of_call(calling_job, journal, (run.path.name, run.call.id)).await;
+            self.cause = cause.map_err(Unproposed::NotAdmitted)?;
+        }
+        Ok(())
+    }
+
+    /// Faults and transient rejections are not recorded. An answer that could not be decoded for a retry is an error.
+    ///
+    /// A `Forbidden` rejection depends on the grants of the caller, which may change. So it is recorded only for a send
+    /// or a step. These have no grants, and would retry an unrecorded answer.
+    fn encode_answer(&mut self) -> Result<usize, Unproposed> {
+        let run = &*self.attempt.run;
+        let encode =
+            || run.typed.encode_answer().map_err(|error| unreadable_answer(run.path.name, &error));
+        self.recorded = match self.answer {
+            Ok(()) => RecordedAnswer::Reply(encode()?),
+            Err(Failure::Domain(rejection))
+                if rejection.kind == RejectionKind::Forbidden && run.call.joined.is_none() =>
+            {
+                return Err(Unproposed::UnrecordedAnswer);
+            }
+            Err(Failure::Domain(rejection)) if !rejection.is_transient => {
+                RecordedAnswer::Rejection(encode()?)
+            }
+            Err(_) => return Err(Unproposed::UnrecordedAnswer),
+        };
+        Ok(self.recorded.bytes().len())
+    }
+
+    fn on_incomplete_view(&mut self) -> Result<(), Unproposed> {
+        self.attempt.distrusts_views = true;
+        Ok(())
+    }
+
+    #[cold]
+    fn too_large(&self, bytes: usize, limit: usize) -> Unproposed {
+        let message = format!(
+            "the handler of `{}` returned an answer or an event of {bytes} bytes; the \
+             limit is {limit} (`limits.answer_bytes`)",
+            self.attempt.run.path.name
+        );
+        Fault::new(FaultCode::AnswerTooLarge, message).into()
+    }
+
+    /// Checks that the caller can read the reply, and that the attempt overtakes no queue of a tag. Notes the subject
+    /// of each condition, for the case of a conflict.
+    fn accept(
+        &mut self,
+        staged: &Staged,
+        appended: &[StreamName],
+        requires_tag: bool,
+    ) -> Result<(), Unproposed> {
+        let attempt = &mut *self.attempt;
+        if let RecordedAnswer::Reply(reply) = &self.recorded {
+            attempt.run.path.versions.check_reply_to(&attempt.run.call, reply)?;
+        }
+        if let Some(forwarded) = &mut attempt.run.call.forwarded {
+            forwarded.proposed = self.recorded.clone();
+        }
+        self.changed = attempt.reader.changed(staged);
+
+        let of_conditions = staged.conditions.iter().map(Subject::of);
+        let of_appended = appended.iter().cloned().map(Subject::Stream);
+        attempt.subjects.extend(of_conditions.chain(of_appended));
+
+        if requires_tag && let Some(index) = attempt.reader.must_queue(staged) {
+            let is_before_its_turn = true;
+            let conflict = Conflict::on(&attempt.subjects, index, Offset::ZERO, is_before_its_turn);
+            return Err(Unproposed::Queued(attempt.conflict(conflict)));
+        }
+        Ok(())
+    }
+
+    fn send_origin<'s>(&'s self, replaced: Option<&'s Replaced>) -> SendOrigin<'s> {
+        let run = &*self.attempt.run;
+        let call = &run.call;
+        let origin = match call.joined {
+            Some(job) => job.origin.to_owned(),
+            None => format!("{}/{}", run.path.commands.node.journal.incarnation(), call.id),
+        };
+        SendOrigin {
+            context: run.context,
+            id: call.id,
+            origin,
+            is_job: call.joined.is_some(),
+            cause: call.joined.map_or(self.cause.as_deref(), |job| job.cause),
+            replaced,
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Turns the `Tx` of a command or of a subscriber into the events, records and conditions of an effect.
+//!
+//! [`from_tx`] is the list of the rules that apply to every transaction, and a new rule belongs there. For example,
+//! after `tx.append(…)` and `tx.send(…)` it checks that the stream may get the event, and adds the record of the send.
+//!
+//! - [`author`] declares what differs between a command and a delivery.
+//! - [`rules`] has the steps of the list that need more than a line or two.
+
+mod author;
+mod rules;
+
+use std::mem::take;
+
+use catga_core::{AggregateState, StreamName, Tx};
+
+pub(crate) use self::author::{Author, HandlerRun};
+use crate::command::commit::Writes;
+use crate::command::indexes::Indexes;
+use crate::command::people::keys::people_added;
+use crate::command::streams::{boundary_writes, not_ended};
+
+/// The part of an effect that comes from a transaction. The author adds the rest, such as an answer or a cursor.
+pub(crate) struct Draft {
+    pub(crate) writes: Writes,
+    /// True if one of the conditions is on a tag, and so covers views.
+    pub(crate) requires_tag: bool,
+    /// The states of the opened streams after the effect, as far as they are known.
+    pub(crate) states: Vec<(StreamName, AggregateState)>,
+}
+
+/// Applies all rules to `tx`, whose handler has returned, and takes what the handler has staged.
+///
+/// The rules that may wait come first. Nothing is awaited after [`Author::prepare_sends`], and a command proposes the
+/// draft in the same poll. So a check such as that of the queues of tags still holds at the proposal, and the large
+/// effect is never stored in a future. The futures of rare rules are boxed, so that a plain command does not pay for
+/// their size.
+pub(crate) async fn from_tx<A: Author>(
+    tx: &Tx,
+    run: &HandlerRun<'_>,
+    author: &mut A,
+) -> Result<Draft, A::Error> {
+    let commands = run.commands;
+
+    // Begun streams: an event that cannot begin its stream needs a stream that exists.
+    let continued = tx.take_continued_streams();
+    if run.has_succeeded && !continued.is_empty() {
+        Box::pin(rules::check_begun_in_time(run, &continued)).await.map_err(A::not_admitted)?;
+    }
+
+    // Tenants: a stream that gets events without a load must not belong to another tenant.
+    if run.has_succeeded && run.context.tenant.is_some() {
+        Box::pin(commands.streams.tenants.admit_appends(tx)).await.map_err(A::not_admitted)?;
+    }
+
+    author.wait_for_upgrades(tx).await?;
+
+    // Replaced sends: a named send takes the place of the waiting send of that name, and keeps its cause.
+    let mut replaced = None;
+    if run.has_succeeded && tx.has_named_sends() {
+        replaced = Some(Box::pin(rules::find_replaced(run, tx, author.ran_ahead())).await);
+    }
+
+    author.prepare_sends(tx).await?;
+
+    // No await may follow.
+    let answer_bytes = author.encode_answer()?;
+    let mut staged = tx.finish_in_place()?;
+
+    // Guards: the conditions on tags must cover the views that the handler has read.
+    let requires_tag = rules::cover_views(run, &mut staged)?;
+    if !run.has_succeeded {
+        rules::discard_changes(&mut staged);
+    }
+    if requires_tag && run.views.distrust_incomplete(run.read, &mut staged) {
+        author.on_incomplete_view()?;
+    }
+    run.views.check_caused(&commands.node, run.decider, &staged);
+
+    // Sizes: neither the answer nor an event may exceed the limit.
+    let limit = commands.node.limits.answer_bytes;
+    let event_bytes = staged.events.iter().map(|event| event.payload.len());
+    let largest = event_bytes.fold(answer_bytes, usize::max);
+    if largest > limit {
+        return Err(author.too_large(largest, limit));
+    }
+
+    // Ended streams: a stream that gets events at any version must not have ended. A command finds the subject of a
+    // conflict by the index of the condition, so a rule that adds other conditions must come before `accept`.
+    let appended = staged.appended_streams();
+    author.accept(&staged, &appended, requires_tag)?;
+    staged.conditions.extend(appended.iter().map(not_ended));
+
+    // People: new keys are recorded even for a rejection, which may contain personal data.
+    let (added, records) = people_added(&staged.people);
+    staged.events.extend(added);
+    let events = take(&mut staged.events);
+    let conditions = take(&mut staged.conditions);
+    let mut writes = Writes { events, records, conditions };
+
+    // Indexes: the first use of an index is recorded.
+    if !staged.indexes.is_empty() {
+        writes.records.extend(Indexes::records_for(&staged.indexes));
+    }
+
+    // Boundaries: the records for the streams that end or begin again.
+    if !staged.boundaries.is_empty() {
+        rules::join(boundary_writes(commands, &staged.boundaries)?, &mut writes);
+    }
+
+    // Sends: the records that add and remove them.
+    if !staged.sends.is_empty() {
+        let origin = author.send_origin(replaced.as_ref());
+        rules::join(commands.send_writes(&staged.sends, &origin)?, &mut writes);
+    }
+
+    Ok(Draft { writes, requires_tag, states: take(&mut staged.states) })
+}

@@ -1,0 +1,185 @@
+//! The request to run a command on another node.
+//!
+//! The sender encodes an [`OutgoingCommand`], and the receiver decodes a [`ForwardedCommand`]. Besides the payload and
+//! the context, the request carries what the called node has fixed for all attempts: the message id, the time, and the
+//! key for new ids. So the handler sees the same values on whichever node it runs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catga_core::{Context, HashKey, MessageId, Timestamp};
+
+use crate::command::admission::{PayloadHashes, key_retention_ms};
+use crate::command::forward::wire::{
+    self, Body, CHECKS_COMMAND_VERSIONS, Placement, VERSION, encode_for,
+};
+use crate::command::ids::session::{KEPT_MAX, SessionAcks};
+use crate::command::sends::Cause;
+
+/// A command that a peer has sent to this node.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ForwardedCommand {
+    pub(crate) name: String,
+    pub(crate) payload: Bytes,
+    /// The version of the command's schema; zero if the sender's build is too old to send one.
+    pub(crate) version: u32,
+    /// Identifies the build of the sender; zero if unknown.
+    pub(crate) build: u64,
+    /// The hashes by which a retry of the command is recognized. An older build sends none, and the receiver then
+    /// hashes the payload.
+    pub(crate) hashes: Option<PayloadHashes>,
+    /// The hashes that the effect records in place of `hashes`, if the command has `Private` fields.
+    pub(crate) keyed_hashes: Option<PayloadHashes>,
+    /// The key for `tx.new_id()`; none from an older build.
+    pub(crate) id_key: Option<HashKey>,
+    pub(crate) id: MessageId,
+    /// The wall time at the sender, which the handler sees as `tx.now()`.
+    pub(crate) at: Timestamp,
+    /// The message ids of the sender's session that will never be retried.
+    pub(crate) acks: SessionAcks,
+    /// The context of the call, with the message id and the remaining time filled in.
+    pub(crate) context: Context,
+    /// If a job has called the command: the cause that the command's sends inherit.
+    pub(crate) cause: Option<Box<Cause>>,
+    pub(crate) placement: Placement,
+    /// True if this node may reject the command early under overload.
+    pub(crate) is_rejectable: bool,
+}
+
+/// A command that this node is about to send to a peer. [`ForwardedCommand`] explains the fields.
+pub(crate) struct OutgoingCommand<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) payload: &'a Bytes,
+    pub(crate) version: SentVersion,
+    pub(crate) hashes: Option<PayloadHashes>,
+    pub(crate) keyed_hashes: Option<PayloadHashes>,
+    pub(crate) id_key: Option<HashKey>,
+    pub(crate) id: MessageId,
+    pub(crate) at: Timestamp,
+    pub(crate) acks: SessionAcks,
+    pub(crate) context: &'a Context,
+    pub(crate) cause: Option<Box<Cause>>,
+    pub(crate) placement: Placement,
+    pub(crate) is_rejectable: bool,
+}
+
+/// Tells the receiver of a command which schema and which build have written the payload.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SentVersion {
+    /// The version of the command's schema.
+    pub(crate) version: u32,
+    /// Identifies the build of the sender; zero if unknown.
+    pub(crate) build: u64,
+    /// True if a past schema of the command would decode the payload as another value. A receiver whose build ignores
+    /// `version` must then refuse the command.
+    pub(crate) is_ambiguous: bool,
+}
+
+impl OutgoingCommand<'_> {
+    /// Encodes the request. `remaining` is the time until the deadline of the command.
+    pub(crate) fn encode(self, remaining: Duration) -> Bytes {
+        let context = self.context;
+        let text = |text: &Option<Arc<str>>| text.as_ref().map(ToString::to_string);
+
+        // An older leader skips `caller`, and scopes the idempotency key by `principal`. So `principal` carries the
+        // owner of the key, and the true principal travels in `caller`.
+        let principal = if context.key.is_some() && context.key_owner.is_some() {
+            context.owner_of_key().map(str::to_owned)
+        } else {
+            text(&context.principal)
+        };
+        let caller = text(&context.key_owner)
+            .map(|key_owner| wire::Caller { principal: text(&context.principal), key_owner });
+
+        let command = wire::Command {
+            name: self.name.to_owned(),
+            payload: self.payload.clone(),
+            id: Some(self.id.into()),
+            at_ms: self.at.as_millis(),
+            low_water: self.acks.low_water,
+            kept: self.acks.kept,
+            key: text(&context.key),
+            key_retention_ms: key_retention_ms(context),
+            correlation: text(&context.correlation),
+            causation: context.causation.map(Into::into),
+            principal,
+            grants: context.grants.iter().map(str::to_owned).collect(),
+            caller,
+            tenant: text(&context.tenant),
+            trace: context.trace.map(Into::into),
+            trace_state: text(&context.trace_state),
+            after: context.after.map(Into::into),
+            payload_hash: self.hashes.map(|hashes| hashes.exact),
+            digest: self.hashes.map(|hashes| hashes.digest),
+            keyed_hashes: self.keyed_hashes,
+            id_key: self.id_key.map(Into::into),
+            placement: self.placement.into(),
+            is_rejectable: self.is_rejectable,
+            version: self.version.version,
+            build: self.version.build,
+            cause: self.cause,
+        };
+
+        // The newer protocol is demanded only where needed, so that older builds can still run all other commands.
+        let protocol = if self.version.is_ambiguous { CHECKS_COMMAND_VERSIONS } else { VERSION };
+        encode_for(protocol, Body::Command(command), remaining)
+    }
+}
+
+impl ForwardedCommand {
+    /// Converts the protobuf message of a command that has `remaining` time until its deadline.
+    ///
+    /// # Errors
+    /// Why the message is malformed.
+    pub(super) fn read(command: wire::Command, remaining: Duration) -> Result<Self, &'static str> {
+        let id: MessageId = command.id.ok_or("it has no id")?.into();
+        if command.kept.len() > KEPT_MAX {
+            return Err("its session acknowledgement lists too many individual message ids");
+        }
+        // Read first: the getter borrows the whole message, whose fields are moved out below.
+        let placement = command.placement();
+
+        let text = |text: Option<String>| text.map(Arc::from);
+        let mut context = Context::default();
+        context.message_id = Some(id);
+        context.key = text(command.key);
+        context.key_retention =
+            (command.key_retention_ms > 0).then(|| Duration::from_millis(command.key_retention_ms));
+        context.correlation = text(command.correlation);
+        context.causation = command.causation.map(Into::into);
+        if let Some(caller) = command.caller {
+            context.principal = text(caller.principal);
+            context.key_owner = Some(caller.key_owner.into());
+        } else {
+            context.principal = text(command.principal);
+        }
+        context.grants = command.grants.into_iter().collect();
+        context.tenant = text(command.tenant);
+        context.trace = command.trace.map(Into::into);
+        context.trace_state = text(command.trace_state);
+        context.deadline = Some(remaining);
+        context.after = command.after.map(Into::into);
+
+        let hashes = match (command.payload_hash, command.digest) {
+            (Some(exact), Some(digest)) => Some(PayloadHashes { exact, digest }),
+            _ => None,
+        };
+        Ok(Self {
+            name: command.name,
+            payload: command.payload,
+            version: command.version,
+            build: command.build,
+            hashes,
+            keyed_hashes: command.keyed_hashes,
+            id_key: command.id_key.map(Into::into),
+            id,
+            at: Timestamp::from_millis(command.at_ms),
+            acks: SessionAcks { low_water: command.low_water, kept: command.kept },
+            context,
+            cause: command.cause,
+            placement,
+            is_rejectable: command.is_rejectable,
+        })
+    }
+}

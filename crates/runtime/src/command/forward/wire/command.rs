@@ -1,0 +1,139 @@
+//! The protobuf messages of a forwarded command.
+
+use bytes::Bytes;
+use prost::{Enumeration, Message};
+
+use crate::command::admission::PayloadHashes;
+use crate::command::secrets::EncodedKey;
+use crate::command::sends::Cause;
+
+/// A command with its context. The receiver converts it to a
+/// [`ForwardedCommand`](crate::command::forward::ForwardedCommand).
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Command {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(crate) payload: Bytes,
+    #[prost(message, optional, tag = "3")]
+    pub(crate) id: Option<Id>,
+    /// The wall time at the sender, in milliseconds.
+    #[prost(uint64, tag = "4")]
+    pub(crate) at_ms: u64,
+    /// The sender will never retry an id of its session with a lower sequence, except for those in `kept`.
+    #[prost(uint64, tag = "5")]
+    pub(crate) low_water: u64,
+    /// The sequences below `low_water` that the sender may still retry.
+    #[prost(uint64, repeated, tag = "6")]
+    pub(crate) kept: Vec<u64>,
+    /// The idempotency key.
+    #[prost(string, optional, tag = "7")]
+    pub(crate) key: Option<String>,
+    #[prost(string, optional, tag = "8")]
+    pub(crate) correlation: Option<String>,
+    #[prost(message, optional, tag = "9")]
+    pub(crate) causation: Option<Id>,
+    /// The principal; or the owner of the idempotency key, if the command has a key with a separate owner. An older
+    /// leader skips `caller`, and scopes the key by this field.
+    #[prost(string, optional, tag = "10")]
+    pub(crate) principal: Option<String>,
+    #[prost(string, optional, tag = "11")]
+    pub(crate) tenant: Option<String>,
+    #[prost(message, optional, tag = "12")]
+    pub(crate) trace: Option<Trace>,
+    /// The position that the caller has seen, and that the handler must see too.
+    #[prost(message, optional, tag = "13")]
+    pub(crate) after: Option<Position>,
+    /// The hash of the original payload. It is sent because `payload` may have been encoded again, to other bytes.
+    #[prost(fixed64, optional, tag = "14")]
+    pub(crate) payload_hash: Option<u64>,
+    /// A hash of the original payload that ignores the order of its elements.
+    #[prost(fixed64, optional, tag = "15")]
+    pub(crate) digest: Option<u64>,
+    #[prost(string, repeated, tag = "16")]
+    pub(crate) grants: Vec<String>,
+    /// Set if the context names the owner of the key separately. The receiver then ignores `principal`.
+    #[prost(message, optional, tag = "17")]
+    pub(crate) caller: Option<Caller>,
+    #[prost(enumeration = "Placement", tag = "18")]
+    pub(crate) placement: i32,
+    /// True if an overloaded node may reject the command early. Older builds never set it.
+    #[prost(bool, tag = "19")]
+    pub(crate) is_rejectable: bool,
+    /// How long the idempotency key is kept; zero for the default. Set only once all members support this field.
+    #[prost(uint64, tag = "20")]
+    pub(crate) key_retention_ms: u64,
+    /// The version of the command's schema; zero from an older build.
+    #[prost(uint32, tag = "24")]
+    pub(crate) version: u32,
+    /// If a job has called the command: the cause that the command's sends inherit.
+    #[prost(message, optional, boxed, tag = "25")]
+    pub(crate) cause: Option<Box<Cause>>,
+    /// Identifies the executable and the type that have written the payload; zero if unknown.
+    #[prost(fixed64, tag = "26")]
+    pub(crate) build: u64,
+    #[prost(string, optional, tag = "27")]
+    pub(crate) trace_state: Option<String>,
+    /// The key for `tx.new_id()`; none from an older build.
+    #[prost(message, optional, tag = "28")]
+    pub(crate) id_key: Option<EncodedKey>,
+    /// The hashes that the effect records in place of `payload_hash` and `digest`, if the command has `Private` fields.
+    /// Set only once all members support this field.
+    #[prost(message, optional, tag = "29")]
+    pub(crate) keyed_hashes: Option<PayloadHashes>,
+}
+
+/// Why the sender chose the receiver of a command.
+///
+/// A follower accepts only `Any` and `Queue`, and only if it is balanced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub(crate) enum Placement {
+    /// The sender takes the receiver for the leader.
+    Leader = 0,
+    /// The receiver has announced that it has the handler.
+    Any = 1,
+    /// The leader has reserved the command's stream for the receiver.
+    Queue = 2,
+}
+
+/// The principal of a command, and the name by which its idempotency key is scoped.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Caller {
+    #[prost(string, optional, tag = "1")]
+    pub(crate) principal: Option<String>,
+    #[prost(string, tag = "2")]
+    pub(crate) key_owner: String,
+}
+
+/// A [`MessageId`](catga_core::MessageId).
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Id {
+    #[prost(uint64, tag = "1")]
+    pub(crate) session: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) sequence: u64,
+}
+
+/// A [`TraceContext`](catga_core::TraceContext). Protobuf has no 128-bit integer, so the trace id is split in two.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Trace {
+    #[prost(fixed64, tag = "1")]
+    pub(crate) trace_high: u64,
+    #[prost(fixed64, tag = "2")]
+    pub(crate) trace_low: u64,
+    #[prost(fixed64, tag = "3")]
+    pub(crate) span: u64,
+    #[prost(uint32, tag = "4")]
+    pub(crate) flags: u32,
+}
+
+/// A [`Position`](catga_core::Position) in the journal.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Position {
+    #[prost(fixed64, tag = "1")]
+    pub(crate) incarnation: u64,
+    #[prost(uint32, tag = "2")]
+    pub(crate) partition: u32,
+    #[prost(uint64, tag = "3")]
+    pub(crate) offset: u64,
+}

@@ -1,0 +1,53 @@
+//! What the path of commands adds to the health and the fill levels of a node, and how it stops.
+
+use catga_journal::FillLevel;
+
+use crate::base::context::NodeContext;
+use crate::base::part::{Part, Phase, Shutdown, Stopping};
+use crate::command::Commands;
+use crate::command::clock_check::ClockCheck;
+use crate::command::releases::Releases;
+use crate::{Finding, FindingCode};
+
+/// The names of the events, streams and indexes that the program declares.
+pub(crate) struct DeclaredNames<'a>(pub(crate) &'a Commands);
+
+impl Part for Commands {
+    fn held(&self, levels: &mut Vec<FillLevel>) {
+        levels.extend(Commands::held(self));
+    }
+
+    fn stop<'a>(&'a self, phase: Phase, _: &'a Shutdown<'a>) -> Stopping<'a> {
+        match phase {
+            Phase::FinishCommands => Some(Box::pin(self.admission.idle())),
+            Phase::CloseAdmission => Some(Box::pin(self.admission.close())),
+            _ => None,
+        }
+    }
+}
+
+impl Part for DeclaredNames<'_> {
+    fn findings(&self, _: &NodeContext, found: &mut Vec<Finding>) {
+        let Self(commands) = self;
+        if let Some(collisions) = commands.releases.name_collisions.get() {
+            found.extend(collisions.findings());
+        }
+        found.extend(commands.indexes.findings());
+    }
+}
+
+impl Part for ClockCheck {
+    fn findings(&self, _: &NodeContext, found: &mut Vec<Finding>) {
+        if let Some(why) = self.clock_warning() {
+            found.push(FindingCode::ClockDiffers.finding(why));
+        }
+    }
+}
+
+impl Part for Releases {
+    fn findings(&self, node: &NodeContext, found: &mut Vec<Finding>) {
+        for why in self.warnings(node.journal.term()) {
+            found.push(FindingCode::EventSchemaHeld.finding(why));
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! Identifies a chain: the subscribers, sends, calls and sagas that all go back to one first [cause](super::cause).
+//!
+//! Sagas note under this identity which events they have received. So when a command sends itself each month,
+//! February's saga can see that January's saga has already received a payment.
+
+use catga_core::payload_hash;
+
+/// The identity of a chain. It is made from the first cause, so it is the same in all rounds of the chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Chain {
+    /// The offset at which the chain began.
+    pub(crate) offset: u64,
+    /// The hash of the stream of the event that began the chain, or of the empty name if no event did.
+    pub(super) stream_hash: u64,
+    /// The version of that event.
+    pub(super) version: u64,
+    /// The hash of the name of the first command or subscriber in the chain.
+    pub(super) first_name: u32,
+}
+
+impl Chain {
+    /// A stand-in identity for the sagas of a series: the sends of one command that one transaction has made with
+    /// different due times. These sagas note under this identity which events they have received, as in a chain.
+    pub(crate) const fn of_series(series: u64) -> Self {
+        Self { offset: 0, stream_hash: 0, version: series, first_name: 0 }
+    }
+
+    /// The name of the chain in the keys of records.
+    pub(crate) fn key(self) -> String {
+        format!("{:x}.{:x}.{:x}.{:x}", self.offset, self.stream_hash, self.version, self.first_name)
+    }
+
+    /// The version of the event that began the chain, if that event is in `stream`. Otherwise zero.
+    pub(crate) fn version_in(self, stream: &str) -> u64 {
+        if self.stream_hash == payload_hash(stream.as_bytes()) { self.version } else { 0 }
+    }
+}

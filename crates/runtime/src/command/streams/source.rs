@@ -1,0 +1,193 @@
+//! Answers the reads of a transaction, by implementing [`Source`] for [`Streams`].
+//!
+//! The main read is the load of an aggregate. It starts from the cached state, or else from a snapshot, or else from
+//! the first event of the stream. The transaction folds the later events itself, and hands the new state back for the
+//! cache. Most other methods delegate to the owner of people, indexes or leases.
+//!
+//! Nothing here takes a permit. A command waits in the [queue](super::queues) of a stream before it calls this source.
+
+use std::sync::Arc;
+
+use catga_core::{
+    AggregateSlice, AggregateState, AggregateType, Boundary, Condition, EventIdentity, Fault,
+    FaultCode, IndexName, Offset, SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
+};
+use catga_host::BoxFuture;
+
+use super::Streams;
+use crate::base::race::yield_now;
+use crate::command::leases::held_with;
+
+/// The number of events per read when an aggregate is loaded.
+const PAGE: usize = 1000;
+
+/// The most events after a snapshot that are fetched in a single read. If the snapshot is further behind, the whole
+/// stream is read in pages, and the transaction skips the events that the snapshot already has.
+const AFTER_SNAPSHOT_MAX: u64 = 16 * PAGE as u64;
+
+impl Source for Streams {
+    fn read_stream<'a>(
+        &'a self,
+        stream: &'a StreamName,
+    ) -> BoxFuture<'a, Result<StreamSlice, Fault>> {
+        match self.node.copied.check_own(stream) {
+            Ok(()) => self.node.journal.stream(stream),
+            Err(fault) => Box::pin(std::future::ready(Err(fault))),
+        }
+    }
+
+    fn read_aggregate<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        aggregate: AggregateType,
+    ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
+        Box::pin(async move {
+            // Two aggregates may fold one stream, so the cached state may have another type.
+            if let Some(state) = self.aggregates.get(stream).filter(|state| state.is(aggregate.id))
+            {
+                let later = self.node.journal.stream_after(stream, state.version).await?;
+                return Ok(AggregateSlice { state: Some(state), later, next: None });
+            }
+            self.node.copied.check_own(stream)?;
+
+            // An earlier release may have recorded events of this aggregate in another stream, which is reported.
+            let name_collisions = self.releases.name_collisions.get();
+            if let Some(name_collisions) = name_collisions
+                && let Some(check) = name_collisions.move_check(aggregate.id, aggregate.events)
+            {
+                // The check reads other streams, and damage in one of them must not fail this load.
+                _ = Box::pin(check.load(&self.node, stream)).await;
+            }
+
+            if let Some(codec) = aggregate.snapshots
+                && let Some(slice) = Box::pin(self.read_from_snapshot(stream, codec)).await?
+            {
+                return Ok(slice);
+            }
+
+            let slice = self.read_page(stream, Offset::ZERO).await?;
+            if !slice.later.events.is_empty()
+                && let Some(name_collisions) = name_collisions
+            {
+                name_collisions.add_folded(aggregate.id, aggregate.events);
+                name_collisions.check_fields(&slice.later.events);
+            }
+            if slice.next.is_some() {
+                // The state of an ended stream is never cached. Without this check, each load of a long ended stream
+                // would fold all its events only to fail at the last one.
+                self.check_not_ended(stream).await?;
+            }
+            Ok(slice)
+        })
+    }
+
+    fn read_next<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        after: Offset,
+    ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
+        Box::pin(async move {
+            // Folding a long stream must not keep other tasks from this thread.
+            yield_now().await;
+            let slice = self.read_page(stream, after).await?;
+            if let Some(name_collisions) = self.releases.name_collisions.get() {
+                name_collisions.check_fields(&slice.later.events);
+            }
+            Ok(slice)
+        })
+    }
+
+    fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
+        if let Some(snapshots) = self.snapshots.get() {
+            snapshots.offer(stream, state, codec);
+        }
+    }
+
+    fn note_appended(&self, event: EventIdentity) {
+        if let Some(name_collisions) = self.releases.name_collisions.get() {
+            name_collisions.twins.add(event);
+        }
+    }
+
+    fn cache_state(&self, stream: &StreamName, state: AggregateState) {
+        self.aggregates.insert(stream, state);
+    }
+
+    fn note_person(&self, id: &str, rust_name: &'static str) {
+        self.people.id_types.note(&self.people.node, id, rust_name);
+    }
+
+    fn check_tenant<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        tenant: &'a str,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move {
+            let is_absent = self.tenants.admit(stream, Some(tenant)).await?.is_some();
+            if !is_absent {
+                return Ok(());
+            }
+            // The transaction has a state of the stream, but this node has not applied the first event yet. So the
+            // owner is unknown, and the state may belong to another tenant.
+            Err(Fault::new(
+                FaultCode::Contention,
+                "another command is beginning the stream; try again",
+            ))
+        })
+    }
+
+    fn use_index(&self, index: IndexName) -> BoxFuture<'_, Result<Option<Condition>, Fault>> {
+        Box::pin(self.indexes.admit(index))
+    }
+
+    fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
+        Box::pin(self.people.person_to_encrypt(id))
+    }
+
+    fn lease<'a>(&'a self, name: &'a str, token: u64) -> BoxFuture<'a, Result<Condition, Fault>> {
+        Box::pin(held_with(&self.node, name, token))
+    }
+}
+
+impl Streams {
+    /// Reads one page of the events of `stream` after the offset `after`.
+    async fn read_page(&self, stream: &StreamName, after: Offset) -> Result<AggregateSlice, Fault> {
+        let applied = self.node.journal.applied().get();
+        let page = self.node.journal.stream_page(stream, after, PAGE).await?;
+        let has_more = page.upto < applied && page.upto > after;
+        let next = has_more.then_some(page.upto);
+        Ok(AggregateSlice { state: None, later: StreamSlice { events: page.events }, next })
+    }
+
+    /// Reads the snapshot of `stream`, and the first events after the snapshot.
+    ///
+    /// Returns none if the stream has events but no usable snapshot, and an empty slice if it has no events.
+    async fn read_from_snapshot(
+        &self,
+        stream: &StreamName,
+        codec: &SnapshotCodec,
+    ) -> Result<Option<AggregateSlice>, Fault> {
+        let Some(snapshots) = self.snapshots.get() else { return Ok(None) };
+
+        let last_page = self.node.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+        let Some(newest) = last_page.events.first() else {
+            return Ok(Some(AggregateSlice::default()));
+        };
+        if newest.boundary() == Some(Boundary::End) {
+            return Err(Fault::stream_ended(stream));
+        }
+
+        let Some(state) = snapshots.read(stream, newest.meta.version, codec).await else {
+            return Ok(None);
+        };
+        self.aggregates.insert(stream, state.clone());
+
+        let slice = if newest.meta.version - state.version > AFTER_SNAPSHOT_MAX {
+            self.read_page(stream, Offset::ZERO).await?
+        } else {
+            let later = self.node.journal.stream_after(stream, state.version).await?;
+            AggregateSlice { later, ..AggregateSlice::default() }
+        };
+        Ok(Some(AggregateSlice { state: Some(state), ..slice }))
+    }
+}

@@ -1,0 +1,159 @@
+//! Reads one page of the events that an [`Events`] selects.
+//!
+//! The journal keeps summaries of its parts, so the read skips the parts that cannot have a matching event. It scans
+//! the other parts, and tests each event against the selection and the reader's tenant. The page ends when it is full,
+//! when no events are left, or after a second.
+
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
+use catga_journal::{EventScan, PAGE_BYTES, Search};
+
+use super::{EventPage, Events};
+use crate::HistoryCursor;
+
+/// The maximum number of events in a page.
+const PAGE_EVENTS: usize = 1000;
+
+/// The maximum time spent filling a page when few events match.
+const FILL_WAIT: Duration = Duration::from_secs(1);
+
+/// The offsets `(after, upto]` of the effects that may have matching events.
+#[derive(Clone, Copy)]
+struct OffsetRange {
+    after: Offset,
+    upto: Offset,
+}
+
+impl OffsetRange {
+    /// True if `scan` has no effect of this range left to read.
+    fn is_passed_by(self, scan: &EventScan) -> bool {
+        if scan.is_back { scan.at <= self.after.next() } else { scan.at >= self.upto }
+    }
+}
+
+impl Events {
+    /// Implements [`Events::page`].
+    pub(super) async fn read_page(&self, limit: usize) -> Result<EventPage, Fault> {
+        let node = self.context();
+        let tenants = &self.node.commands().streams.tenants;
+        let limit = limit.clamp(1, PAGE_EVENTS);
+
+        let mut range = self.range()?;
+        if self.is_back && self.before.is_some_and(|before| before.offset_upto() > range.upto) {
+            // The cursor may come from a node that is ahead of this one. Catch up first, because a backward read never
+            // returns to the events that this node lacks now.
+            Box::pin(node.confirmed_head(node.limits.deadline)).await?;
+            range = self.range()?;
+        }
+        let started_at = node.host.now();
+        if !self.selection.tags.is_empty() {
+            Box::pin(self.check_tags(range.after)).await;
+        }
+
+        let mut scan = self.begin_scan(range);
+        let mut next = self.start_cursor().unwrap_or_else(|| node.position(scan.at).into());
+        let search = self.selection.search();
+        // The journal links the events of one stream, so a read of a stream needs no summaries. They help only to skip
+        // the old part of a long stream, so such a read uses them only with `since`, and only from its second round.
+        let mut uses_summaries = self.selection.stream.is_none();
+        let mut scan_limit = limit;
+        let mut events = Vec::<RecordedEvent>::new();
+        let mut bytes = 0;
+        while !range.is_passed_by(&scan) {
+            let has_skipped = uses_summaries && self.skip(&mut scan, &search, range);
+            let scanned = if has_skipped {
+                Vec::new()
+            } else {
+                node.journal.scan(&mut scan, scan_limit).await?
+            };
+            uses_summaries |= search.since.is_some();
+            next = next.moved_to(&scan);
+
+            for event in scanned.into_iter().filter(|event| self.selects(event, self.after)) {
+                match tenants.admit_event(&event.meta, self.tenant.as_deref()).await {
+                    Ok(()) => {}
+                    // A read across streams leaves out the events of other tenants. A read of one stream fails.
+                    Err(fault) if fault.code() == FaultCode::Denied && scan.stream.is_none() => {
+                        continue;
+                    }
+                    Err(fault) => return Err(fault),
+                }
+                let bytes_with_event = bytes + event.payload.len();
+                if let Some(last) = events.last()
+                    && (events.len() >= limit || bytes_with_event > PAGE_BYTES)
+                {
+                    // The event does not fit. The scan is already past it, so the cursor is that of the last event.
+                    return Ok(EventPage { next: last.into(), events, has_more: true });
+                }
+                bytes = bytes_with_event;
+                events.push(event);
+            }
+
+            let is_full = events.len() >= limit || bytes >= PAGE_BYTES;
+            if is_full || node.host.now().saturating_sub(started_at) >= FILL_WAIT {
+                break;
+            }
+            // Few events match, and larger reads scan faster.
+            scan_limit = (2 * scan_limit).min(PAGE_EVENTS);
+            tokio::task::yield_now().await;
+        }
+        Ok(EventPage { events, next, has_more: !range.is_passed_by(&scan) })
+    }
+
+    /// Checks the cursors, and returns the effects between them that this node has applied.
+    fn range(&self) -> Result<OffsetRange, Fault> {
+        self.check_places()?;
+        let after = self.after.map_or(Offset::ZERO, HistoryCursor::offset_after);
+        let applied = self.context().journal.applied().get();
+        let upto = self.before.map_or(applied, |before| before.offset_upto().min(applied));
+        Ok(OffsetRange { after, upto: upto.max(after) })
+    }
+
+    /// The cursor at which the read begins, in its direction. None if it begins at an end of the history.
+    fn start_cursor(&self) -> Option<HistoryCursor> {
+        if self.is_back { self.before } else { self.after }
+    }
+
+    /// Creates a scan that begins at the first event of the read, which may be in the middle of an effect.
+    fn begin_scan(&self, range: OffsetRange) -> EventScan {
+        let mut scan = EventScan::default();
+        scan.stream = self.selection.stream.clone();
+        scan.filter = self.selection.filter();
+        scan.is_back = self.is_back;
+        scan.at = if self.is_back { range.upto.next() } else { range.after };
+        scan.index = self.start_cursor().and_then(|cursor| cursor.index_for(&scan));
+        scan
+    }
+
+    /// Moves `scan` past the effects that cannot match `search` according to the journal's summaries, but not beyond
+    /// `range`. Returns false if there is nothing to skip.
+    fn skip(&self, scan: &mut EventScan, search: &Search, range: OffsetRange) -> bool {
+        let journal = &*self.context().journal;
+        let target = if self.is_back {
+            journal.skip_before(scan.at, search).max(range.after.next())
+        } else {
+            journal.skip_after(scan.at, search).min(range.upto)
+        };
+        if target == scan.at {
+            return false;
+        }
+        scan.at = target;
+        scan.index = None;
+        true
+    }
+
+    /// Warns if this read may miss events because an earlier release has recorded them without a selected tag. Only the
+    /// events after the offset `after` count.
+    async fn check_tags(&self, after: Offset) {
+        let commands = self.node.commands();
+        let selection = &self.selection;
+        let Some(event_types) = commands.releases.name_collisions.get() else { return };
+        let wants = |event: &RecordedEvent| {
+            event.meta.position.offset > after && selection.matches_apart_from_tags(event)
+        };
+        for tag in &selection.tags {
+            event_types.check_tag(&commands.node, (tag, selection.shapes()), &wants).await;
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! One step of the holder task: compares the leases that this process wants with the records in the journal, and
+//! proposes at most one effect.
+//!
+//! The effect releases the leases that have ended, acquires the wanted leases that are free, and renews all the others.
+//! If none of this is due, the step says how long the holder may sleep. The parent module shows the holder's states.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode};
+
+use super::Holder;
+use crate::command::commit::Writes;
+use crate::command::leases::LeaseRecord;
+use crate::command::stored::{encode, read};
+use crate::leases::holder_record::HolderRecord;
+use crate::leases::lease::Grant;
+use crate::leases::table::Survey;
+use crate::leases::tokens;
+
+/// How often a holder renews its leases within one lease time.
+const RENEWALS_PER_LEASE_TIME: u32 = 3;
+
+/// What a step has done.
+pub(super) enum StepOutcome {
+    /// The step has proposed an effect, which has committed or conflicted. The next step follows at once.
+    Proposed,
+    /// Nothing is due before `until`, unless the table or the journal changes. `None` means that nothing is due at all.
+    Idle { until: Option<Duration> },
+}
+
+/// The wanted leases that no process holds.
+#[derive(Default)]
+struct FreeLeases {
+    /// The leases that this process may try to acquire now.
+    names: Vec<Arc<str>>,
+    /// When to look again at the other wanted leases, even if no record has changed by then.
+    next_try: Option<Duration>,
+}
+
+impl Holder<'_> {
+    /// Proposes the next effect if one is due, and updates the table once that effect has committed.
+    pub(super) async fn step(&mut self) -> Result<StepOutcome, Fault> {
+        // A lagging holder would read stale records. So it only renews, which needs no read.
+        let is_lagging = self.is_lagging();
+        if !is_lagging {
+            self.read_record().await?;
+        }
+        let Survey { wanted, kept, ended } = self.table.survey();
+        if !wanted.is_empty() {
+            self.check_resumed().await?;
+        }
+
+        let host = &*self.node.host;
+        let kept_names = kept.iter().map(|grant| &grant.name);
+        self.turns.retain(wanted.iter().chain(&ended).chain(kept_names), host.now());
+
+        let renew_at = self.next_renewal(&kept);
+        let is_renewal_due = renew_at.is_some_and(|at| at <= host.now());
+
+        let released = if is_lagging { Vec::new() } else { ended };
+        let mut writes = Writes::default();
+        let mut free = FreeLeases::default();
+        if !is_lagging {
+            self.add_releases(&released, &mut writes).await?;
+            free = self.find_free(wanted).await?;
+        }
+        let must_commit = is_renewal_due || !released.is_empty() || !writes.records.is_empty();
+        let acquired = self.choose_names(free.names, must_commit);
+
+        if acquired.is_empty() && !must_commit {
+            let ends = kept.iter().map(|grant| grant.ends_at(self.table.margin()));
+            let until = ends.chain(renew_at).chain(free.next_try).min();
+            return Ok(StepOutcome::Idle { until });
+        }
+
+        let lease_record = if acquired.is_empty() {
+            LeaseRecord::default()
+        } else {
+            self.add_acquisitions(&acquired, &mut writes).await?
+        };
+        // The holder record must exist as long as any lease names this holder, and a lagging holder has released none.
+        let keeps_record = !kept.is_empty() || !acquired.is_empty() || is_lagging;
+        let Some(offset) = self.commit(writes, &acquired, keeps_record).await? else {
+            return Ok(StepOutcome::Proposed);
+        };
+
+        if !is_lagging {
+            // The effect has released each of these leases that was recorded. No effect in doubt can commit any more.
+            self.names_in_doubt.clear();
+        }
+        self.finish_releases(&released);
+        for grant in &kept {
+            grant.extend(host, self.valid_until());
+        }
+        self.hand_out(acquired, lease_record.token(offset))?;
+        Ok(StepOutcome::Proposed)
+    }
+
+    /// Fails while the journal is restored and not yet resumed. Such a journal may be a copy for tests, which must run
+    /// no singleton.
+    async fn check_resumed(&mut self) -> Result<(), Fault> {
+        if !self.is_resumed && self.scheduler.awaits_resume().await? {
+            let message =
+                "the journal was restored from a backup, and grants no lease until `resume`";
+            return Err(Fault::new(FaultCode::DependencyUnavailable, message));
+        }
+        self.is_resumed = true;
+        Ok(())
+    }
+
+    /// When the next renewal is due. None if no grant of `kept` is still held, since a lost lease stays lost.
+    fn next_renewal(&self, kept: &[Arc<Grant>]) -> Option<Duration> {
+        let is_any_held = kept.iter().any(|grant| grant.time_left(&*self.node.host).is_some());
+        is_any_held.then(|| self.renewed_at.saturating_add(self.renewal_interval()))
+    }
+
+    fn renewal_interval(&self) -> Duration {
+        self.table.lease_time / RENEWALS_PER_LEASE_TIME
+    }
+
+    /// When the leases of this process are lost, unless another effect renews them.
+    fn valid_until(&self) -> Duration {
+        self.renewed_at.saturating_add(self.table.lease_time - self.table.margin())
+    }
+
+    /// The id of the holder that the journal names for the lease `name`. None if the lease is free.
+    async fn holder_of(&self, name: &str) -> Result<Option<u64>, Fault> {
+        let stored = read::<LeaseRecord>(&*self.node.journal, &LeaseRecord::key(name)).await?;
+        Ok(stored.map(|(_, record)| record.holder))
+    }
+
+    /// Adds the deletion of each lease that is recorded for this holder although the program does not use it: the
+    /// leases that have `ended`, and the leases in doubt.
+    async fn add_releases(&self, ended: &[Arc<str>], writes: &mut Writes) -> Result<(), Fault> {
+        for name in ended.iter().chain(&self.names_in_doubt) {
+            if self.holder_of(name).await? == Some(self.id) {
+                writes.delete(LeaseRecord::key(name));
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds the `wanted` leases that this process may try to acquire now. Also refuses the impatient waiters for each
+    /// lease that a live process holds.
+    async fn find_free(&mut self, wanted: Vec<Arc<str>>) -> Result<FreeLeases, Fault> {
+        let host = &*self.node.host;
+        let mut names = Vec::new();
+        let mut later_tries = Vec::new();
+        for name in wanted {
+            match self.holder_of(&name).await? {
+                None => {
+                    let try_at = self.turns.next_try(&name, host);
+                    if try_at > host.now() {
+                        later_tries.push(try_at);
+                    } else {
+                        names.push(name);
+                    }
+                }
+                // The lease is in doubt. This step releases it, and a later step acquires it again.
+                Some(holder) if holder == self.id => {}
+                Some(holder) => {
+                    self.turns.note_held_by_other(&name);
+                    if self.seems_dead(holder).await? {
+                        // If that holder is alive after all, it will have renewed by then.
+                        later_tries.push(host.now() + self.renewal_interval());
+                    } else {
+                        self.table.refuse_impatient(&name);
+                    }
+                }
+            }
+        }
+        Ok(FreeLeases { names, next_try: later_tries.into_iter().min() })
+    }
+
+    /// True if the wall clocks say that another `holder` is overdue with its renewal.
+    ///
+    /// `try_acquire` waits for the expiry of such a holder. A node must watch a holder for a whole lease time to expire
+    /// it, so short-lived processes that gave up at once would never get the lease.
+    async fn seems_dead(&self, holder: u64) -> Result<bool, Fault> {
+        let stored = read::<HolderRecord>(&*self.node.journal, &HolderRecord::key(holder)).await?;
+        let Some((written_at, record)) = stored else { return Ok(false) };
+        if written_at > self.began_at {
+            // The holder has renewed since this process first asked for a lease. It is alive, whatever its clock says.
+            return Ok(false);
+        }
+        let silent_ms = self.node.host.wall_ms().saturating_sub(record.renewed_ms);
+        Ok(silent_ms > record.lease_time_ms)
+    }
+
+    /// Chooses which of the `free` leases the next effect tries to acquire. Normally that is all of them.
+    ///
+    /// One contended lease makes the whole effect conflict, and must hold up neither a renewal nor the other leases. So
+    /// after a conflict, an effect that `must_commit` acquires nothing, and other effects try the leases one by one.
+    fn choose_names(&self, free: Vec<Arc<str>>, must_commit: bool) -> Vec<Arc<str>> {
+        if self.conflicts == 0 {
+            return free;
+        }
+        if must_commit || free.is_empty() {
+            return Vec::new();
+        }
+        vec![free[self.conflicts % free.len()].clone()]
+    }
+
+    /// Adds a record for each lease of `names`, on condition that the lease is still free. All of these records are
+    /// equal, and one of them is returned.
+    async fn add_acquisitions(
+        &self,
+        names: &[Arc<str>],
+        writes: &mut Writes,
+    ) -> Result<LeaseRecord, Fault> {
+        let record = LeaseRecord {
+            holder: self.id,
+            token_base: tokens::base(self.scheduler, self.table.margin(), writes).await?,
+            node: self.node.name.to_string(),
+            since_ms: self.node.host.wall_ms(),
+        };
+        for name in names {
+            writes.require(LeaseRecord::key(name), None);
+            writes.put(LeaseRecord::key(name), encode(&record));
+        }
+        Ok(record)
+    }
+
+    /// Removes the grants of the leases that the last effect has `released` from the table.
+    fn finish_releases(&mut self, released: &[Arc<str>]) {
+        let host = &*self.node.host;
+        for name in released {
+            let commit_time = host.now().saturating_sub(self.renewed_at);
+            self.turns.note_released(name, commit_time, host.now());
+            self.table.remove_grant(name);
+        }
+    }
+
+    /// Gives the leases that the last effect has `acquired` to their waiters.
+    ///
+    /// # Errors
+    /// If the effect took so long that these leases are lost already. No waiter gets them then, and a later step
+    /// releases them.
+    fn hand_out(&mut self, acquired: Vec<Arc<str>>, token: u64) -> Result<(), Fault> {
+        let host = &*self.node.host;
+        let valid_until = self.valid_until();
+        if !acquired.is_empty() && host.now() >= valid_until {
+            self.names_in_doubt.extend(acquired);
+            let message = format!(
+                "the journal has recorded a lease only after its time of {:?}; raise `limits.lease_time`",
+                self.table.lease_time
+            );
+            return Err(Fault::new(FaultCode::LogUnavailable, message));
+        }
+
+        for name in acquired {
+            self.turns.note_granted(&name, host.now());
+            self.table.hand_out(Grant::new(name, token, valid_until));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,26 @@
+//! Warns if no node of a balanced cluster can run the sagas, or a remote command of this node.
+
+use crate::{Finding, FindingCode, Node};
+
+pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {
+    let context = &node.0.context;
+    let Some(balance) = &node.0.commands.balancer.balance else { return };
+    let Some(leader) = context.journal.leadership().leader else { return };
+    let directory = &balance.directory;
+    if let Some(why) = directory.saga_warning(&context.name, &leader) {
+        found.push(FindingCode::SagaMissing.finding(why));
+    }
+
+    // A leader that announces no handlers may have any handler.
+    if leader != context.name && !directory.knows(&leader) {
+        return;
+    }
+    for command in &node.0.program.remote_commands {
+        if !directory.has_handler(command) {
+            let message = format!(
+                "no running node has a handler for `{command}`: start a node with its service"
+            );
+            found.push(FindingCode::HandlerMissing.finding(message).with("command", command));
+        }
+    }
+}

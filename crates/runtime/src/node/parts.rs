@@ -1,0 +1,66 @@
+//! The list of a node's parts, from which its health, its fill levels and its shutdown are made.
+
+use super::health::{balance, disk_space, memory, nearly_full};
+use super::{Node, modules, pauses};
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::part::Part;
+use crate::command::part::DeclaredNames;
+use crate::subscribers::part::Subscribers;
+
+/// A check that looks at several parts, or at the machine.
+struct NodeCheck<'a> {
+    node: &'a Node,
+    add_findings: fn(&Node, &mut Vec<Finding>),
+}
+
+impl Node {
+    /// All parts, in the order of their findings and fill levels. Within one phase of a shutdown, they stop in this
+    /// order.
+    pub(super) fn parts(&self) -> Vec<Box<dyn Part + '_>> {
+        let inner = &*self.0;
+        let context = &*inner.context;
+        let commands = &*inner.commands;
+        let check = |add_findings| NodeCheck { node: self, add_findings };
+        let subscribers = Subscribers {
+            all: &inner.subscriptions,
+            commands,
+            catalog: &inner.jobs.scheduler.catalog,
+        };
+        vec![
+            Box::new(check(modules::add_findings)),
+            Box::new(commands),
+            Box::new(&*context.journal),
+            // Before the peers, so that the leases are released before this node gives up its leadership.
+            Box::new(&inner.leases),
+            Box::new(check(disk_space::add_findings)),
+            Box::new(check(memory::add_findings)),
+            Box::new(check(nearly_full::add_findings)),
+            Box::new(&inner.applications),
+            Box::new(&*inner.backups),
+            Box::new(&inner.projections),
+            Box::new(&inner.tables),
+            Box::new(DeclaredNames(commands)),
+            Box::new(&inner.dependencies),
+            Box::new(subscribers),
+            Box::new(&*inner.jobs.sends),
+            // After the views, so that a crash while they close still counts as one.
+            Box::new(&*context.supervisor),
+            // After the supervisor, since a pause replaces the finding that its work fails.
+            Box::new(check(pauses::report)),
+            Box::new(&commands.clock),
+            Box::new(&*commands.releases),
+            Box::new(&context.findings),
+            Box::new(check(balance::add_findings)),
+            Box::new(context.tracer.as_deref()),
+            Box::new(context.peers.as_deref()),
+            Box::new(&inner.monitoring),
+        ]
+    }
+}
+
+impl Part for NodeCheck<'_> {
+    fn findings(&self, _: &NodeContext, found: &mut Vec<Finding>) {
+        (self.add_findings)(self.node, found);
+    }
+}

@@ -1,0 +1,78 @@
+//! Starts a node on its open journal. The start is a list of steps, since their order protects data.
+//!
+//! | stage | what it does | after a failure |
+//! |---|---|---|
+//! | [`open`] | opens the tables, and this node's session in the journal | the journal is closed |
+//! | [`restore`] | checks that this program may use the journal, and completes a restore | the journal is closed |
+//! | [`resume`] | loads the stored views and cursors | the journal is closed |
+//! | [`launch`] | runs the views and subscribers, joins the peers, and then runs the jobs | the node shuts down |
+//!
+//! [`assemble`] makes the `Node` at the beginning of the launch. [`standing_down`] keeps a node from leading while it
+//! waits for its views, and [`balancing`] has the checks of balanced nodes.
+
+mod assemble;
+mod balancing;
+mod launch;
+mod open;
+mod restore;
+mod resume;
+mod standing_down;
+
+use std::sync::Arc;
+
+use catga_core::{Fault, NodeName};
+use catga_host::{BoxFuture, Host, Task};
+
+use self::resume::Resumed;
+use super::builder::assembly::Assembly;
+use crate::maintenance::backups::BackupSchedule;
+use crate::{Limits, Node, Parts, StartError, StartFault};
+
+/// A valid configuration with its open journal.
+pub(super) struct Starting {
+    pub(super) name: NodeName,
+    pub(super) host: Arc<dyn Host>,
+    pub(super) limits: Limits,
+    /// True if no job may begin an attempt in this process.
+    pub(super) is_held: bool,
+    pub(super) saga_id_salt: Option<u64>,
+    pub(super) backups: Option<BackupSchedule>,
+    pub(super) assembly: Assembly,
+    pub(super) parts: Parts,
+    /// The tasks that the start has spawned so far. The node takes them over.
+    pub(super) tasks: Vec<Task>,
+}
+
+impl Starting {
+    /// Boxed, since the future is large.
+    pub(super) fn run(mut self) -> BoxFuture<'static, Result<Node, StartError>> {
+        Box::pin(async move {
+            match self.prepare().await {
+                Ok(resumed) => Box::pin(self.launch(resumed)).await,
+                Err(error) => {
+                    self.abandon().await;
+                    Err(error)
+                }
+            }
+        })
+    }
+
+    /// The stages before the launch. No handler, subscriber or job runs in them.
+    async fn prepare(&mut self) -> Result<Resumed, StartError> {
+        let commands = self.open().await?;
+        let restored = self.restore(&commands).await?;
+        self.resume(commands, restored).await
+    }
+
+    /// Stops what a start has begun that fails before its launch. `Drop` cannot do so, since it cannot wait.
+    async fn abandon(&mut self) {
+        for task in &self.tasks {
+            task.abort();
+        }
+        self.parts.journal.shutdown().await;
+    }
+}
+
+pub(super) fn journal_fault(fault: Fault) -> StartError {
+    StartError::new(vec![StartFault::Journal(fault)])
+}

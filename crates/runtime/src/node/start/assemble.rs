@@ -1,0 +1,189 @@
+//! Makes the `Node` of what its builder has collected: registers the handlers, and spawns the tasks that keep the
+//! session open and that read the journal.
+
+use std::mem::take;
+use std::sync::{Arc, OnceLock};
+
+use catga_core::Offset;
+use catga_host::Task;
+use parking_lot::Mutex;
+
+use crate::base::metrics::Metrics;
+use crate::command::catalog::JoinedHandlers;
+use crate::command::forward::RemoteHandlers;
+use crate::command::peer_effects::PeerEffects;
+use crate::command::{Commands, Running};
+use crate::leases::Leases;
+use crate::maintenance::backups::BackupMaker;
+use crate::maintenance::retention::compaction::Compactions;
+use crate::maintenance::upgrades::engine_upgrade::EngineUpgrade;
+use crate::maintenance::upgrades::single_node_upgrade::SingleNodeUpgrade;
+use crate::node::builder::assembly::Assembly;
+use crate::node::causation::history_readers;
+use crate::node::jobs::Jobs;
+use crate::node::metrics::Gauges;
+use crate::node::peer_requests::PeerRequestHandler;
+use crate::node::questions::ResponderSlot;
+use crate::node::route_keys::RouteRecords;
+use crate::node::{Monitoring, NodeInner, Program, Serving};
+use crate::scheduler::Scheduler;
+use crate::views::copies::ViewCopies;
+use crate::views::projections::Projections;
+use crate::views::tables::Tables;
+use crate::views::tables::watch::TableWatch;
+use crate::{Node, OpenListener};
+
+const LOG_TARGET: &str = "catga_runtime::node::builder::assembly";
+
+impl Assembly {
+    /// Makes the node, which takes over `tasks`. Its new subscribers begin after the offset `now`.
+    pub(super) fn into_node(
+        mut self,
+        now: Offset,
+        commands: Arc<Commands>,
+        view_copies: Arc<ViewCopies>,
+        mut tasks: Vec<Task>,
+        listener: Option<Arc<dyn OpenListener>>,
+    ) -> Node {
+        let context = commands.node.clone();
+        let metrics = self.connect(&commands, now);
+        let mut remote_handlers = RemoteHandlers::new();
+        let jobs = self.register_handlers(&commands, &metrics, &mut remote_handlers);
+
+        spawn_journal_tasks(&commands, &mut tasks);
+        let table_watch = self.spawn_readers(&commands, now, &mut tasks);
+        let leases = Leases::new(jobs.scheduler.clone());
+        tasks.push(context.host.spawn("leases", Box::pin(leases.clone().run())));
+        tracing::info!(target: LOG_TARGET, node = %context.name, log = context.journal.guarantees().log, "started");
+
+        let node = Arc::new(NodeInner {
+            context,
+            backups: BackupMaker::new(commands.clone(), metrics.clone(), view_copies.clone()),
+            view_copies,
+            peer_effects: PeerEffects::new(commands.clone()),
+            monitoring: Monitoring { gauges: Gauges::new(&metrics), metrics, checks: self.checks },
+            registry: self.registry,
+            remote_handlers,
+            views: self.views,
+            commands,
+            projections: Projections(self.wiring.projectors),
+            tables: Tables(self.wiring.tables),
+            table_watch,
+            dependencies: self.wiring.dependencies,
+            program: Program {
+                inventory: self.wiring.inventory,
+                remote_commands: self.remote,
+                portable: self.portable,
+                modules: self.modules,
+                outlines: self.outlines,
+                settings: self.settings,
+            },
+            subscriptions: self.subscriptions,
+            leases,
+            jobs,
+            applications: self.applications,
+            serving: Serving {
+                listener,
+                endpoint: OnceLock::new(),
+                responder: ResponderSlot::default(),
+                routes: RouteRecords::default(),
+                signals: Mutex::default(),
+            },
+            tasks: Mutex::new(tasks),
+            data_dir: OnceLock::new(),
+        });
+
+        // The handles that services have got from their wiring work from here on, and so before any command of a peer.
+        self.wiring.node.set(&node);
+        self.wiring.running.set(&(node.clone() as Arc<dyn Running>));
+        if let Some(peers) = &node.context.peers {
+            peers.serve(Arc::new(PeerRequestHandler(Arc::downgrade(&node))));
+        }
+        Node(node)
+    }
+
+    /// Gives the path of commands what the services have declared, and starts their dependencies. Returns the metrics.
+    fn connect(&mut self, commands: &Commands, now: Offset) -> Arc<Metrics> {
+        let context = &commands.node;
+        commands.streams.tenants.rules.get_or_init(|| take(&mut self.wiring.tenants));
+        commands.releases.start(take(&mut self.wiring.name_collisions), now);
+        self.wiring.views.link(&self.views);
+
+        let metrics = Arc::new(Metrics::new(context.tracer.clone(), context.error_texts.in_logs()));
+        metrics.register(|registry| context.misses.register(registry));
+        self.wiring.dependencies.start(context, &metrics);
+        metrics
+    }
+
+    /// Registers the handlers that need the open journal, and returns the jobs that run them.
+    fn register_handlers(
+        &mut self,
+        commands: &Arc<Commands>,
+        metrics: &Metrics,
+        remote_handlers: &mut RemoteHandlers,
+    ) -> Jobs {
+        let registry = &mut self.registry;
+        for register in take(&mut self.ephemeral) {
+            register(registry, &commands.node);
+        }
+        let mut joined = JoinedHandlers::new();
+        for register in take(&mut self.durable) {
+            register(registry, remote_handlers, &mut joined, commands, metrics);
+        }
+
+        // The scheduler needs the handlers with a `Tx`, and the handlers of sagas and imports need the scheduler.
+        let scheduler = Scheduler::new(commands.clone(), take(&mut self.catalog), joined, metrics);
+        commands.catalog.get_or_init(|| Arc::downgrade(&scheduler.catalog));
+        let links = self.applications.links();
+        let schedules = take(&mut self.schedules);
+        let jobs = Jobs::new(scheduler, links, schedules, self.saga_hook.take(), metrics);
+        for register in take(&mut self.sagas) {
+            register(registry, &jobs, metrics);
+        }
+        jobs
+    }
+
+    /// Spawns the projections, the tables and the subscribers. Returns the watch of the tables.
+    fn spawn_readers(
+        &mut self,
+        commands: &Arc<Commands>,
+        now: Offset,
+        tasks: &mut Vec<Task>,
+    ) -> Arc<TableWatch> {
+        let host = &commands.node.host;
+        let wiring = &self.wiring;
+        for projector in wiring.projectors.clone() {
+            tasks.push(projector.spawn(commands, wiring.projectors.len()));
+        }
+
+        let gates = wiring.tables.iter().map(|table| table.gate.clone());
+        commands.admission.throttle.set_gates(gates.collect());
+        for projector in take(&mut self.table_projectors) {
+            tasks.push(host.spawn_thread("table", Box::pin(projector.run(commands.clone()))));
+        }
+        let table_watch = TableWatch::new(commands.clone(), wiring.tables.clone());
+        tasks.extend(table_watch.spawn());
+
+        tasks.extend(self.subscriptions.start(commands, now));
+        table_watch
+    }
+}
+
+/// Spawns the tasks that keep the session open, compact the journal, upgrade its engine, and compare with the peers.
+fn spawn_journal_tasks(commands: &Arc<Commands>, tasks: &mut Vec<Task>) {
+    let host = &commands.node.host;
+    tasks.push(host.spawn("session", Box::pin(commands.ids.clone().keep_session_open())));
+    let compactions = Compactions(commands.clone()).run(history_readers());
+    tasks.push(host.spawn("compaction", Box::pin(compactions)));
+    if commands.node.peers.is_some() {
+        let upgrade = EngineUpgrade(commands.clone()).run();
+        tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade)));
+        tasks.push(host.spawn("releases", Box::pin(commands.gate.clone().compare_releases())));
+    }
+    if commands.balancer.balance.is_some() {
+        tasks.push(host.spawn("directory", Box::pin(commands.balancer.clone().keep_directory())));
+    }
+    if let Some(upgrade) = SingleNodeUpgrade::of(commands) {
+        tasks.push(host.spawn("engine-upgrade", Box::pin(upgrade.run())));
+    }
+}

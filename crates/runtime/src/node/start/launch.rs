@@ -1,0 +1,138 @@
+//! The last stage of the start: makes the node, waits until it can serve, and then starts its background work.
+
+use std::sync::Arc;
+
+use super::resume::Resumed;
+use super::{Starting, balancing, journal_fault};
+use crate::applications::shards::identity::ShardStart;
+use crate::maintenance::database_checkpoint::DatabaseCheckpointer;
+use crate::maintenance::rehearsal::rehearse_at_start;
+use crate::maintenance::retention::{Readers, Retention};
+use crate::maintenance::unknown_events;
+use crate::node::health::keep_checking;
+use crate::scheduler::downtime::{LastReading, report_if_uncounted};
+use crate::views::copies::ViewCopies;
+use crate::{Node, StartError, applications};
+
+impl Starting {
+    pub(super) async fn launch(self, resumed: Resumed) -> Result<Node, StartError> {
+        let Self { host, is_held, backups, mut assembly, parts, tasks, .. } = self;
+        let Resumed { commands, is_current, now, last_reading, stored_views, bookmarks, hashing } =
+            resumed;
+        let shard = assembly.shard.take();
+        let singletons = std::mem::take(&mut assembly.singletons);
+        let view_copies = ViewCopies::new(commands.node.clone(), stored_views.clone());
+        let checkpointer = parts.checkpoint_database.map(|database| {
+            let context = commands.node.clone();
+            DatabaseCheckpointer::new(context, database, view_copies.clone(), &stored_views)
+        });
+
+        // From here on, views are folded, subscribers run, and the commands of peers are handled.
+        let node = assembly.into_node(now, commands, view_copies, tasks, parts.listener);
+        *node.0.jobs.scheduler.last_reading.lock() = last_reading;
+        if let Some(dir) = parts.data_dir {
+            let _ = node.0.data_dir.set(dir);
+        }
+
+        // Views must catch up, so that no read returns older state than before the restart.
+        node.0.projections.reach(node.position().offset).await;
+        node.0.tables.reach(node.position().offset, &host).await;
+        if is_current {
+            let task = unknown_events::search(node.0.commands.clone(), bookmarks).await;
+            node.0.tasks.lock().extend(task);
+        }
+        // After the views, since peers send work to a node that has announced itself.
+        if let Err(error) = join(&node, shard.as_deref()).await {
+            stop_launched(&node).await;
+            return Err(error);
+        }
+        // Before the first command of the program, so that a new subscriber gets its events even if this node fails.
+        node.0.subscriptions.wait_for_cursors(&node.0.commands).await;
+        if let Some(hashing) = hashing {
+            // So that the first load can use its snapshot.
+            let _ = hashing.await;
+        }
+
+        // Last, since the handlers that jobs, inboxes and other applications run read views and call the node.
+        start_jobs(&node, last_reading, checkpointer.as_ref()).await;
+        let tasks = applications::start(&node.0).await;
+        node.0.tasks.lock().extend(tasks);
+        if let Some(schedule) = backups {
+            let task = node.0.backups.start(schedule);
+            node.0.tasks.lock().push(task);
+        }
+        if let Some(checkpointer) = checkpointer {
+            let task = host.spawn("database-checkpoint", Box::pin(checkpointer.run()));
+            node.0.tasks.lock().push(task);
+        }
+        if !is_held {
+            for singleton in singletons {
+                let task = singleton.spawn(&node);
+                node.0.tasks.lock().push(task);
+            }
+        }
+        Ok(node)
+    }
+}
+
+/// Records which shard the node is, and announces a balanced node to its peers. No later step can fail.
+async fn join(node: &Node, shard: Option<&dyn ShardStart>) -> Result<(), StartError> {
+    if let Some(shard) = shard {
+        shard.record(&node.0.jobs.calls).await.map_err(journal_fault)?;
+    }
+    balancing::join_peers(node).await
+}
+
+/// Stops a node whose start fails after its launch.
+async fn stop_launched(node: &Node) {
+    // The scheduler does not run yet, and the shutdown waits for it.
+    let scheduler = node.0.jobs.spawn_scheduler();
+    node.shutdown().await;
+    scheduler.await;
+}
+
+/// Starts the inboxes, the scheduler and the retention, and the checks that watch them.
+async fn start_jobs(
+    node: &Node,
+    last_reading: Option<LastReading>,
+    checkpointer: Option<&DatabaseCheckpointer>,
+) {
+    let inner = &node.0;
+    let host = &inner.context.host;
+    let jobs = &inner.jobs;
+
+    // Before the scheduler, so that the health names the jobs that this build cannot run as soon as the node serves.
+    let rehearsals = rehearse_at_start(&jobs.scheduler).await;
+    inner.subscriptions.start_inboxes(&jobs.scheduler.handlers());
+    let scheduler = jobs.spawn_scheduler();
+
+    let retention = Retention {
+        scheduler: jobs.scheduler.clone(),
+        sagas: jobs.sagas.clone(),
+        readers: Readers {
+            projectors: inner.projections.0.clone(),
+            tables: inner.tables.0.clone(),
+            subscriptions: inner.subscriptions.all().to_vec(),
+            in_database: checkpointer.map(|checkpointer| checkpointer.coverage.clone()),
+        },
+        view_copies: inner.view_copies.clone(),
+    };
+    let retention = host.spawn("retention", Box::pin(retention.run()));
+
+    // The test of a saga reads no health, and the checks would be most of the cost of its virtual time.
+    let checks = jobs.sagas.hook.is_none().then(|| {
+        let checks = keep_checking(host.clone(), Arc::downgrade(inner));
+        host.spawn("health", Box::pin(checks))
+    });
+    let downtime = last_reading.map(|reading| {
+        let check = report_if_uncounted(jobs.scheduler.clone(), reading);
+        host.spawn("downtime", Box::pin(check))
+    });
+
+    let mut tasks = inner.tasks.lock();
+    tasks.extend(rehearsals);
+    tasks.extend(downtime);
+    tasks.push(scheduler);
+    tasks.push(retention);
+    tasks.extend(checks);
+}

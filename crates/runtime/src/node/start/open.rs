@@ -1,0 +1,101 @@
+//! The first stage of the start: opens the databases of the tables, and this node's session in the journal.
+
+use std::sync::Arc;
+
+use catga_host::Deadlines;
+use catga_telemetry::NodeTracer;
+
+use super::standing_down::without_leading;
+use super::{Starting, balancing, journal_fault};
+use crate::StartError;
+use crate::base::context::NodeContext;
+use crate::base::error_texts::ErrorTexts;
+use crate::base::findings::FindingStore;
+use crate::base::lifecycle::Lifecycle;
+use crate::base::misses::Misses;
+use crate::base::supervisor::Supervisor;
+use crate::command::Commands;
+use crate::sends::stage;
+use crate::views::tables;
+
+impl Starting {
+    /// Returns the path of commands, on which the later stages write to the journal.
+    pub(super) async fn open(&mut self) -> Result<Arc<Commands>, StartError> {
+        if let Some(command) = self.assembly.remote.first()
+            && self.parts.peers.is_none()
+        {
+            return Err(balancing::without_peers(command));
+        }
+
+        // First, since it reads which attempts have ended the former process, and all background work runs under it.
+        let supervisor = Supervisor::start(
+            self.host.clone(),
+            self.parts.data_dir.as_deref(),
+            self.limits.stall_wait,
+            self.is_held,
+            self.assembly.profiler.clone(),
+        );
+        // Before the session, so that a node whose tables cannot be opened has written nothing to the journal.
+        self.open_tables(&supervisor).await?;
+
+        let context = self.context(supervisor);
+        let assembly = &mut self.assembly;
+        let announcement =
+            self.parts.is_balanced.then(|| assembly.announcement(self.host.build_id()));
+        let own = (announcement, assembly.release());
+        let people = (assembly.person_cipher.take(), assembly.person_ids_are_global);
+        let opening = Commands::open(context, own, people, &assembly.wiring.indexes, stage);
+        let commands = opening.await.map_err(journal_fault)?;
+        if let Some(salt) = self.saga_id_salt {
+            commands.saga_salt.choose(salt);
+        }
+        Ok(commands)
+    }
+
+    async fn open_tables(&mut self, supervisor: &Arc<Supervisor>) -> Result<(), StartError> {
+        let wiring = &self.assembly.wiring;
+        if let Some(backend) = &wiring.table_backend
+            && !wiring.tables.is_empty()
+        {
+            let place = (self.parts.data_dir.as_deref(), self.parts.journal.incarnation());
+            let opening = tables::open(
+                &wiring.tables,
+                backend,
+                (&self.host, supervisor),
+                &self.limits,
+                place,
+            );
+            let peers = self.parts.peers.as_deref();
+            let opened = without_leading(opening, &*self.host, &self.name, peers).await;
+            self.assembly.table_projectors = opened.map_err(StartError::new)?;
+        }
+        Ok(())
+    }
+
+    /// Makes the context of the node, and starts the task that watches its deadlines.
+    fn context(&mut self, supervisor: Arc<Supervisor>) -> Arc<NodeContext> {
+        let host = &self.host;
+        let journal = &self.parts.journal;
+        let deadlines = Deadlines::new(host.clone());
+        self.tasks.push(host.spawn("deadlines", Box::pin(deadlines.clone().watch())));
+        Arc::new(NodeContext {
+            tracer: NodeTracer::current(host, &self.name).inspect(|_| journal.time_entries()),
+            name: self.name.clone(),
+            host: host.clone(),
+            journal: journal.clone(),
+            limits: self.limits.clone(),
+            deadlines,
+            peers: self.parts.peers.clone(),
+            locate: self.parts.locate,
+            lifecycle: Lifecycle::running(),
+            supervisor,
+            findings: FindingStore::new(host.clone()),
+            guarded_tags: Default::default(),
+            misses: Misses::default(),
+            copied: std::mem::take(&mut self.assembly.copied),
+            followers: Default::default(),
+            recorder: Default::default(),
+            error_texts: ErrorTexts::new(journal.clone(), self.assembly.person_cipher.clone()),
+        })
+    }
+}

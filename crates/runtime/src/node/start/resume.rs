@@ -1,0 +1,103 @@
+//! The third stage of the start: loads where the tables, the projections and the subscribers of this node have stopped.
+
+use std::sync::Arc;
+
+use catga_core::Offset;
+use catga_host::Task;
+
+use super::restore::Restored;
+use super::standing_down::without_leading;
+use super::{Starting, journal_fault};
+use crate::base::named_files::NamedFiles;
+use crate::command::Commands;
+use crate::command::streams::snapshots::Snapshots;
+use crate::maintenance::retention::withdraw_report;
+use crate::node::jobs::Jobs;
+use crate::scheduler::downtime::LastReading;
+use crate::views::copies::Recovery;
+use crate::views::projections;
+use crate::views::stored_view::StoredView;
+use crate::{StartError, ViewStore};
+
+/// What the launch needs from the earlier stages.
+pub(super) struct Resumed {
+    pub(super) commands: Arc<Commands>,
+    /// False if a newer release has outdated this one.
+    pub(super) is_current: bool,
+    /// The offset after which a new subscriber begins.
+    pub(super) now: Offset,
+    /// The reading of the clocks before this process, by which the scheduler counts a downtime.
+    pub(super) last_reading: Option<LastReading>,
+    pub(super) stored_views: Vec<Arc<dyn StoredView>>,
+    /// Where the search for unknown events notes how far it has come.
+    pub(super) bookmarks: Option<NamedFiles>,
+    /// Hashes the executable, by which the snapshots of aggregates are checked.
+    pub(super) hashing: Option<Task>,
+}
+
+impl Starting {
+    pub(super) async fn resume(
+        &mut self,
+        commands: Arc<Commands>,
+        restored: Restored,
+    ) -> Result<Resumed, StartError> {
+        let Restored { recovery, before_erasures } = restored;
+        // Before any handler runs, since its timers would replace the reading.
+        let last_reading = Box::pin(LastReading::read(&commands.node, &Jobs::queues())).await;
+        let is_current = commands.releases.outdated().is_none();
+        // Before any view is loaded. A view may have to begin again at the first event, so no more may be forgotten.
+        Box::pin(withdraw_report(&commands)).await;
+
+        let bookmarks = self.parts.views.as_ref().map(ViewStore::bookmark_files);
+        let mut hashing = None;
+        // An outdated release leaves the stored views as they are, for the newer one.
+        if is_current {
+            hashing = self.resume_views(&commands, &recovery).await?;
+        }
+
+        // New subscribers get the repeated erasures, since they may delete copies outside of the journal.
+        let journal = &self.parts.journal;
+        let now = before_erasures.unwrap_or_else(|| journal.applied().get());
+        if let Some(cursors) = self.parts.cursors.take() {
+            let subscriptions = &mut self.assembly.subscriptions;
+            let resumed = subscriptions.resume_cursors(&self.host, &cursors, (journal, now)).await;
+            resumed.map_err(journal_fault)?;
+        }
+
+        let stored_views = recovery.into_views();
+        Ok(Resumed { commands, is_current, now, last_reading, stored_views, bookmarks, hashing })
+    }
+
+    /// Loads the tables and the projections. Returns the task that hashes the executable, if snapshots need the hash.
+    async fn resume_views(
+        &mut self,
+        commands: &Commands,
+        recovery: &Recovery,
+    ) -> Result<Option<Task>, StartError> {
+        let host = &self.host;
+        let journal = &self.parts.journal;
+        let tables = &mut self.assembly.table_projectors;
+
+        // First, since a copy from another member replaces the files that the next steps read.
+        let peers = commands.node.peers.as_deref();
+        let fetched = without_leading(recovery.fetch(tables), &**host, &self.name, peers).await;
+        fetched.map_err(StartError::new)?;
+
+        for table in tables {
+            table.resume(&**journal).await.map_err(|fault| StartError::new(vec![fault]))?;
+        }
+        let Some(store) = self.parts.views.take() else { return Ok(None) };
+        let projectors = &self.assembly.wiring.projectors;
+        projections::resume(projectors, host, &store, journal).await.map_err(journal_fault)?;
+
+        // A snapshot is valid only for the build that has written it.
+        if host.build_id().is_none() {
+            return Ok(None);
+        }
+        let files = store.snapshot_files();
+        let snapshots = Arc::new(Snapshots::new(files, host.clone(), journal.clone()));
+        let hashing = snapshots.prepare();
+        let _ = commands.streams.snapshots.set(snapshots);
+        Ok(hashing)
+    }
+}

@@ -1,0 +1,154 @@
+//! Sagas as a kind of job: tells the scheduler how to run them, what runs beside them, and how to count them.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use catga_core::Fault;
+use catga_core::sorted::VecMap;
+use catga_host::BoxFuture;
+use catga_journal::failpoints::Failpoint;
+use futures_util::future::Either;
+
+use super::operators::repair::retry_blocked_by_code;
+use super::resting::RestingSagas;
+use super::waits::stranded::wake_stranded;
+use super::{EventWaits, PREFIX, SagaRecord, SagaRuntime, SagaState, worker};
+use crate::FindingCode;
+use crate::base::supervisor::WorkKind;
+use crate::command::balance::Workload;
+use crate::scheduler::job::{Background, CommandOfJob, Job, Queue};
+use crate::scheduler::job_counts::{JobCounts, Problem};
+use crate::scheduler::listing::{RecordScan, ScannedRecord};
+use crate::scheduler::runner::Runner;
+use crate::scheduler::workers::Mailbox;
+
+pub(crate) const QUEUE: Queue = Queue {
+    name: "saga",
+    records: &[PREFIX],
+    work: WorkKind::Saga,
+    running_max: |limits| limits.sagas_running,
+    workload: Some(Workload::Sagas),
+    pausable: None,
+    has_inner_timers: true,
+    is_awaited: true,
+};
+
+const STUCK: Problem = Problem { code: FindingCode::SagasStuck, jobs: "stuck sagas" };
+const PAUSED: Problem = Problem { code: FindingCode::SagasPaused, jobs: "paused sagas" };
+const FAILING: Problem =
+    Problem { code: FindingCode::StepsFailing, jobs: "sagas with a step that keeps failing" };
+const LARGE: Problem = Problem {
+    code: FindingCode::SagasLarge,
+    jobs: "sagas past half of the limits of a run (use `saga.again`)",
+};
+
+/// The sagas of one owner.
+pub(crate) struct SagaJob {
+    sagas: Arc<SagaRuntime>,
+    event_waits: EventWaits,
+    resting: RestingSagas,
+}
+
+impl SagaJob {
+    pub(crate) fn new(sagas: &Arc<SagaRuntime>) -> Self {
+        Self {
+            sagas: Arc::clone(sagas),
+            event_waits: EventWaits::default(),
+            resting: RestingSagas::default(),
+        }
+    }
+
+    async fn count_open(&self, counts: &mut JobCounts) -> Result<(), Fault> {
+        let scheduler = &*self.sagas.scheduler;
+        // Before the first count, so that a leader does not report the sagas that its own code can run.
+        if counts.is_first
+            && scheduler.commands.balancer.owns(Workload::Sagas)
+            && !scheduler.node.supervisor.is_held()
+        {
+            retry_blocked_by_code(scheduler).await?;
+        }
+
+        let mut by_command_and_state = VecMap::<(String, &'static str), i64>::new();
+        let mut scan = RecordScan::new(scheduler.journal(), PREFIX, "");
+        while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
+            counts.add_job(&name, record.incarnation);
+            note_problem(counts, &name, &record);
+            let group = (command_in(&name), record.state().as_str());
+            *by_command_and_state.entry(group).or_default() += 1;
+        }
+
+        let gauges = &self.sagas.metrics.open;
+        gauges.clear();
+        for ((command, state), count) in &by_command_and_state {
+            let labels = [("command", command.clone()), ("state", (*state).to_owned())];
+            gauges.get_or_create(&labels).set(*count);
+        }
+        Ok(())
+    }
+}
+
+impl Job for SagaJob {
+    fn queue() -> &'static Queue {
+        &QUEUE
+    }
+
+    fn start<'a>(&'a self, _: &'a Arc<Runner>) -> Background<'a> {
+        let sagas = &*self.sagas;
+        let scheduler = &*sagas.scheduler;
+        sagas.local_starts.open(scheduler.node.limits.sagas_running);
+
+        let follow_events = || self.event_waits.run(sagas);
+        let mut tasks =
+            vec![scheduler.supervise((WorkKind::Task, "waits for events"), follow_events)];
+        if scheduler.catalog.sagas().next().is_some() {
+            let wake = || wake_stranded(scheduler);
+            tasks.push(scheduler.supervise((WorkKind::Task, "changed waits"), wake));
+        }
+        // The leader does this in its first count.
+        if !scheduler.node.runs_here() {
+            let retry = || retry_blocked_by_code(scheduler);
+            tasks.push(scheduler.supervise((WorkKind::Task, "blocked sagas"), retry));
+        }
+        Background { tasks, in_drain: Some(Box::new(move || Box::pin(follow_events()))) }
+    }
+
+    fn command_of<'a>(&'a self, name: &'a str) -> CommandOfJob<'a> {
+        Either::Left(ready(command_in(name)))
+    }
+
+    fn run<'a>(&'a self, mailbox: &'a Mailbox) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(worker::run(&self.sagas, &self.event_waits, &self.resting, mailbox))
+    }
+
+    fn count<'a>(&'a self, counts: &'a mut JobCounts) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(self.count_open(counts))
+    }
+
+    fn stop(&self) {
+        self.sagas.local_starts.close();
+        self.sagas.metrics.open.clear();
+    }
+
+    fn clear_cache(&self) {
+        self.resting.clear();
+    }
+}
+
+/// The command of the saga `name`, which is `COMMAND/KEY[/PRINCIPAL]`.
+fn command_in(name: &str) -> String {
+    name.split('/').next().unwrap_or_default().to_owned()
+}
+
+/// Notes the gravest problem of the saga `name`, if it has one.
+fn note_problem(counts: &mut JobCounts, name: &str, record: &SagaRecord) {
+    if let Some(block) = &record.block
+        && !Failpoint::PausedSagaUnreported.is_active()
+    {
+        let problem = if record.state() == SagaState::Stuck { STUCK } else { PAUSED };
+        counts.note_since(problem, name, &block.reason, record.blocked_ms());
+    } else if let Some(step) = record.failures.iter().find(|step| step.failures.are_many()) {
+        counts.note(FAILING, name, &step.failures.last_error);
+    } else if record.is_half_full {
+        counts.note(LARGE, name, "");
+    }
+}

@@ -1,0 +1,70 @@
+//! Runs the workers of one kind of job, for one [owner](super::owner).
+
+use std::sync::Arc;
+
+use catga_journal::Watermark;
+
+use super::job::{Job, Queue};
+use super::workers::{Mailbox, Workers};
+use super::{SIGNALLED, Scheduler};
+use crate::base::race::unless;
+
+/// One kind of job with its workers. Each worker is a task of its own, and shares this value.
+pub(crate) struct Runner {
+    pub(crate) scheduler: Arc<Scheduler>,
+    pub(crate) workers: Workers,
+    pub(super) queue: &'static Queue,
+    pub(super) job: Box<dyn Job>,
+    /// Signalled when the owner ends, which ends the workers.
+    ended: Arc<Watermark>,
+}
+
+impl Runner {
+    pub(super) fn new(
+        scheduler: &Arc<Scheduler>,
+        queue: &'static Queue,
+        job: Box<dyn Job>,
+        ended: Arc<Watermark>,
+    ) -> Arc<Self> {
+        let node = &scheduler.node;
+        let workers = Workers::new(&node.supervisor, queue.work, (queue.running_max)(&node.limits));
+        Arc::new(Self { scheduler: Arc::clone(scheduler), workers, queue, job, ended })
+    }
+
+    /// True if this node runs all or some of these jobs.
+    pub(super) fn is_owned(&self) -> bool {
+        let commands = &self.scheduler.commands;
+        !commands.node.supervisor.is_held()
+            && self.queue.workload.is_none_or(|workload| commands.balancer.owns(workload))
+    }
+
+    /// Starts the worker of a mailbox that [`Workers::open`] has returned.
+    pub(crate) fn spawn_worker(self: &Arc<Self>, mailbox: Arc<Mailbox>) {
+        let runner = Arc::clone(self);
+        let worker = async move {
+            unless(runner.ended.reach(SIGNALLED), runner.work(&mailbox)).await;
+        };
+        drop(self.scheduler.node.host.spawn(self.queue.name, Box::pin(worker)));
+    }
+
+    /// Runs the job of `mailbox` until no due pointer is left.
+    async fn work(&self, mailbox: &Mailbox) {
+        let run = || self.job.run(mailbox);
+        while !self.workers.release(mailbox) {
+            let _turns = mailbox.take_turns();
+            if self.is_draining() || self.scheduler.retrying(&mailbox.work, run).await.is_none() {
+                // The pointers stay in the journal, for the next owner.
+                mailbox.take();
+            }
+        }
+    }
+
+    /// True if these jobs must begin nothing more.
+    fn is_draining(&self) -> bool {
+        if self.queue.is_awaited {
+            self.scheduler.is_draining()
+        } else {
+            self.scheduler.drain.has_begun()
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Sends as a kind of job: tells the scheduler how to run them, what runs beside them, and how to count them.
+//!
+//! A schedule has no pointers and no worker. It is a background task of this kind, and is counted with the sends.
+
+use std::sync::Arc;
+
+use catga_core::Fault;
+use catga_host::BoxFuture;
+use futures_util::future::Either;
+
+use super::concurrency::LimitedSends;
+use super::schedules::{self, Occurrence, ScheduleRecord};
+use super::stored::{FAILURES_PREFIX, StoredSend};
+use super::{PREFIX, SendRecord, SendRuntime, key, worker};
+use crate::base::supervisor::WorkKind;
+use crate::command::balance::Workload;
+use crate::command::stored::read;
+use crate::scheduler::job::{Background, CommandOfJob, Job, Queue};
+use crate::scheduler::job_counts::{JobCounts, Problem};
+use crate::scheduler::limiter::Limiter;
+use crate::scheduler::listing::{RecordScan, ScannedRecord};
+use crate::scheduler::runner::Runner;
+use crate::scheduler::workers::Mailbox;
+use crate::{FindingCode, Pausable};
+
+pub(super) const QUEUE: Queue = Queue {
+    name: "send",
+    records: &[PREFIX, FAILURES_PREFIX, schedules::PREFIX],
+    work: WorkKind::Send,
+    running_max: |limits| limits.sends_running,
+    // The sends of each command have their own owner.
+    workload: None,
+    pausable: Some(Pausable::Sends),
+    has_inner_timers: false,
+    is_awaited: false,
+};
+
+const DEAD: Problem = Problem { code: FindingCode::SendsDead, jobs: "sends that are dead letters" };
+const FAILING: Problem =
+    Problem { code: FindingCode::SendsFailing, jobs: "sends that keep failing" };
+const UNKNOWN_SCHEDULE: Problem = Problem {
+    code: FindingCode::SchedulesUnknown,
+    jobs: "schedules that the leader does not have (see `schedules remove`)",
+};
+
+/// The sends and schedules of one owner.
+pub(crate) struct SendJob {
+    sends: Arc<SendRuntime>,
+    limited: LimitedSends,
+}
+
+/// The numbers of the sends that have not run.
+#[derive(Default)]
+struct OpenSends {
+    waiting: usize,
+    dead: usize,
+}
+
+impl SendJob {
+    pub(crate) fn new(sends: &Arc<SendRuntime>) -> Self {
+        let limited = LimitedSends::new(sends.scheduler.commands.clone());
+        Self { sends: Arc::clone(sends), limited }
+    }
+
+    /// Counts the sends and the schedules, and corrects the estimate against which `limits.sends` is checked.
+    async fn count_open(&self, counts: &mut JobCounts) -> Result<(), Fault> {
+        let estimate = Arc::clone(&self.sends.scheduler.commands.sends);
+        let estimate_before = estimate.get();
+        let open = self.count_sends(counts).await?;
+        self.count_schedules(counts).await?;
+
+        estimate.correct(estimate_before, open.waiting + open.dead);
+        // The estimate may be too high, and must not reject sends for long.
+        counts.count_again_after(Box::pin(async move { estimate.limit_reached().await }));
+        for (state, count) in [("waiting", open.waiting), ("dead-letter", open.dead)] {
+            self.sends.metrics.open.get_or_create(&[("state", state)]).set(count as i64);
+        }
+        Ok(())
+    }
+
+    async fn count_sends(&self, counts: &mut JobCounts) -> Result<OpenSends, Fault> {
+        let journal = self.sends.scheduler.journal();
+        let mut open = OpenSends::default();
+        let mut scan = RecordScan::new(journal, PREFIX, "");
+        while let Some(ScannedRecord { name, offset, record }) = scan.next::<SendRecord>().await? {
+            let record = StoredSend::complete(journal, &name, offset, record).await?.record;
+            counts.add_job(&name, record.incarnation);
+            let command = &record.command.name;
+            let paused_since_ms = Occurrence::paused_since_ms(&self.sends, command, &name).await?;
+
+            let detail = || format!("`{command}`: {}", record.failures.last_error);
+            if record.is_dead_letter() {
+                open.dead += 1;
+                counts.note_since(DEAD, &name, &detail(), record.dead_ms);
+            } else {
+                open.waiting += 1;
+                if record.failures.are_many() && paused_since_ms.is_none() {
+                    counts.note(FAILING, &name, &detail());
+                }
+            }
+        }
+        Ok(open)
+    }
+
+    async fn count_schedules(&self, counts: &mut JobCounts) -> Result<(), Fault> {
+        let mut scan = RecordScan::new(self.sends.scheduler.journal(), schedules::PREFIX, "");
+        while let Some(ScannedRecord { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
+            counts.add_job(&name, record.incarnation);
+            if self.sends.schedules.iter().any(|schedule| schedule.name == name) {
+                for finding in record.into_findings(&name) {
+                    counts.add_finding(finding);
+                }
+            } else {
+                counts.note(UNKNOWN_SCHEDULE, &name, &record.cron);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Job for SendJob {
+    fn queue() -> &'static Queue {
+        &QUEUE
+    }
+
+    fn start<'a>(&'a self, runner: &'a Arc<Runner>) -> Background<'a> {
+        let sends = &*self.sends;
+        let scheduler = &*sends.scheduler;
+        let mut background = Background::default();
+        background.tasks.push(Box::pin(self.limited.run(runner)));
+        for schedule in &sends.schedules {
+            if scheduler.commands.balancer.owns(Workload::Schedule(&schedule.name)) {
+                let work = (WorkKind::Schedule, schedule.name.as_str());
+                let fire = || (schedule.run)(schedule, sends);
+                background.tasks.push(scheduler.supervise(work, fire));
+            }
+        }
+        background
+    }
+
+    /// Only the pointers of older builds lack the command. The result is empty for a send that is gone or cannot be
+    /// read, which its worker deals with.
+    fn command_of<'a>(&'a self, name: &'a str) -> CommandOfJob<'a> {
+        Either::Right(Box::pin(async move {
+            let journal = self.sends.scheduler.journal();
+            let send = read::<SendRecord>(journal, &key(name)).await.ok().flatten();
+            send.map(|(_, send)| send.command.name).unwrap_or_default()
+        }))
+    }
+
+    fn run<'a>(&'a self, mailbox: &'a Mailbox) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(worker::run(&self.sends, mailbox))
+    }
+
+    fn count<'a>(&'a self, counts: &'a mut JobCounts) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(self.count_open(counts))
+    }
+
+    fn stop(&self) {
+        let commands = &self.sends.scheduler.commands;
+        self.sends.metrics.open.clear();
+        self.sends.due_schedules.lock().clear();
+        commands.node.findings.clear(FindingCode::ScheduleSkipped);
+        commands.sends.correct(commands.sends.get(), 0);
+    }
+
+    fn limiter(&self) -> Option<&dyn Limiter> {
+        Some(&self.limited)
+    }
+}

@@ -1,0 +1,78 @@
+//! What the workers and the operators of sends and schedules share on one node, for as long as the node runs.
+
+use std::sync::Arc;
+
+use catga_core::Timestamp;
+use catga_core::sorted::VecMap;
+use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+
+use super::schedules::{CheckedSchedule, LATE_MAX_MS};
+use crate::base::metrics::{Family, Metrics};
+use crate::calls::Calls;
+use crate::scheduler::Scheduler;
+use crate::{Finding, FindingCode};
+
+/// The state of a node's sends that outlives a change of their owner. A [`SendJob`](super::SendJob) has the rest.
+pub(crate) struct SendRuntime {
+    pub(super) scheduler: Arc<Scheduler>,
+    /// For the sends that other applications run.
+    pub(super) calls: Arc<Calls>,
+    pub(crate) schedules: Vec<CheckedSchedule>,
+    /// The schedules that are due and not sent yet, with the wall time of the occurrence.
+    pub(super) due_schedules: Mutex<VecMap<String, u64>>,
+    pub(super) metrics: SendMetrics,
+}
+
+pub(super) struct SendMetrics {
+    /// Only the leader reports open sends, so that the values can be summed over the cluster.
+    pub(super) open: Family<Gauge>,
+    attempts: Family<Counter>,
+    pub(super) joined_sagas: Counter,
+}
+
+impl SendRuntime {
+    pub(crate) fn new(
+        calls: Arc<Calls>,
+        schedules: Vec<CheckedSchedule>,
+        metrics: &Metrics,
+    ) -> Arc<Self> {
+        let metrics = SendMetrics {
+            open: metrics.add("sends", "Sends that have not run, as reported by the leader", None),
+            attempts: metrics.add("send_attempts", "Attempts at sends", None),
+            joined_sagas: metrics.add("sagas_joined", "Sends whose key has a saga already", None),
+        };
+        Arc::new(Self {
+            scheduler: calls.scheduler.clone(),
+            calls,
+            schedules,
+            due_schedules: Mutex::default(),
+            metrics,
+        })
+    }
+
+    /// One finding for each schedule that has been due for longer than [`LATE_MAX_MS`].
+    pub(crate) fn overdue_schedules(&self) -> Vec<Finding> {
+        let due = self.due_schedules.lock();
+        let now_ms = self.scheduler.node.host.wall_ms();
+        let overdue = due.iter().filter(|(_, due_ms)| now_ms > **due_ms + LATE_MAX_MS);
+        let findings = overdue.map(|(name, due_ms)| {
+            let message = format!(
+                "schedule {name} is due since {}: its former occurrence has not ended, or its command cannot be \
+                 sent; see `sagas list`, `sends list` and the log",
+                Timestamp::from_millis(*due_ms)
+            );
+            FindingCode::ScheduleOverdue.finding(message).with("schedule", name)
+        });
+        findings.collect()
+    }
+}
+
+impl SendMetrics {
+    pub(super) fn count_send(&self, outcome: &'static str) {
+        self.attempts.get_or_create(&[("outcome", outcome)]).inc();
+    }
+}
+
+catga_core::debug_struct!(SendRuntime, |sends| node: sends.scheduler.node.name);

@@ -1,0 +1,346 @@
+//! Takes one message of an inbox: runs its command, retries it, and records the message as failed if that does not
+//! help. The reader of the source waits for the outcome, so the later messages of a queue or a partition wait too.
+//!
+//! A message is in one of two states until it is done. While it is *running*, each attempt runs its command. Once it is
+//! *failed*, each attempt records it as a [`FailedMessage`], which later becomes a dead letter.
+//!
+//! | from     | when                                                          | to                        |
+//! |----------|---------------------------------------------------------------|---------------------------|
+//! | received | the inbox ignores such messages                               | done: `Ignored`           |
+//! | received | the message has a command                                     | running                   |
+//! | received | the message cannot be mapped, or lacks an id that it needs    | failed                    |
+//! | either   | the journal knows the id, with the same content               | done: `Duplicate`         |
+//! | either   | the journal knows the id, with other content                  | failed                    |
+//! | either   | the effect is committed                                       | done: `Recorded`          |
+//! | either   | the journal or a view is unavailable                          | the same, after a backoff |
+//! | running  | another retryable fault, for less than `limits.retry_period`  | running, after a backoff  |
+//! | running  | any other error, fewer than `limits.delivery_attempts` times  | running, after a backoff  |
+//! | running  | one of these limits is reached, or the error is permanent     | failed                    |
+//! | running  | an attempt fails after an operator has skipped the message    | failed                    |
+//!
+//! The child module [`retries`] decides what follows a failed attempt.
+
+mod retries;
+
+use std::borrow::Cow;
+use std::hash::Hash;
+use std::time::Duration;
+
+use catga_broker::BrokerMessage;
+use catga_core::{Context, EncodedCommand, Fault, Offset, StreamName};
+
+use self::retries::{AttemptError, MessageRetries};
+use super::attempt_limit::{AttemptLimit, AttemptPermit};
+use super::failed_message::FailedMessage;
+use super::intake::{Intake, Interruption};
+use super::mapping::HAS_PASSWORD;
+use super::message_effect::MessageEffect;
+use super::message_key::{MessageKey, Seen};
+use super::partition_record::offset_moved;
+use crate::base::race::race;
+use crate::base::stored_texts::OTHER_CONTENT;
+use crate::base::supervisor::Work;
+use crate::command::catalog::Handler;
+use crate::command::commit::Writes;
+use crate::command::sends::ids::OF_MESSAGE;
+
+/// How often a paused inbox checks whether it may go on, and a waiting message whether an operator has skipped it.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The error of a message without an id, in an inbox that needs ids.
+const NO_ID: &str = "it has no id, so it could take effect twice; let its producer set one, or use \
+                     `Inbox::allow_missing_ids`";
+
+/// The error of a message without an id that a queue [keeps delivering](Arrival::is_looping).
+const LOOPING: &str = "it has no id, and was handled three times because no acknowledgement reached the broker; \
+                       discard this, and give the broker a longer timeout, such as `consumer_timeout`";
+
+/// The outage that is reported while the journal has no room for another idempotency key.
+const NO_KEYS: &str = "all idempotency keys are in use; the inbox waits until some expire, or until \
+                       `limits.keys` is raised on every node";
+
+/// What the reader of a source knows about a message, apart from its content.
+pub(super) struct Arrival<'a> {
+    /// The supervised work of the queue, the table or the partition.
+    pub(super) work: &'a Work,
+    /// Names the message in errors, and is the same in each delivery. If the message of a topic has no idempotency key,
+    /// the ids of its sends derive from this name.
+    pub(super) name: String,
+    /// None unless the message comes from a topic.
+    pub(super) partition: Option<PartitionFence<'a>>,
+    /// Writes to commit with the effect of the message, such as the next offset of the partition.
+    pub(super) writes: Writes,
+    /// True if the message has taken effect several times in a row, and the queue has delivered it again each time.
+    pub(super) is_looping: bool,
+    /// Bounds the running attempts, if the source has several messages in progress at once.
+    pub(super) limit: Option<&'a AttemptLimit>,
+}
+
+/// The record of a partition as its reader last saw it. A message can take effect only while that record is unchanged.
+#[derive(Clone, Copy)]
+pub(super) struct PartitionFence<'a> {
+    pub(super) key: &'a StreamName,
+    /// The offset in the journal of the record's last write; none if there is no record yet.
+    pub(super) written_at: Option<Offset>,
+    /// How often the partition was halted. After a halt an offset may belong to another message than before, and this
+    /// number keeps the ids of their sends apart.
+    pub(super) halts: u32,
+}
+
+/// How a message was taken. In each case the reader may acknowledge it, and go on.
+pub(super) enum MessageOutcome {
+    /// The effect at this offset of the journal records the command or the failed message.
+    Recorded(Offset),
+    /// The journal has already recorded this message.
+    Duplicate,
+    /// The inbox has no command for the message, and ignores such messages.
+    Ignored,
+}
+
+/// A message that is mapped, and not recorded yet.
+struct PendingMessage {
+    /// The command while the message is running, and the error once it is failed.
+    command: Result<EncodedCommand, String>,
+    /// None if the message has no id, or the inbox does not deduplicate.
+    key: Option<MessageKey>,
+    context: Context,
+    /// The seed for the ids of the command's sends.
+    origin: String,
+}
+
+impl<'a> Arrival<'a> {
+    /// The arrival of a message that has no partition, no writes and no limit.
+    pub(super) fn new(work: &'a Work, name: String) -> Self {
+        let writes = Writes::default();
+        Self { work, name, partition: None, writes, is_looping: false, limit: None }
+    }
+
+    /// Identifies one `stage` of `message` to the supervisor, which notices if the same item keeps crashing the
+    /// process.
+    fn supervised_item(&self, stage: &'static str, message: &BrokerMessage) -> impl Hash {
+        (stage, &self.name, &message.body[..])
+    }
+}
+
+impl Intake<'_> {
+    /// Runs the command of the message `received`, or records the message as failed. Waits as long as the journal
+    /// accepts neither.
+    pub(super) async fn take(
+        &self,
+        received: &BrokerMessage,
+        arrival: Arrival<'_>,
+    ) -> Result<MessageOutcome, Interruption> {
+        let node = &self.handlers.commands.node;
+        let journal = &*node.journal;
+        let work = arrival.work;
+
+        // A CloudEvent may have its attributes in the body, or in headers with the prefix for another kind of broker.
+        let unpacked = received.to_binary_mode().map_or(Cow::Borrowed(received), Cow::Owned);
+        let completed = unpacked.with_attributes_of_other_bindings();
+        let message = completed.as_ref().unwrap_or(&unpacked);
+
+        let Some(command) = self.map(message, &arrival).transpose() else {
+            return Ok(MessageOutcome::Ignored);
+        };
+        if command.as_ref().is_err_and(|error| error == HAS_PASSWORD) {
+            self.hold_until_skipped(work).await?;
+        }
+
+        let mut pending = self.prepare(message, &arrival, command);
+        let mut retries = MessageRetries::default();
+        loop {
+            while (self.is_paused)() {
+                self.sleep(POLL_INTERVAL).await?;
+            }
+
+            // The key is looked up before each attempt, since an attempt with an unknown outcome may have counted.
+            if let Some(key) = &mut pending.key {
+                let scope = self.target.inbox.key_scope();
+                if MessageKey::is_recorded_by_earlier_release(journal, scope, &unpacked).await? {
+                    return Ok(MessageOutcome::Duplicate);
+                }
+                match key.look_up(journal).await? {
+                    Seen::Before => return Ok(MessageOutcome::Duplicate),
+                    // `key` has become the key of this message's dead letter, which must be looked up too.
+                    Seen::WithOtherContent => {
+                        pending.command = Err(OTHER_CONTENT.to_owned());
+                        continue;
+                    }
+                    Seen::Never if !journal.keys().have_room(node.limits.keys) => {
+                        self.back_off(work, &NO_KEYS).await?;
+                        continue;
+                    }
+                    Seen::Never => {}
+                }
+            }
+
+            let effect = self.effect_of(message, &arrival, &pending);
+            let attempted = match &pending.command {
+                Ok(command) => {
+                    let _permit = self.wait_for_permit(&arrival, command).await?;
+                    let item = arrival.supervised_item("run", message);
+                    let run = work.attempt(item, node.limits.attempt_timeout, effect.run(command));
+                    match run.await {
+                        Ok(returned) => returned.map_err(AttemptError::from),
+                        Err(interrupted) => Err(AttemptError::from(interrupted)),
+                    }
+                }
+                Err(error) => {
+                    let attempts = retries.failed_attempts().max(1);
+                    let recorded =
+                        self.record_failed(message, &arrival.name, attempts, error, effect).await;
+                    recorded.map_err(|fault| AttemptError::Outage(fault.into()))
+                }
+            };
+            let error = match attempted {
+                Ok(offset) => return Ok(MessageOutcome::Recorded(offset)),
+                Err(error) => error,
+            };
+
+            if let Some(wait) = retries.after_failure(self, &arrival, &mut pending, error) {
+                self.sleep(wait.backoff).await?;
+                while self.host().now() < wait.not_before && !retries.is_skipped() {
+                    self.sleep(POLL_INTERVAL).await?;
+                }
+            }
+            self.check_fence(&arrival).await?;
+        }
+    }
+
+    /// Maps `message` to its command. Returns none if the inbox ignores the message.
+    fn map(
+        &self,
+        message: &BrokerMessage,
+        arrival: &Arrival<'_>,
+    ) -> Result<Option<EncodedCommand>, String> {
+        // A mapping is code of the program, so the supervisor must count the attempt.
+        match arrival.work.begin(arrival.supervised_item("map", message)) {
+            Ok(_attempt) => self.target.inbox.command_of(&self.handlers.commands.node, message),
+            Err(crashed) => Err(crashed.to_string()),
+        }
+    }
+
+    /// Leaves a message with a password at its source until an operator skips it. By skipping, the operator accepts
+    /// that a dead letter stores the password.
+    async fn hold_until_skipped(&self, work: &Work) -> Result<(), Interruption> {
+        let retried = self.target.monitor.begin_retries();
+        while !retried.is_skipped() {
+            self.back_off(work, &HAS_PASSWORD).await?;
+        }
+        Ok(())
+    }
+
+    /// Derives what all attempts at `message` share. `command` is the result of its mapping.
+    fn prepare(
+        &self,
+        message: &BrokerMessage,
+        arrival: &Arrival<'_>,
+        mut command: Result<EncodedCommand, String>,
+    ) -> PendingMessage {
+        let inbox = &self.target.inbox;
+        let key = inbox.message_key(message, command.as_ref().ok(), &self.handlers.catalog);
+        if key.is_none() && command.is_ok() {
+            if inbox.deduplicates && !inbox.allows_missing_ids {
+                command = Err(NO_ID.to_owned());
+            } else if arrival.is_looping {
+                command = Err(LOOPING.to_owned());
+            }
+        }
+
+        let mut context = inbox.context_of(message);
+        if let Some(tracer) = &self.handlers.commands.node.tracer {
+            context.trace = context.trace.map(|trace| tracer.admit(trace));
+        }
+
+        let origin = self.origin_of(key.as_ref(), arrival);
+        PendingMessage { command, key, context, origin }
+    }
+
+    /// The seed for the ids of the sends of a message.
+    ///
+    /// It derives from the key or the offset of the message, so that a message which runs again after a restore gives
+    /// its sends the same ids. For a message that has neither, it is random.
+    fn origin_of(&self, key: Option<&MessageKey>, arrival: &Arrival<'_>) -> String {
+        let inbox = &self.target.inbox;
+        match (key, arrival.partition) {
+            (Some(key), _) => format!("{OF_MESSAGE}{}/{}", inbox.name, key.as_str()),
+            (None, Some(PartitionFence { halts: 0, .. })) => {
+                format!("{OF_MESSAGE}{}/{}", inbox.name, arrival.name)
+            }
+            (None, Some(PartitionFence { halts, .. })) => {
+                format!("{OF_MESSAGE}{}/{}/{halts}", inbox.name, arrival.name)
+            }
+            (None, None) => format!("{OF_MESSAGE}{}/{:x}", inbox.name, self.host().random()),
+        }
+    }
+
+    /// The effect for the next attempt at `message`.
+    fn effect_of<'a>(
+        &'a self,
+        message: &'a BrokerMessage,
+        arrival: &Arrival<'_>,
+        pending: &'a PendingMessage,
+    ) -> MessageEffect<'a> {
+        MessageEffect {
+            handlers: self.handlers,
+            context: &pending.context,
+            origin: &pending.origin,
+            key: pending.key.as_ref().map(MessageKey::for_effect),
+            saga_key: self.target.inbox.saga_key_of(message),
+            writes: arrival.writes.clone(),
+        }
+    }
+
+    /// Waits until the limit of the source admits an attempt at `command`. Returns none at once if no limit applies.
+    async fn wait_for_permit<'a>(
+        &'a self,
+        arrival: &Arrival<'a>,
+        command: &EncodedCommand,
+    ) -> Result<Option<AttemptPermit<'a>>, Interruption> {
+        let Some(limit) = arrival.limit else { return Ok(None) };
+        // Only a handler with a `Tx` runs within the attempt. Any other command is just recorded as a send.
+        if !matches!(self.handlers.catalog.handler(&command.name), Some(Handler::Durable)) {
+            return Ok(None);
+        }
+        race(self.stopped(), limit.acquire(self.host())).await.map(Some)
+    }
+
+    /// Commits `effect` with an event that keeps `message` as failed. `name` names the message in the error.
+    async fn record_failed(
+        &self,
+        message: &BrokerMessage,
+        name: &str,
+        attempts: u32,
+        error: &str,
+        mut effect: MessageEffect<'_>,
+    ) -> Result<Offset, Fault> {
+        let commands = &self.handlers.commands;
+        let message = Some(message.clone());
+        // If an earlier message had the same id, the origin belongs to that message, and a retry must not use it.
+        let origin = (error != OTHER_CONTENT).then(|| effect.origin.to_owned());
+        let mut failed = FailedMessage { message, attempts, origin, ..FailedMessage::default() };
+
+        let watch = commands.node.error_texts.watch();
+        let key_writes = failed.encrypt(commands)?;
+        failed.error = match error {
+            NO_ID | LOOPING | OTHER_CONTENT => format!("{name}: {error}"),
+            // Any other error may quote the body, and so personal data.
+            _ => format!("{name}: {}", commands.node.error_texts.clean(watch, error)),
+        };
+
+        effect.writes.events.push(failed.into_event(self.target.inbox.stream()));
+        effect.writes.append(key_writes);
+        effect.commit(None).await
+    }
+
+    /// Fails if the record of the message's partition has changed, since no further attempt could then count. Another
+    /// owner may have written the record, or an earlier attempt whose outcome was unknown.
+    async fn check_fence(&self, arrival: &Arrival<'_>) -> Result<(), Interruption> {
+        let Some(fence) = &arrival.partition else { return Ok(()) };
+        let record = self.handlers.commands.node.journal.record(fence.key).await?;
+        if record.map(|record| record.offset) != fence.written_at {
+            return Err(offset_moved().into());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,239 @@
+//! Turns a received message into an encoded command, and into the context in which that command runs.
+//!
+//! An inbox has one [`CommandMapping`] for each call of [`Inbox::command`] or [`Inbox::map`]. With
+//! `.command::<Place>()`, a message of the type `order.place` has its JSON body decoded as a `Place`.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use catga_broker::{BrokerMessage, CommandRow};
+use catga_core::secret_fields::with_blank_passwords;
+use catga_core::{
+    Command, Context, Decryption, EncodedCommand, ErrorChain, encoded, next_past, panic_message,
+};
+
+use super::Inbox;
+use crate::FindingCode;
+use crate::base::context::NodeContext;
+use crate::base::message_type::MessageType;
+use crate::subscribers::bridges::MapError;
+use crate::subscribers::bridges::cloud_event::{self, type_of};
+
+/// The error of a message that has neither a type nor a body.
+const NO_BODY: &str = "it has no type and no body, like a tombstone; take it with `Inbox::map`, or skip \
+                       it with `Inbox::ignore_others`";
+
+/// The error of a message whose command has a password. Such a message stays at its source, since a dead letter would
+/// store the password with the body.
+pub(super) const HAS_PASSWORD: &str = "the command of the next message has a `Password`, which an inbox cannot keep off the \
+                                       disk; the producer of the message must send a hash of the password";
+
+/// [`HAS_PASSWORD`] as a type, so that it can be told from the program's errors in a [`MapError`].
+#[derive(Debug, thiserror::Error)]
+#[error("{HAS_PASSWORD}")]
+struct HasPassword;
+
+/// Turns some messages into commands of one type.
+pub(super) struct CommandMapping {
+    pub(super) command_name: &'static str,
+    /// The version of the command in this release.
+    pub(super) version: u32,
+    pub(super) command_type: MessageType,
+    kind: MappingKind,
+    map: Box<MapMessage>,
+}
+
+/// Which messages a mapping gets.
+enum MappingKind {
+    /// From [`Inbox::command`]: it gets the messages whose type is the name of the command.
+    ByType,
+    /// From [`Inbox::map`]: it gets every message, and the program's function decides.
+    Custom,
+}
+
+/// Reads the command of a message, and encodes it. Returns none if the message is not for this mapping.
+type MapMessage = dyn Fn(&Inbox, &NodeContext, &BrokerMessage) -> Result<Option<EncodedCommand>, MapError>
+    + Send
+    + Sync;
+
+/// What an inbox does with a message that has encrypted personal data.
+pub(super) enum PersonalTrust {
+    /// The program has not chosen. The message is accepted, and the node's health gets a finding.
+    Undecided,
+    /// The message is accepted.
+    Trusted,
+    /// The message becomes a dead letter.
+    Refused,
+}
+
+impl CommandMapping {
+    /// The mapping that decodes the JSON body of each message whose type is the name of `C`.
+    pub(super) fn by_type<C: Command>() -> Self {
+        Self::new::<C>(MappingKind::ByType, |message| decode(message).map(Some))
+    }
+
+    /// The mapping that passes every message to the program's function `map`.
+    pub(super) fn custom<C: Command>(
+        map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
+    ) -> Self {
+        Self::new(MappingKind::Custom, map)
+    }
+
+    fn new<C: Command>(
+        kind: MappingKind,
+        map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
+    ) -> Self {
+        let map_and_encode = move |inbox: &Inbox, node: &NodeContext, message: &BrokerMessage| {
+            let command = inbox.guard_personal(node, || map(message))?;
+            command.as_ref().map(encode).transpose()
+        };
+        Self {
+            command_name: C::NAME,
+            version: C::VERSION,
+            command_type: MessageType::of::<C>(),
+            kind,
+            map: Box::new(map_and_encode),
+        }
+    }
+
+    pub(super) fn is_custom(&self) -> bool {
+        matches!(self.kind, MappingKind::Custom)
+    }
+
+    /// Runs the mapping on `message`. An error or a panic of the program becomes the text for a dead letter.
+    fn apply(
+        &self,
+        inbox: &Inbox,
+        node: &NodeContext,
+        message: &BrokerMessage,
+    ) -> Result<Option<EncodedCommand>, String> {
+        let mapped = catch_unwind(AssertUnwindSafe(|| (self.map)(inbox, node, message)))
+            .unwrap_or_else(|panic| Err(format!("panicked: {}", panic_message(&*panic)).into()));
+
+        mapped.map_err(|error| {
+            // The intake recognizes this error by its exact text, so it gets no prefix.
+            if error.is::<HasPassword>() {
+                return error.to_string();
+            }
+            let command = self.command_name;
+            let causes = ErrorChain::of_error(&*error).text;
+            format!("cannot read it as `{command}`: {causes}")
+        })
+    }
+}
+
+impl Inbox {
+    /// Maps `message` to its command. Returns none if the inbox ignores the message. An error is the text for the dead
+    /// letter of the message.
+    pub(super) fn command_of(
+        &self,
+        node: &NodeContext,
+        message: &BrokerMessage,
+    ) -> Result<Option<EncodedCommand>, String> {
+        // A CloudEvent in structured mode has its attributes in the body, and the intake has already unpacked each
+        // valid one. An invalid one fails even with `ignore_others`, since its type is unknown.
+        if message.is_structured() {
+            return Err(
+                "it is a structured CloudEvent, but not a single valid one in JSON".to_owned()
+            );
+        }
+
+        // A message without a type may be a structured CloudEvent that lacks its content type. If that were not
+        // unpacked, an inbox with a single command could decode the envelope of any event as this command.
+        let unpacked =
+            if type_of(message).is_none() { message.to_binary_mode_by_body() } else { None };
+        let typed_message = unpacked.as_ref().unwrap_or(message);
+        let message_type = type_of(typed_message);
+        let takes_untyped = self.mappings.len() == 1 && !message.body.is_empty();
+
+        for mapping in &self.mappings {
+            let has_type = message_type.map_or(takes_untyped, |name| name == mapping.command_name);
+            let input = match mapping.kind {
+                MappingKind::ByType if has_type => typed_message,
+                MappingKind::ByType => continue,
+                MappingKind::Custom => message,
+            };
+            if let Some(command) = mapping.apply(self, node, input)? {
+                return Ok(Some(command));
+            }
+        }
+
+        if self.ignores_others {
+            return Ok(None);
+        }
+        Err(match message_type {
+            Some(name) => format!("the inbox has no command for the type `{name}`"),
+            None if message.body.is_empty() => NO_BODY.to_owned(),
+            None => "it has no type, and the inbox has no command for such messages".to_owned(),
+        })
+    }
+
+    /// Calls `map`, and applies the inbox's [`PersonalTrust`] to any encrypted personal data that `map` deserializes.
+    fn guard_personal<R>(&self, node: &NodeContext, map: impl FnOnce() -> R) -> R {
+        if matches!(self.personal_trust, PersonalTrust::Refused) {
+            return Decryption::refuse_in(map);
+        }
+
+        let (mapped, has_personal) = Decryption::watch_in(map);
+        if has_personal && matches!(self.personal_trust, PersonalTrust::Undecided) {
+            let message = format!(
+                "inbox `{}` has accepted an encrypted `Personal`, and a producer could send the data of any person; \
+                 call `Inbox::trust_personal` if only your own outbox writes to its source, and else \
+                 `Inbox::refuse_personal`",
+                self.name
+            );
+            let finding = FindingCode::PersonalUnverified.finding(message);
+            node.findings.warn(finding.with("inbox", self.name));
+        }
+        mapped
+    }
+
+    /// The key for the saga that the command of `message` may begin; none if the saga gets a generated key.
+    pub(super) fn saga_key_of<'m>(&self, message: &'m BrokerMessage) -> Option<&'m str> {
+        if self.has_saga_keys { message.key.as_deref() } else { None }
+    }
+
+    /// The context in which the command of `message` runs.
+    pub(super) fn context_of(&self, message: &BrokerMessage) -> Context {
+        let mut context = cloud_event::context_of(message);
+        context.principal = match message.attribute(CommandRow::PRINCIPAL) {
+            // At a broker, any producer could set this attribute. Only the program's own database is trusted.
+            Some(named) if self.is_own_database && !named.is_empty() => Some(Arc::from(named)),
+            _ => self.principal.clone(),
+        };
+        context.key_retention = self.key_retention;
+        context
+    }
+}
+
+/// Validates and encodes the command of a message.
+fn encode<C: Command>(command: &C) -> Result<EncodedCommand, MapError> {
+    EncodedCommand::of(command).map_err(|fault| {
+        // Encoding again with blank passwords shows whether the command has a password.
+        let (_, fields) = with_blank_passwords(|| encoded::<C::Format, _>(command));
+        if fields.has_password { HasPassword.into() } else { fault.message().into() }
+    })
+}
+
+/// Decodes the JSON body of `message`, and upcasts it if the message names a past version of the command.
+fn decode<C: Command>(message: &BrokerMessage) -> Result<C, MapError> {
+    let version = match message.attribute(CommandRow::VERSION).map(str::parse) {
+        None => C::VERSION,
+        Some(Ok(version)) if version <= C::VERSION => version,
+        Some(_) => {
+            let error = format!(
+                "its version is unknown: this release supports versions up to {}",
+                C::VERSION
+            );
+            return Err(error.into());
+        }
+    };
+    let Some(upcast) = next_past(version, C::VERSION, C::past_command) else {
+        return Ok(message.json()?);
+    };
+
+    // An upcaster reads the command's own format, which need not be JSON.
+    let body = message.json::<serde_json::Value>()?;
+    let payload = encoded::<C::Format, _>(&body)?;
+    Ok(upcast(&payload)?)
+}

@@ -1,0 +1,121 @@
+//! Runs the command of an inbox's message, and commits it in one effect with the offset or the key of the message.
+//!
+//! A handler with a `Tx` runs at once, and the writes of the inbox join the handler's effect. Any other command, such
+//! as a saga, is recorded as a send, which the scheduler runs later.
+
+use catga_core::saga::StepResult;
+use catga_core::{Context, Due, EncodedCommand, Fault, Offset, StagedSend};
+use catga_engine::{IdempotencyKey, RecordedAnswer, Verdict};
+
+use crate::command::admission::PayloadHashes;
+use crate::command::catalog::{Handler, Handlers, JoinedError};
+use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
+use crate::command::faults::invalid_effect;
+use crate::command::sends::ids::check_unused;
+use crate::command::sends::{SendOrigin, report_forbidden};
+
+const LOG_TARGET: &str = "catga_runtime::read::bridge::execution";
+
+/// Everything that the effect of a message needs, apart from the command. It is used for one attempt.
+pub(super) struct MessageEffect<'a> {
+    pub(super) handlers: &'a Handlers,
+    pub(super) context: &'a Context,
+    /// The seed for the ids of the command's sends.
+    pub(super) origin: &'a str,
+    /// The idempotency key of the message, and the hashes that are recorded with it.
+    pub(super) key: Option<(IdempotencyKey, PayloadHashes)>,
+    /// The key of the saga, if the command begins one.
+    pub(super) saga_key: Option<&'a str>,
+    /// Additional writes of the effect, such as the offset of the message.
+    pub(super) writes: Writes,
+}
+
+impl MessageEffect<'_> {
+    /// Makes one attempt at `command`, and returns the offset of the effect.
+    pub(super) async fn run(self, command: &EncodedCommand) -> Result<Offset, JoinedError> {
+        let entry = self.handlers.catalog.get(&command.name).map_err(Fault::invalid)?;
+        if !matches!(entry.handler, Handler::Durable) {
+            return Ok(self.commit(Some(command)).await?);
+        }
+
+        let Self { handlers, context, origin, key, writes, .. } = self;
+        let writes_for_answer = |answer| {
+            // A rejection ends the message, as a reply does. No caller gets the answer, so it is logged.
+            if let StepResult::Rejection(error) = answer {
+                let command = &*command.name;
+                let rejection = (entry.rejection)(&error);
+                let correlation_id = context.correlation.as_deref();
+                tracing::info!(target: LOG_TARGET,
+                    origin,
+                    command,
+                    rejection,
+                    correlation_id,
+                    "the handler rejected a message"
+                );
+                if (entry.is_forbidden)(&error) {
+                    report_forbidden(&handlers.commands.node, command);
+                }
+            }
+            Ok(writes.clone())
+        };
+        let job = JoinedJob { origin, cause: None, writes: &writes_for_answer };
+        let handler = &handlers.joined[&*command.name];
+        handler.try_joined(&command.payload, context, &job, key).await
+    }
+
+    /// Commits the writes without running a handler, and returns the offset of the effect. If there is a `command`, the
+    /// effect also records it as a send.
+    pub(super) async fn commit(self, command: Option<&EncodedCommand>) -> Result<Offset, Fault> {
+        let Self { handlers, context, origin, key, saga_key, mut writes } = self;
+        let commands = &handlers.commands;
+        let (key, hashes) = key.unzip();
+        let hashes = hashes.unwrap_or_default();
+
+        // The call is marked as a job, because it is never retried under the same message id. A duplicate effect is
+        // rejected by the idempotency key, or by the conditions of the writes.
+        let job = JoinedJob { origin, cause: None, writes: &|_| Ok(Writes::default()) };
+        let mut call = commands.admission.admit("a message", &[], hashes, context).await?;
+        call.key = key;
+        call.joined = Some(&job);
+        if commands.balancer.is_balanced_follower() {
+            commands.forwarder.find_orderer(&mut call).await?;
+        }
+
+        if let Some(command) = command {
+            let is_saga = handlers.catalog.is_saga(&command.name);
+            let sends = [StagedSend::Send {
+                command: command.clone(),
+                due: Due::NOW,
+                name: None,
+                key: if is_saga { saga_key.map(str::to_owned) } else { None },
+                concurrency: None,
+            }];
+            // The inbox remembers ids only for a limited time, so an earlier message may have had the same origin.
+            check_unused(&*commands.node.journal, context, origin, &sends).await?;
+
+            let sender = SendOrigin {
+                context,
+                id: call.id,
+                origin: origin.to_owned(),
+                is_job: false,
+                cause: None,
+                replaced: None,
+            };
+            writes.append(commands.send_writes(&sends, &sender)?);
+        }
+
+        let mut effect =
+            commands.committer.effect(&call, context, RecordedAnswer::None, Vec::new(), Vec::new());
+        writes.join(&mut effect);
+        let pending = commands.committer.propose(&mut call, effect)?;
+        match commands.committer.wait_for_verdict(&mut call, pending).await?.verdict {
+            Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(offset),
+            Verdict::Conflict { .. } => Err(changed_meanwhile()),
+            Verdict::Invalid(why) => {
+                let fault = invalid_effect(call.id, call.key.as_ref(), why);
+                commands.ids.check_expired(call.id, &fault);
+                Err(fault)
+            }
+        }
+    }
+}

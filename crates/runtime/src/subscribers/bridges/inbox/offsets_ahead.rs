@@ -1,0 +1,144 @@
+//! Finds the partitions of a topic in which another inbox has read further, so that a renamed inbox runs no message
+//! again.
+//!
+//! Offsets are stored under the name of the inbox. If `orders` is renamed to `orders-in`, the new name has no offsets,
+//! and would read the topic again. The node notices that `orders` is ahead, and pauses `orders-in`. An operator's
+//! `subscribers hand-over` then copies the offsets.
+
+use catga_broker::Source;
+use catga_core::sorted::VecMap;
+use catga_core::{Fault, Offset, StreamName};
+use catga_journal::Journal;
+
+use super::Inbox;
+use super::partition_record::PartitionRecord;
+use crate::command::commit::Writes;
+use crate::command::stored::decode;
+use crate::subscribers::is_settled;
+
+/// The maximum number of records in one read.
+const PAGE: usize = 128;
+
+/// The topic that an inbox reads, and the commands that it runs. The journal stores this, so that an inbox can tell
+/// whether another name may be its former one. Earlier builds have not stored it.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct TakenTopic {
+    /// The name of the topic, without the addresses of its brokers.
+    #[prost(string, tag = "1")]
+    name: String,
+    /// The names of the inbox's commands.
+    #[prost(string, repeated, tag = "2")]
+    commands: Vec<String>,
+}
+
+/// The result of [`Inbox::offsets_ahead`].
+#[derive(Default)]
+pub(crate) struct OffsetsAhead {
+    /// The writes that give this inbox the other inbox's position in each partition where the other one is ahead. They
+    /// are empty if there is no such partition.
+    pub(crate) writes: Writes,
+    /// True if this inbox has no offsets yet.
+    pub(crate) is_new: bool,
+}
+
+/// The record of a partition, as read from the journal.
+struct StoredPartition {
+    /// The offset in the journal of the record's last write.
+    written_at: Offset,
+    record: PartitionRecord,
+}
+
+impl TakenTopic {
+    /// True if `inbox` has at least one of these commands.
+    pub(crate) fn shares_command(&self, inbox: &Inbox) -> bool {
+        inbox.command_names().any(|command| self.commands.iter().any(|taken| taken == command))
+    }
+}
+
+impl Inbox {
+    /// Describes what this inbox takes from its topic; none if its source is a queue.
+    pub(crate) fn topic(&self) -> Option<TakenTopic> {
+        let Source::Topic(topic) = &self.source else { return None };
+        let mut name = topic.to_string();
+        // The addresses of the brokers are cut off, since the next release may have other ones.
+        if let Some(addresses_begin) = name.find(" at ") {
+            name.truncate(addresses_begin);
+        }
+        Some(TakenTopic { name, commands: self.command_names().map(str::to_owned).collect() })
+    }
+
+    /// Finds the partitions in which the inbox `other` has read further than this one. `other_topic` is what the
+    /// journal has stored about `other`, if anything.
+    ///
+    /// The result is empty if this inbox reads a queue, or if `other` is known to read another topic.
+    pub(crate) async fn offsets_ahead(
+        &self,
+        journal: &dyn Journal,
+        other: &str,
+        other_topic: Option<&TakenTopic>,
+    ) -> Result<OffsetsAhead, Fault> {
+        let may_share_topic = self.topic().is_some_and(|own_topic| {
+            other_topic.is_none_or(|other_topic| other_topic.name == own_topic.name)
+        });
+        if !may_share_topic {
+            return Ok(OffsetsAhead::default());
+        }
+
+        let own_partitions = read_partitions(journal, self.name).await?;
+        let mut writes = Writes::default();
+        for (partition, of_other) in read_partitions(journal, other).await? {
+            let own = own_partitions.get(&partition);
+            if own.is_some_and(|own| !of_other.is_ahead_of(own)) {
+                continue;
+            }
+
+            // A halt is copied only while its notice is open. The copy is written by another effect than the notice,
+            // so it must say where the notice is.
+            let StoredPartition { written_at, mut record } = of_other;
+            let notice_at = record.notice_at(written_at);
+            record.is_halted = record.is_halted && !is_settled(journal, other, notice_at).await?;
+            record.notice = record.is_halted.then_some(notice_at.0);
+
+            let key = StreamName::from_stored(key_prefix(self.name) + partition.as_str());
+            writes.append(record.writes(key, own.map(|own| own.written_at)));
+        }
+        Ok(OffsetsAhead { writes, is_new: own_partitions.is_empty() })
+    }
+}
+
+impl StoredPartition {
+    /// True if this record is further in its partition than `other`.
+    fn is_ahead_of(&self, other: &Self) -> bool {
+        if self.record.halts == other.record.halts {
+            self.record.offset > other.record.offset
+        } else {
+            // Offsets from before and after a halt cannot be compared, so the later write wins.
+            self.written_at > other.written_at
+        }
+    }
+}
+
+/// The beginning of the keys of all partition records of `inbox`.
+fn key_prefix(inbox: &str) -> String {
+    format!("{}/", Inbox::stream_of(inbox).as_str())
+}
+
+/// Reads all partition records of `inbox`. Each is listed under the rest of its key, after the [`key_prefix`].
+async fn read_partitions(
+    journal: &dyn Journal,
+    inbox: &str,
+) -> Result<VecMap<String, StoredPartition>, Fault> {
+    let prefix = key_prefix(inbox);
+    let mut partitions = VecMap::new();
+    let mut next_page = Some(prefix.clone());
+    while let Some(from) = next_page {
+        let page = journal.records(&prefix, &from, PAGE).await?;
+        for (key, stored) in page.records {
+            let partition = key.as_str()[prefix.len()..].to_owned();
+            let record = decode(&key, &stored.value)?;
+            partitions.insert(partition, StoredPartition { written_at: stored.offset, record });
+        }
+        next_page = page.next;
+    }
+    Ok(partitions)
+}

@@ -1,0 +1,94 @@
+//! Creates the [`Recorder`] of a new owner: reads the subscriber's progress, and adapts it to the running release.
+//!
+//! The last owner may have run another release, in which the subscriber took other events or had other names.
+
+use catga_core::{FaultCode, Offset};
+
+use super::Recorder;
+use crate::base::race::race;
+use crate::command::lineage::Lineage;
+use crate::subscribers::SIGNALLED;
+use crate::subscribers::cursors::progress::{SubscriberProgress, read_progress};
+use crate::subscribers::cursors::records::RecordKeys;
+use crate::subscribers::delivery::outcome::StopReason;
+use crate::subscribers::delivery::owner::Owner;
+use crate::subscribers::renames::event_names::EventNames;
+use crate::subscribers::renames::past_cursors::PastCursors;
+use crate::subscribers::renames::undeclared_join;
+
+impl<'o> Recorder<'o> {
+    /// Reads the progress of the subscriber. If it has no cursor yet, records the first one. A subscriber with
+    /// `from = "now"` then begins after `head_at_start`, the head of the journal when this node started.
+    pub(crate) async fn acquire(
+        owner: &'o Owner,
+        head_at_start: Offset,
+    ) -> Result<Self, StopReason> {
+        let Owner { subscription, commands, work, .. } = owner;
+        let journal = &*commands.node.journal;
+
+        // This node first applies everything that was acknowledged, which includes the last cursor of the former owner.
+        let head = race(owner.stopped(), Box::pin(commands.node.linearizable_head())).await??;
+        let is_open = race(owner.stopped(), journal.applied().reach(head.offset)).await?;
+        if !is_open {
+            return Err(StopReason::JournalClosed);
+        }
+
+        // The lineage from the start may lack a restore, if this node has joined before that restore was recorded.
+        let lineage = Lineage::read(journal).await?;
+        *subscription.lineage.lock() = lineage;
+
+        let (fence, progress) = loop {
+            match read_progress(journal, subscription.name).await {
+                // A newer build may have written the records. They are read again each time an operator resumes.
+                Err(fault) if fault.code() == FaultCode::Unreadable => {
+                    // The start of the node must not wait for the end of this pause.
+                    subscription.cursor_recorded.advance(SIGNALLED);
+                    let why = fault.message().to_owned();
+                    race(owner.stopped(), subscription.pause(work, why)).await?;
+                }
+                read => break read?.unzip(),
+            }
+        };
+        let is_first_owner = fence.is_none();
+        let progress = progress.unwrap_or_else(|| {
+            SubscriberProgress::beginning(subscription.beginning(head_at_start).upto)
+        });
+
+        let mut recorder = Self {
+            owner,
+            recorded_upto: progress.cursor.upto,
+            progress,
+            names: EventNames::of(subscription),
+            past: PastCursors::default(),
+            keys: RecordKeys::of(subscription.name),
+            idle_until: head.offset,
+            fence,
+            unrecorded_events: 0,
+            record_at: None,
+        };
+
+        // Methods with a `past_name` bring the cursors of those names. If the option seems forgotten, the check pauses.
+        let stored_names = EventNames::read(journal, subscription.name).await?;
+        if let Some(join) = subscription.methods().iter().find_map(|method| method.join) {
+            join(&mut recorder, &stored_names).await?;
+        }
+        if subscription.methods().len() > 1 {
+            Box::pin(undeclared_join::check(&mut recorder, &stored_names)).await?;
+        }
+        // Events that only the former release took are still owed to the subscriber, if they are recorded by now.
+        if !is_first_owner {
+            recorder.names.inherit(&stored_names, head.offset);
+        }
+
+        if is_first_owner || recorder.names != stored_names || recorder.past.count() > 0 {
+            let writes = recorder.names.writes(subscription.name);
+            match recorder.record_with(writes, recorder.progress.clone()).await {
+                Err(StopReason::Fenced) if is_first_owner => {
+                    return Err(StopReason::BegunElsewhere);
+                }
+                recorded => recorded?,
+            }
+        }
+        Ok(recorder)
+    }
+}

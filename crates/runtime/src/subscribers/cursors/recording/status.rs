@@ -1,0 +1,43 @@
+//! Copies the progress of an owner to the status of its subscriber, which operators and health checks read.
+
+use super::Recorder;
+use crate::SubscriberState;
+use crate::subscribers::SIGNALLED;
+
+impl Recorder<'_> {
+    /// Shows in the status that this node delivers the events. The start of the node then stops waiting for the cursor.
+    pub(crate) fn announce(&self) {
+        let subscription = &self.owner.subscription;
+        subscription.cursor_recorded.advance(SIGNALLED);
+
+        let mut status = subscription.status.lock();
+        status.is_owner = true;
+        status.state = SubscriberState::Running;
+        // `update_status` takes the same lock.
+        drop(status);
+        self.update_status();
+    }
+
+    /// Copies the cursor and the counts of the queue to the status.
+    pub(super) fn update_status(&self) {
+        let subscription = &self.owner.subscription;
+        *subscription.queue.lock() = self.progress.shared_queue();
+
+        let queue = self.progress.queue();
+        let dead_letters = queue.dead_letters();
+        let dead_since =
+            queue.failed().filter(|event| !event.is_deferred).map(|event| event.at).min();
+        let parked = queue.parked();
+        let deferred = queue.failed().filter(|event| event.is_deferred).count();
+        let last_deferred = queue.failed().rfind(|event| event.is_deferred);
+        let deferred_error = last_deferred.map(|event| event.last_error.clone());
+
+        let mut status = subscription.status.lock();
+        status.cursor = self.progress.cursor.upto;
+        status.dead_letters = dead_letters;
+        status.dead_since = dead_since;
+        status.parked = parked;
+        status.deferred = deferred;
+        status.deferred_error = deferred_error;
+    }
+}

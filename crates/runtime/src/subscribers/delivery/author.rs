@@ -1,0 +1,121 @@
+//! The steps in which a delivery differs from a command, while its `Tx` becomes an effect.
+//!
+//! [`from_tx`](crate::command::effect::from_tx) applies the common rules, and calls an [`Author`] for the rest. A
+//! delivery has no caller, so it has no answer, and it can wait where a command would be rejected.
+
+use catga_core::{Context, Fault, RecordedEvent, Staged, StreamName, Tx};
+
+use super::owner::Owner;
+use super::run::{Unhandled, permanent, transient};
+use crate::base::context::Feature;
+use crate::command::effect::Author;
+use crate::command::sends::names::Replaced;
+use crate::command::sends::{Cause, SendOrigin};
+use crate::command::views::GuardedViews;
+
+/// The [`Author`] of the effect of one delivery.
+pub(super) struct DeliveryAuthor<'a> {
+    owner: &'a Owner,
+    /// The event that is delivered.
+    event: &'a RecordedEvent,
+    context: &'a Context,
+    /// The name from which the ids of the sends derive. It may be a former name of the subscriber.
+    name: &'static str,
+    /// The cause of the staged events and sends; none if there are neither. Set by `prepare_sends`.
+    cause: Option<Cause>,
+    /// True if the subscriber itself has staged events. Set by `prepare_sends`.
+    has_events: bool,
+}
+
+impl<'a> DeliveryAuthor<'a> {
+    pub(super) fn new(
+        owner: &'a Owner,
+        event: &'a RecordedEvent,
+        context: &'a Context,
+        name: &'static str,
+    ) -> Self {
+        Self { owner, event, context, name, cause: None, has_events: false }
+    }
+
+    /// The cause of the events that the subscriber has staged; none if it has staged no event.
+    pub(super) fn into_cause_of_events(self) -> Option<Cause> {
+        if self.has_events { self.cause } else { None }
+    }
+}
+
+impl Author for DeliveryAuthor<'_> {
+    type Error = Unhandled;
+
+    fn not_admitted(fault: Fault) -> Unhandled {
+        fault.into()
+    }
+
+    /// Waits until the features that `tx` uses are active. If it failed instead, a rolling upgrade would cause dead
+    /// letters.
+    async fn wait_for_upgrades(&self, tx: &Tx) -> Result<(), Unhandled> {
+        // A transaction that already has a fault fails at once, since no upgrade can help it.
+        drop(tx.finish_in_place()?);
+
+        if tx.has_sends() {
+            self.owner.activated(Feature::Jobs).await.map_err(Unhandled::Stopped)?;
+        }
+        if tx.has_boundaries() {
+            self.owner.activated(Feature::Forgetting).await.map_err(Unhandled::Stopped)?;
+        }
+        Ok(())
+    }
+
+    fn ran_ahead(&self) -> bool {
+        false
+    }
+
+    async fn prepare_sends(&mut self, tx: &Tx) -> Result<(), Unhandled> {
+        self.has_events = tx.with_staged(|staged| !staged.events.is_empty());
+        if self.has_events || tx.has_sends() {
+            let subscriber = self.owner.subscription.name;
+            let delivered = &self.event.into();
+            let cause = Cause::of_delivery(self.owner.journal(), subscriber, delivered).await;
+            self.cause = Some(cause.map_err(transient)?);
+        }
+        Ok(())
+    }
+
+    /// A delivery has no answer, so the size is 0.
+    fn encode_answer(&mut self) -> Result<usize, Unhandled> {
+        Ok(0)
+    }
+
+    fn on_incomplete_view(&mut self) -> Result<(), Unhandled> {
+        Err(transient(GuardedViews::incomplete_view()).into())
+    }
+
+    #[cold]
+    fn too_large(&self, bytes: usize, limit: usize) -> Unhandled {
+        let why = format!(
+            "it emitted an event of {bytes} bytes; the limit is {limit} (`limits.answer_bytes`)"
+        );
+        permanent(why).into()
+    }
+
+    /// Accepts everything. Unlike a command, a delivery has no caller, and never queues for a stream or a tag.
+    fn accept(
+        &mut self,
+        _staged: &Staged,
+        _appended: &[StreamName],
+        _requires_tag: bool,
+    ) -> Result<(), Unhandled> {
+        Ok(())
+    }
+
+    fn send_origin<'a>(&'a self, replaced: Option<&'a Replaced>) -> SendOrigin<'a> {
+        let meta = &self.event.meta;
+        SendOrigin {
+            context: self.context,
+            id: meta.message_id,
+            origin: format!("{}/{}/{}/{}", self.name, meta.stream, meta.version, meta.at),
+            is_job: false,
+            cause: self.cause.as_ref(),
+            replaced,
+        }
+    }
+}

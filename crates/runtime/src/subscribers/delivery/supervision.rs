@@ -1,0 +1,123 @@
+//! Supervises one call of a subscriber: waits for the views that it reads, limits its time, and exports its span.
+
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
+use catga_telemetry::SpanKind;
+
+use super::target::DeliveryError;
+use crate::base::error_texts::without_middle;
+use crate::base::retry_hints::text::TIMED_OUT;
+use crate::base::stored_texts;
+use crate::base::supervisor::{Interrupted, Work};
+use crate::base::telemetry::job_span;
+use crate::base::work_error::WorkError;
+use crate::command::Commands;
+use crate::subscribers::Subscription;
+
+/// The most characters of an error that are logged and reported. An error may quote a whole response.
+const ERROR_CHARS_MAX: usize = 4000;
+
+impl Subscription {
+    /// Awaits `delivery`, which calls the subscriber with `event`, within the time limit of an attempt.
+    ///
+    /// The text of a returned error is safe to log and to store. If the span of the attempt is sampled, it is exported
+    /// in the trace of the event.
+    pub(crate) async fn attempt(
+        &self,
+        (commands, work): (&Commands, &Work),
+        (event, attempt): (&RecordedEvent, u32),
+        delivery: impl Future<Output = Result<(), DeliveryError>>,
+    ) -> Result<(), DeliveryError> {
+        // The subscriber must find the event in the views that it reads.
+        let offset = event.meta.position.offset;
+        if !self.views.are_at(offset) {
+            let has_tags = false;
+            Box::pin(self.catch_up(commands, work, offset, has_tags)).await?;
+        }
+
+        if self.is_paused_by_operator(commands) {
+            // The length of this wait does not matter: the pause interrupts the subscriber, which ends the wait.
+            let error = WorkError::plain("an operator has paused it");
+            let wait = Duration::from_secs(1);
+            return Err(DeliveryError::Postponed { error, wait, has_called: false });
+        }
+
+        let tracer = commands.node.tracer.as_deref().filter(|tracer| tracer.is_exporting());
+        let started = tracer.map_or(Duration::ZERO, |tracer| tracer.host().now());
+        // The supervisor recognizes the event by this pair, also after a crash of the process.
+        let item = (event.meta.position.offset.0, event.meta.index);
+        let time_limit = self.attempt_timeout.unwrap_or(commands.node.limits.attempt_timeout);
+        let watch = commands.node.error_texts.watch();
+        let attempted = work.attempt(item, time_limit, work.timed(delivery)).await;
+        let mut delivered = attempted.unwrap_or_else(|why| Err(self.interruption_error(why)));
+
+        // An error may quote personal data, so it is cleaned before a log, a record or a span gets it.
+        let mut error_text = None;
+        if let Err(failure) = &mut delivered {
+            let error = failure.error_mut();
+            let cleaned = commands.node.error_texts.clean(watch, &error.text);
+            error.text =
+                stored_texts::keeping_wait(&cleaned, |text| without_middle(text, ERROR_CHARS_MAX));
+            error_text = Some(error.text.as_str());
+        }
+
+        if let Some(tracer) = tracer
+            && let Some(mut span) =
+                job_span(tracer, self.name, (event.meta.trace, started), error_text)
+        {
+            span.kind = SpanKind::Consumer;
+            span.set_text("catga.position", event.meta.position);
+            span.set_number("catga.attempt", attempt);
+            tracer.export(vec![span]);
+        }
+        delivered
+    }
+
+    /// Waits until the views of the subscriber's service have folded the effects up to `wanted`. Fails after
+    /// `limits.visible_wait`.
+    ///
+    /// `has_tags` is true after the conflict of a run that had conditions on tags. The wait then includes all guarded
+    /// views, which those conditions cover.
+    pub(super) async fn catch_up(
+        &self,
+        commands: &Commands,
+        work: &Work,
+        wanted: Offset,
+        has_tags: bool,
+    ) -> Result<(), DeliveryError> {
+        let reached = async {
+            commands.node.journal.applied().reach(wanted).await;
+            self.views.reach(wanted).await;
+            if has_tags {
+                self.views.guarded.reach(wanted).await;
+            }
+        };
+
+        let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
+        commands.node.deadlines.by(until, reached).await.map_err(|_| {
+            let message = format!("the views of its service did not reach offset {wanted} in time");
+            let error = WorkError::from(Fault::new(FaultCode::PositionNotReached, message));
+            if has_tags {
+                // Other events need not wait for the guarded views. So this event fails, and can be set aside.
+                DeliveryError::Failed(error)
+            } else {
+                // Every other event would wait for the views of the service too, so nothing is gained by going on.
+                DeliveryError::Postponed { wait: work.failed(&error), error, has_called: false }
+            }
+        })
+    }
+
+    /// The error of a call that has not returned, for example because it has panicked or timed out.
+    fn interruption_error(&self, why: Interrupted) -> DeliveryError {
+        match why {
+            Interrupted::Crashed(_) => DeliveryError::Permanent(why.into()),
+            // The error names the subscriber's own option, since that is the limit to change.
+            Interrupted::TimedOut(limit) if self.attempt_timeout.is_some() => {
+                let text = format!("{TIMED_OUT} {limit:?} (the subscriber's `attempt_timeout`)");
+                DeliveryError::Failed(WorkError { text, ..why.into() })
+            }
+            _ => DeliveryError::Failed(why.into()),
+        }
+    }
+}

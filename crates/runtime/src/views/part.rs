@@ -1,0 +1,33 @@
+//! What the projections and the tables add to the health of a node, and how they close.
+
+use crate::Finding;
+use crate::base::context::NodeContext;
+use crate::base::part::{Part, Phase, Shutdown, Stopping};
+use crate::views::projections::Projections;
+use crate::views::tables::Tables;
+
+impl Part for Projections {
+    fn findings(&self, _: &NodeContext, found: &mut Vec<Finding>) {
+        found.extend(self.warnings());
+    }
+
+    fn stop<'a>(&'a self, phase: Phase, shutdown: &'a Shutdown<'a>) -> Stopping<'a> {
+        match phase {
+            Phase::Close => Some(Box::pin(self.finish(&shutdown.node.host))),
+            _ => None,
+        }
+    }
+}
+
+impl Part for Tables {
+    fn findings(&self, node: &NodeContext, found: &mut Vec<Finding>) {
+        found.extend(self.warnings(node.host.now()));
+    }
+
+    fn stop<'a>(&'a self, phase: Phase, shutdown: &'a Shutdown<'a>) -> Stopping<'a> {
+        match phase {
+            Phase::Close => Some(Box::pin(self.close(&shutdown.node.host))),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Continues a table from the position in its database, after checking that the rows come from this journal.
+//!
+//! The projector *resumes* once, when the node starts. Later it *follows* the database whenever the position has moved
+//! without this node: forward if another node has folded, or back if the database has lost its newest transactions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Offset, ReadLevel};
+use catga_host::timeout;
+use catga_journal::Journal;
+
+use super::TableProjector;
+use crate::StartFault;
+use crate::command::Commands;
+use crate::views::provenance::{Origin, Proof};
+use crate::views::tables::notes::{HOW_TO_REBUILD, Notes};
+use crate::views::tables::stop::Setback;
+
+const LOG_TARGET: &str = "catga_runtime::read::tables::projector";
+
+/// How long the database may be ahead of this node's journal before the leader is asked for the head of the journal.
+const AHEAD_WAIT: Duration = Duration::from_millis(200);
+
+impl TableProjector {
+    /// Checks where the rows came from, and continues after them. Stops the table if they come from another journal.
+    ///
+    /// The journal must have applied everything that was committed when the database was opened.
+    ///
+    /// # Errors
+    /// If a fold was added or removed without a new version, and the table has already passed such an event.
+    pub(crate) async fn resume(&mut self, journal: &dyn Journal) -> Result<(), StartFault> {
+        let mut notes = std::mem::take(&mut self.opened);
+        let provenance = &self.table.provenance;
+        let mut is_proof_current =
+            notes.proof.as_ref().is_some_and(|proof| provenance.has_folds_of(proof));
+
+        match provenance.origin(journal, notes.position, notes.proof.as_ref()).await {
+            Origin::Same => {}
+            Origin::OtherCode(doubt) => {
+                is_proof_current = false;
+                if let Some(proof) = &mut notes.proof {
+                    // The digest of the statements begins anew, or the audit would report the same change again.
+                    proof.statements = None;
+                    // `move_to` adopts the proof below. A doubt that stayed in the proof would replace the new one.
+                    if let Some(former_doubt) = proof.doubt.take() {
+                        provenance.set_doubt(former_doubt);
+                    }
+                }
+                provenance.set_doubt(doubt.key());
+            }
+            Origin::OtherEvents(name) => {
+                let reason = format!(
+                    "its fold of `{name}` was added or removed after such events: raise its version"
+                );
+                return Err(StartFault::Table { name: self.table.definition.name, reason });
+            }
+            Origin::OtherJournal => {
+                self.stop(other_journal_reason(notes.position), journal);
+                return Ok(());
+            }
+        }
+
+        if !is_proof_current && notes.position > Offset::ZERO && self.store.keeps_notes() {
+            // The next batch then stores a new proof, even if it changes no rows.
+            self.table.require_position(notes.position.next());
+        }
+        self.move_to(notes);
+        Ok(())
+    }
+
+    /// Continues after `position`, which was just read from the database. Fails with [`Setback::Stop`] if the rows come
+    /// from effects that the journal does not have.
+    pub(super) async fn follow(
+        &mut self,
+        position: Offset,
+        commands: &Commands,
+    ) -> Result<(), Setback> {
+        let host = &*commands.node.host;
+        let journal = &*commands.node.journal;
+        let mut notes = Notes::read(&*self.store, position, &self.table.dead_letters()).await?;
+
+        // The node that has written may have applied more than this node. The rows can be compared with the journal
+        // only after this node has caught up. The proof is read after the position, so it may be further ahead.
+        let proof_offset = notes.proof.as_ref().map_or(0, |proof| proof.offset);
+        let needed = position.max(Offset(proof_offset));
+        match timeout(host, AHEAD_WAIT, journal.applied().reach(needed)).await {
+            Ok(true) => {}
+            Ok(false) => return Err(Setback::Closed),
+            // Either this node lags, or the journal does not have those effects. The leader's head decides that.
+            Err(_) => {
+                let head = journal.head(ReadLevel::Linearizable);
+                let head = timeout(host, commands.node.limits.deadline, head).await;
+                if !matches!(head, Ok(Ok(_))) {
+                    self.advance_while_cut_off(&notes, journal);
+                    let why = "its rows are ahead of this node's journal, and no leader confirms the head";
+                    return Err(Setback::Outage(why.to_owned()));
+                }
+            }
+        }
+        if !Proof::fits(notes.proof.as_ref(), journal, position).await {
+            return Err(Setback::Stop(other_journal_reason(position)));
+        }
+
+        let stored = self.table.stored();
+        if let Some(proof) = &mut notes.proof {
+            self.audit.follow(proof, &self.table);
+            self.table.provenance.check_writer(journal, (stored, position), proof).await?;
+        }
+        if position <= stored {
+            // The database may lack the transactions in which this node has handled requests early. So those requests
+            // must be considered again.
+            self.progress.looked_ahead = Offset::ZERO;
+        }
+        if position < stored {
+            tracing::warn!(target: LOG_TARGET,
+                table = self.table.definition.name,
+                %position,
+                before = %stored,
+                "the database has lost its newest transactions, as after a failover or a restore; folding their events \
+                 again"
+            );
+        }
+        // After such a loss, queries fail until the database has reached its former position again.
+        self.table.require_position(stored);
+        self.move_to(notes);
+        Ok(())
+    }
+
+    /// Advances the table's watermark on a node that reaches no leader, so that the node goes on serving local reads.
+    ///
+    /// The node does not take over the unchecked `notes`. So if they have other dead letters than the node knows, the
+    /// watermark stays before the first of those.
+    fn advance_while_cut_off(&self, notes: &Notes, journal: &dyn Journal) {
+        let complete_upto = notes.dead_letters.as_ref().and_then(|letters| letters.complete_upto());
+        let upto = complete_upto.map_or(notes.position, |complete| complete.min(notes.position));
+        self.table.folded.advance(upto.min(journal.applied().get()));
+    }
+
+    /// Takes over the position, the proof and the dead letters that were read from the database.
+    fn move_to(&mut self, notes: Notes) {
+        let Notes { position, proof, dead_letters } = notes;
+        if let Some(proof) = &proof {
+            self.table.provenance.adopt(proof);
+        }
+        self.audit.move_to(position, proof.as_ref());
+        if let Some(letters) = dead_letters {
+            *self.table.dead_letters.lock() = Arc::new(letters);
+        }
+
+        self.progress.last_stored =
+            proof.and_then(|proof| proof.last_stored).map_or(position, Offset);
+        self.folded = position;
+        self.table.set_stored(position);
+        self.table.folded.advance(position);
+    }
+}
+
+/// Says why a table stops whose rows up to `position` come from another journal.
+///
+/// The rows are not removed automatically, since they may be the last trace of acknowledged commands.
+fn other_journal_reason(position: Offset) -> String {
+    format!(
+        "its rows up to offset {position} come from effects that the journal does not have, as after its store has \
+         lost the newest ones, or if a copy of a data directory uses the same database; save the rows that you need, \
+         {HOW_TO_REBUILD}"
+    )
+}

@@ -1,0 +1,185 @@
+//! Writes one batch of events to a table's database, together with the table's proof and its dead letters.
+//!
+//! If the database rejects a statement, the batch is folded again, and the effect at fault becomes a dead letter. If
+//! another node has written first, this node becomes a *standby*: it leaves the writing to that node for as long as the
+//! position in the database keeps moving.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Offset, TableError};
+use catga_host::Host;
+
+use super::TableProjector;
+use crate::command::Commands;
+use crate::views::provenance::{Doubt, Proof};
+use crate::views::tables::audit::AuditedStatements;
+use crate::views::tables::batch::Batch;
+use crate::views::tables::dead_letters::Change;
+use crate::views::tables::fence::{self, WriteFailure};
+use crate::views::tables::notes::Notes;
+use crate::views::tables::outside_writes;
+use crate::views::tables::stop::Setback;
+use crate::views::tables::transaction::Transaction;
+
+const LOG_TARGET: &str = "catga_runtime::read::tables::projector";
+
+/// After this many effects that change no rows, the position is stored anyway. That bounds what a start reads again.
+const POSITION_GAP: u64 = 10_000;
+
+/// How often a standby reads the position in the database.
+const STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How long the position must stay the same before a standby takes over. A standby takes over at once if callers on its
+/// node wait for rows.
+const TAKEOVER_WAIT: Duration = Duration::from_secs(1);
+
+/// How an attempt to write a batch has ended, unless it had a [`Setback`].
+pub(super) enum WriteOutcome {
+    /// This node has folded the batch, or a first part of it.
+    Folded,
+    /// Nothing was written, and the projector must continue from this position of the database. Either another node has
+    /// written, or the database has lost its newest transactions.
+    DatabaseAt(Offset),
+}
+
+impl TableProjector {
+    /// Folds `batch` and commits the result, unless the database has changed without this node.
+    pub(super) async fn write(
+        &mut self,
+        mut batch: Batch,
+        commands: &Commands,
+    ) -> Result<WriteOutcome, Setback> {
+        let host = &*commands.node.host;
+        let journal = &*commands.node.journal;
+        let known = self.table.dead_letters();
+        let stored = self.table.stored();
+
+        // The loop repeats only if the database rejects a statement.
+        let transaction = loop {
+            let keeps_notes = self.store.keeps_notes();
+            let runner = &self.fold_runner;
+            let transaction =
+                Transaction::fold(&batch, &known, keeps_notes, self.progress, runner, commands)
+                    .await?;
+            if !self.needs_commit(&transaction, stored) {
+                break transaction;
+            }
+
+            if self.is_standby
+                && let Some(position) = self.wait_as_standby(host).await
+            {
+                return Ok(WriteOutcome::DatabaseAt(position));
+            }
+            self.is_standby = false;
+
+            // The database is about to store an offset of the journal. If the journal loses that effect later, the next
+            // start must be able to detect the loss.
+            let synced = journal.sync_applied().await;
+            synced.map_err(|fault| Setback::Outage(fault.to_string()))?;
+
+            // The audit comes before the proof, which must include the doubt of an audit that has just ended.
+            let audited = self.audit.statements_with(&transaction, host.executable_hash());
+            let mut proof = self.table.provenance.proof(journal, transaction.upto).await;
+            complete_proof(&mut proof, audited, &transaction);
+            let notes = Notes::encode(&mut proof, &known, &transaction.change);
+
+            let committed = fence::commit(&*self.store, stored, &transaction, &notes).await;
+            let Err(WriteFailure { error, is_at_commit }) = committed else {
+                self.table.provenance.adopt(&proof);
+                self.audit.move_to(transaction.upto, Some(&proof));
+                self.table.set_stored(transaction.upto);
+                outside_writes::check(&self.table, &*self.store);
+                break transaction;
+            };
+
+            match error {
+                // The batch records the error, and is folded again.
+                TableError::Statement { index, reason } if index < transaction.steps.len() => {
+                    let Transaction { statements, steps, .. } = transaction;
+                    let sql = statements[index].sql;
+                    if is_at_commit {
+                        batch.fail_commit(&steps, reason);
+                    } else {
+                        batch.fail(steps[index], format!("{reason}; in `{sql}`"));
+                    }
+                }
+                TableError::Fenced => {
+                    self.is_standby = true;
+                    let position = self.store.position().await?;
+                    // With unlisted effects, another node can change the dead letters without moving the position.
+                    // Otherwise an unmoved position leaves nothing to continue from, so the fence counts as an outage.
+                    if position == stored && !known.has_unlisted {
+                        return Err(TableError::Fenced.into());
+                    }
+                    return Ok(WriteOutcome::DatabaseAt(position));
+                }
+                error => return Err(error.into()),
+            }
+        };
+
+        let Transaction { upto, change, stop_reason, progress, .. } = transaction;
+        if !change.is_empty() {
+            // Without this snapshot, the dead letters can usually be changed in place instead of being cloned.
+            drop(known);
+            self.change_dead_letters(change);
+        }
+        self.folded = upto;
+        self.progress = progress;
+        // This comes last, so that a caller that has waited for the offset sees the dead letters up to it.
+        self.table.folded.advance(upto);
+        stop_reason.map_or(Ok(WriteOutcome::Folded), |why| Err(Setback::Full(why)))
+    }
+
+    /// True if `transaction` must be committed to a database at the position `stored`. A transaction that changes
+    /// neither rows nor dead letters is usually skipped.
+    fn needs_commit(&self, transaction: &Transaction<'_>, stored: Offset) -> bool {
+        let has_changes = !transaction.statements.is_empty() || !transaction.change.is_empty();
+        has_changes || transaction.upto.0 >= stored.0 + POSITION_GAP || self.table.must_store()
+    }
+
+    /// Applies a committed `change` to this node's copy of the dead letters, and logs if it adds a dead letter.
+    fn change_dead_letters(&self, change: Change) {
+        if !change.replaces && change.added.counts().failed > 0 {
+            let table = self.table.definition.name;
+            tracing::warn!(target: LOG_TARGET,
+                table,
+                "an effect has become a dead letter of a table; see `letters table:{table}`"
+            );
+        }
+        Arc::make_mut(&mut self.table.dead_letters.lock()).apply(change);
+    }
+
+    /// Waits until the position in the database changes, and returns the new position. Returns none if this node must
+    /// take over the writing.
+    async fn wait_as_standby(&self, host: &dyn Host) -> Option<Offset> {
+        let since = host.now();
+        loop {
+            let callers_wait = self.table.folded.is_awaited();
+            if !callers_wait {
+                host.sleep(STANDBY_POLL_INTERVAL).await;
+            }
+
+            // If the position cannot be read, this node tries its transaction, which then reports the error.
+            let position = self.store.position().await.ok()?;
+            if position != self.table.stored() {
+                return Some(position);
+            }
+            // The other node is too slow for the callers of this node, or has stopped writing.
+            if callers_wait || host.now().saturating_sub(since) >= TAKEOVER_WAIT {
+                return None;
+            }
+        }
+    }
+}
+
+/// Adds the fields to `proof` that describe the table's statements, including those of `transaction`.
+fn complete_proof(proof: &mut Proof, audited: AuditedStatements, transaction: &Transaction<'_>) {
+    proof.statements = Some(audited.digest.whole());
+    proof.statement_ranges = audited.digest.digests().to_vec();
+    proof.build = audited.build;
+    proof.last_stored = Some(transaction.progress.last_stored.0);
+    if let Some(effect) = transaction.overtaken {
+        proof.doubt = Some(Doubt::OutOfOrder(effect).key());
+    }
+}
