@@ -1,7 +1,7 @@
-//! Used by code that the macros generate. It may change in any release.
+//! The undocumented items that generated code needs. They may change in any release.
 
 pub use catga_core::{
-    DebugDigest, DebugOf, DeclaredContract, KeyKind, KindOf, NotAKey, NotDebug, RequestVisitor,
-    ReturnedError, Streaming, check_command_shapes, check_folded_names, check_shapes, count_names,
-    join_names,
+    Checkpointed, DebugDigest, DebugOf, DeclaredContract, KeyKind, KindOf, NotAKey, NotDebug,
+    RequestVisitor, ReturnedError, Streaming, check_command_shapes, check_folded_names,
+    check_shapes, count_names, join_names,
 };

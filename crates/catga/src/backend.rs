@@ -1,5 +1,10 @@
-//! The places where a node can keep its journal: a directory, a Raft cluster, or servers. Options go in; an open journal
-//! and the calls to peers come out.
+//! Backends, which open the journal of a node and connect the node to its peers.
+//!
+//! A node uses [`Memory`] by default. Most programs choose another backend with `.data_dir(…)`, `.cluster(…)`,
+//! `.nats(…)` or `.postgres(…)` on the builder, and need nothing from this module.
+//!
+//! For a backend of your own, implement [`Backend`] and pass it to [`Builder::backend`](crate::Builder::backend). It
+//! returns the [`Parts`] of the node, above all a [`Journal`](catga_journal::Journal).
 
 #[cfg(feature = "cluster")]
 mod backup_gate;
@@ -13,3 +18,9 @@ pub(crate) mod links;
 mod peer_tls;
 #[cfg(feature = "servers")]
 pub(crate) mod tape;
+
+pub use catga_journal as journal;
+pub use catga_runtime::{
+    Backend, CursorStore, Memory, OpenListener, Parts, PeerCalls, PeerError, PeerRequests,
+    ViewStore,
+};

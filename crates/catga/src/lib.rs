@@ -75,6 +75,9 @@
 //! | `logging`, `telemetry` | the log; the stages of commands, and traces |
 //! | [`host`] | the clocks, files and randomness that a node uses, and that a test can replace |
 //! | [`text`] | serializes a field as text |
+//! | [`tables`] | the values and statements of a [`Table`], and the traits of a database that stores tables |
+//! | [`backend`] | the traits and parts of a backend, which opens the journal of a node |
+//! | [`plumbing`] | what the macros implement and signatures name, but a program rarely writes |
 //!
 //! # Features
 //!
@@ -120,6 +123,7 @@ mod unique;
 
 pub mod admin;
 pub mod applications;
+pub mod backend;
 pub mod bridges;
 #[cfg(feature = "config")]
 pub mod config;
@@ -128,9 +132,11 @@ pub mod enrolment;
 pub mod history;
 #[cfg(feature = "logging")]
 pub mod logging;
+pub mod plumbing;
 pub mod prelude;
 pub mod resilience;
 pub mod status;
+pub mod tables;
 #[cfg(feature = "logging")]
 pub mod telemetry;
 pub mod text;
@@ -139,7 +145,6 @@ pub mod tools;
 
 #[doc(hidden)]
 pub mod __private;
-mod backend;
 
 #[cfg(feature = "cluster")]
 pub use crate::backend::cluster::{Cluster, EnvironmentError, InCluster};
@@ -157,20 +162,14 @@ pub use crate::error::{Error, Result};
 pub use crate::formats::Json;
 pub use crate::formats::MessagePack;
 pub use crate::password::Password;
-#[doc(hidden)]
-pub use crate::personal::PersonStream;
-pub use crate::personal::{PersonErased, Personal};
+pub use crate::personal::{PersonErased, PersonStream, Personal};
 #[cfg(feature = "personal")]
 pub use crate::personal::{RootKeys, RootKeysError};
 pub use crate::private::Private;
-#[doc(hidden)]
-pub use crate::saga::Journalled;
 pub use crate::saga::Saga;
 #[cfg(feature = "http")]
 pub use crate::serve::serve;
-#[doc(hidden)]
-pub use crate::unique::OwnerChanged;
-pub use crate::unique::{Unique, UniqueValue};
+pub use crate::unique::{OwnerChanged, Unique, UniqueValue};
 #[cfg(feature = "http")]
 pub use axum;
 #[cfg(feature = "tls")]
@@ -193,12 +192,14 @@ pub use uuid::Uuid;
 
 pub use catga_core::saga::Step;
 pub use catga_core::{
-    Aggregate, Answer, Boundary, Call, Class, Command, Condition, Context, Delivery, DomainError,
-    Event, EventMeta, Failure, Fault, FaultCode, FaultKind, FieldFault, FieldFaults, Grants, Layer,
-    Loaded, Message, MessageId, NoError, NodeName, Offset, Opened, Outcome, Past, Person, Position,
-    Projection, Query, ReadLevel, RecordedEvent, RejectionKind, Request, Rows, SendOptions,
-    Service, Settled, SqlValue, StreamEvent, StreamKey, Table, Tag, Timestamp, ToSqlValue,
-    TraceContext, Tx, View, rows,
+    Aggregate, Answer, Boundary, Call, CipherError, Class, Command, Condition, Context, Contract,
+    DecodeError, Delivery, DomainError, EncodeError, Event, EventMeta, Failure, Fault, FaultCode,
+    FaultKind, FieldFault, FieldFaults, FoldError, Format, Grants, Handle, Layer, Loaded, Message,
+    MessageId, NoError, NodeName, Offset, Opened, Outcome, ParsePositionError, Past, Person,
+    PersonCipher, Position, Projection, Query, ReadLevel, RecordedEvent, RejectionKind, Replied,
+    Report, Request, Rows, SendOptions, Service, SessionId, Settled, SqlValue, Stream, StreamEvent,
+    StreamKey, StreamName, Subscriber, SubscriberError, Table, TableProjection, Tag, Timestamp,
+    ToSqlValue, TraceContext, Tx, View, Wire, rows,
 };
 #[cfg(feature = "cluster")]
 pub use catga_engine::ENGINE_VERSION;
@@ -210,15 +211,23 @@ pub use catga_macros::{
 };
 pub use catga_runtime::{
     Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
-    Limits, Missed, Module, Node, Outside, OutsideError, Schedule, Sending, SingletonResult,
-    StartError, StartFault, Wiring,
+    Limits, Missed, Module, Node, NodeHandle, Outside, OutsideError, Schedule, Sending,
+    SingletonResult, StartError, StartFault, Wiring,
 };
 
-// Documented in their modules. These paths are supported too.
+// Old paths, which keep existing programs compiling. Every hidden re-export of the root is one of these. Guides and
+// examples use the documented path of an item, and generated code uses that path or `__private`.
+#[doc(hidden)]
+pub use crate::__private::Checkpointed;
 #[doc(hidden)]
 pub use crate::admin::{
     Backup, BackupError, Backups, ClusterView, DeadLetter, Listing, MembershipChange,
     MembershipError, People, SagaAnswer, SagaHandle, Sagas, Sends,
+};
+#[doc(hidden)]
+pub use crate::backend::{
+    Backend, CursorStore, Memory, OpenListener, Parts, PeerCalls, PeerError, PeerRequests,
+    ViewStore, journal,
 };
 #[doc(hidden)]
 pub use crate::history::{
@@ -226,34 +235,27 @@ pub use crate::history::{
     StateHistory,
 };
 #[doc(hidden)]
+pub use crate::plumbing::{
+    CommandKind, ContractList, Durable, Each, EventVisitor, Folds, Identity, IndexName, Journalled,
+    Kind, MadeOf, Offers, OnFailure, Plain, QueryKind, ReadPast, Registrar, Scope, SnapshotCodec,
+    Stack, StartFrom, StreamPlace,
+};
+#[doc(hidden)]
 pub use crate::resilience::{Breaker, Rate, Retry};
 #[doc(hidden)]
 pub use crate::status::{
     CertificateStatus, ClusterStatus, CompensationState, Health, MemberState, MemberStatus,
-    ModuleStatus, NodeState, ProjectionStatus, Rehearsal, SagaState, SagaStatus, SagaSummary,
-    ScheduleStatus, SendStatus, StepState, StepStatus, SubscriberState, SubscriberStatus,
+    ModuleStatus, NodeState, ProjectionStatus, Quarantined, Rehearsal, SagaState, SagaStatus,
+    SagaSummary, ScheduleStatus, SendStatus, StepState, StepStatus, SubscriberState,
+    SubscriberStatus,
 };
-
-// Used by generated code and by backends.
 #[doc(hidden)]
-pub use catga_core::{
-    Checkpointed, CommandKind, Contract, ContractList, DecodeError, Durable, Each, EncodeError,
-    EventVisitor, FoldError, Folds, Format, Handle, Identity, IndexName, Kind, MadeOf, Offers,
-    OnFailure, ParsePositionError, PersonCipher, Plain, Quarantined, QueryKind, ReadPast,
-    Registrar, Replied, Report, Scope, SessionId, SnapshotCodec, SqlParams, Stack, StartFrom,
-    Statement, Stream, StreamName, StreamPlace, Subscriber, SubscriberError, TableBackend,
-    TableCopies, TableError, TablePlace, TableProjection, TableStore, Wire,
+pub use crate::tables::{
+    SqlParams, Statement, TableBackend, TableCopies, TableError, TablePlace, TableStore,
 };
-// The former name. Variants cannot be imported through a deprecated type alias.
+// The former names. Variants cannot be imported through a deprecated type alias, so `RefusalKind` is a re-export.
 #[doc(hidden)]
 pub use catga_core::RejectionKind as RefusalKind;
 #[doc(hidden)]
-pub use catga_journal as journal;
-#[doc(hidden)]
 #[allow(deprecated, reason = "programs may still use the old name")]
 pub use catga_runtime::OwnNode;
-#[doc(hidden)]
-pub use catga_runtime::{
-    Backend, CursorStore, Memory, NodeHandle, OpenListener, Parts, PeerCalls, PeerError,
-    PeerRequests, ViewStore,
-};

@@ -30,7 +30,7 @@ use crate::MessagePack;
 /// }
 /// ```
 ///
-/// See [`Tx::person`](crate::Tx::person), [`People`](crate::People) and, for what stays visible,
+/// See [`Tx::person`](crate::Tx::person), [`People`](crate::admin::People) and, for what stays visible,
 /// [the generic type](catga_core::Personal).
 pub type Personal<T> = catga_core::Personal<T, MessagePack>;
 
@@ -60,7 +60,7 @@ pub struct PersonErased {
     pub reason: String,
 }
 
-/// The stream category of the events about people.
+/// The category of the streams that hold the events about people, such as [`PersonErased`].
 #[derive(Debug)]
 pub enum PersonStream {}
 

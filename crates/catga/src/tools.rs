@@ -86,7 +86,7 @@ pub fn verify(dir: impl AsRef<Path>) -> Result<Vec<FileReport>, Fault> {
 ///
 /// let files = verify_backup("/backups/shop", Which::Latest)?;
 /// assert!(files.iter().all(|file| file.found.is_ok()));
-/// # Ok::<_, catga::BackupError>(())
+/// # Ok::<_, catga::admin::BackupError>(())
 /// ```
 ///
 /// # Errors
@@ -160,7 +160,7 @@ fn check_no_backup(dir: &Path, which: Option<Which>) -> Result<(), Fault> {
 ///         Err(damage) => println!("{number} is damaged: {damage}"),
 ///     }
 /// }
-/// # Ok::<_, catga::BackupError>(())
+/// # Ok::<_, catga::admin::BackupError>(())
 /// ```
 ///
 /// # Errors

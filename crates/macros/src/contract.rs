@@ -57,7 +57,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         #visibility struct #name;
         impl ::catga::Contract for #name {
             const NAME: &'static str = #text;
-            fn messages(#list: &mut ::catga::ContractList) {
+            fn messages(#list: &mut ::catga::plumbing::ContractList) {
                 #(list.push::<#offered>();)*
             }
         }
@@ -66,7 +66,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
                 #(list.visit::<#offered>();)*
             }
         }
-        #(impl ::catga::Offers<#offered> for #name {})*
+        #(impl ::catga::plumbing::Offers<#offered> for #name {})*
         impl #name {
             #[doc(hidden)]
             pub const fn is_implemented_by<Service>()
@@ -95,7 +95,7 @@ mod tests {
             pub struct OrdersApi;
             impl ::catga::Contract for OrdersApi {
                 const NAME: &'static str = "OrdersApi";
-                fn messages(list: &mut ::catga::ContractList) {
+                fn messages(list: &mut ::catga::plumbing::ContractList) {
                     list.push::<CreateOrder>();
                     list.push::<api::GetOrder>();
                 }
@@ -106,8 +106,8 @@ mod tests {
                     list.visit::<api::GetOrder>();
                 }
             }
-            impl ::catga::Offers<CreateOrder> for OrdersApi {}
-            impl ::catga::Offers<api::GetOrder> for OrdersApi {}
+            impl ::catga::plumbing::Offers<CreateOrder> for OrdersApi {}
+            impl ::catga::plumbing::Offers<api::GetOrder> for OrdersApi {}
             impl OrdersApi {
                 #[doc(hidden)]
                 pub const fn is_implemented_by<Service>()

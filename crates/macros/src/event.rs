@@ -61,7 +61,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         quote! {
             const CATEGORIES: &'static [&'static str] =
                 &[<#stream as #root::Stream>::CATEGORY #(, #past)*];
-            fn place_in_stream() -> ::core::option::Option<#root::StreamPlace> {
+            fn place_in_stream() -> ::core::option::Option<#root::plumbing::StreamPlace> {
                 <#stream as #root::Stream>::place_of(<Self as #root::Message>::NAME)
             }
         }
@@ -184,7 +184,10 @@ fn past_of(root: &TokenStream, past: &[Type]) -> Option<TokenStream> {
                 &[<Self as #root::Message>::NAME, #(<#past as #root::Past>::NAME),*];
             const PAST_FIELDS: &'static [&'static [&'static str]] =
                 &[#(<#past as #root::Past>::FIELDS),*];
-            fn past(name: &str, schema: u32) -> ::core::option::Option<#root::ReadPast<Self>> {
+            fn past(
+                name: &str,
+                schema: u32
+            ) -> ::core::option::Option<#root::plumbing::ReadPast<Self>> {
                 #(#upcasters)*
                 ::core::option::Option::None
             }
@@ -261,7 +264,7 @@ mod tests {
                     )
                 }
                 const CATEGORIES: &'static [&'static str] = &[<Order as ::catga::Stream>::CATEGORY];
-                fn place_in_stream() -> ::core::option::Option<::catga::StreamPlace> {
+                fn place_in_stream() -> ::core::option::Option<::catga::plumbing::StreamPlace> {
                     <Order as ::catga::Stream>::place_of(<Self as ::catga::Message>::NAME)
                 }
                 const TAG_NAMES: &'static [&'static str] = &["customer_id"];

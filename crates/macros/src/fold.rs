@@ -96,11 +96,11 @@ pub(crate) fn visits(root: &TokenStream, steps: &[FoldMethod]) -> Option<TokenSt
             (false, true) => quote!(Later),
             (false, false) => quote!(Any),
         };
-        quote!(#(#cfgs)* visitor.visit::<#event>(#root::StreamPlace::#place);)
+        quote!(#(#cfgs)* visitor.visit::<#event>(#root::plumbing::StreamPlace::#place);)
     });
     (!steps.is_empty()).then(|| {
         quote! {
-            fn visit_events(visitor: &mut impl #root::EventVisitor) {
+            fn visit_events(visitor: &mut impl #root::plumbing::EventVisitor) {
                 #(#visits)*
             }
         }

@@ -87,8 +87,8 @@ fn expand(
     let root = attribute.root();
     let ident = &item.ident;
     let kind = match word {
-        "query" => quote!(#root::QueryKind),
-        _ => quote!(#root::CommandKind),
+        "query" => quote!(#root::plumbing::QueryKind),
+        _ => quote!(#root::plumbing::CommandKind),
     };
     let reply = or_default(&options.reply, quote!(()));
     let error = or_default(&options.error, quote!(#root::NoError));
@@ -143,7 +143,7 @@ fn upcasters(
         .map(|past| quote_spanned!(past.span()=> <#past as #root::Past>::reader::<#current>));
     (!past.is_empty()).then(|| {
         quote! {
-            fn #method(schema: u32) -> ::core::option::Option<#root::ReadPast<#current>> {
+            fn #method(schema: u32) -> ::core::option::Option<#root::plumbing::ReadPast<#current>> {
                 ::core::option::Option::None
                     #(.or(#readers(<Self as #root::Message>::NAME, schema)))*
             }
@@ -170,7 +170,7 @@ mod tests {
             }
             #[automatically_derived]
             impl ::catga::Request for CreateOrder {
-                type Kind = ::catga::CommandKind;
+                type Kind = ::catga::plumbing::CommandKind;
                 type Reply = Vec<Order>;
                 type Error = OrderError;
             }
@@ -199,7 +199,7 @@ mod tests {
             }
             #[automatically_derived]
             impl my::catga::Request for Ping {
-                type Kind = my::catga::QueryKind;
+                type Kind = my::catga::plumbing::QueryKind;
                 type Reply = ();
                 type Error = my::catga::NoError;
             }

@@ -87,7 +87,7 @@ fn whole(
         #(impl #impl_generics #parts for #service #where_clause {})*
         impl #impl_generics #root::Contract for #service #where_clause {
             const NAME: &'static str = #text;
-            fn messages(list: &mut #root::ContractList) {
+            fn messages(list: &mut #root::plumbing::ContractList) {
                 let _ = &list;
                 #(#messages)*
                 #(<Self as #parts>::messages(list);)*
@@ -95,7 +95,7 @@ fn whole(
         }
         impl #impl_generics #root::Service for #service #where_clause {
             const NAME: &'static str = #text;
-            fn register<Registrar: #root::Registrar<Self>>(registrar: &mut Registrar) {
+            fn register<Registrar: #root::plumbing::Registrar<Self>>(registrar: &mut Registrar) {
                 let _ = &registrar;
                 #(#asserted)*
                 #(#registrations)*

@@ -1,3 +1,5 @@
+//! The services of a node, and its HTTP routes.
+
 use catga::Builder;
 use catga::http::{Routes, post};
 

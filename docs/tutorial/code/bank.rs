@@ -15,6 +15,7 @@ pub struct Bank {
 }
 
 impl Bank {
+    /// Declines the card `expired`, and takes 30 s for the card `slow`.
     pub async fn charge(&self, payment: Uuid, card: &str, cents: u32) -> Answer<(), TicketError> {
         println!("bank: charging {payment}");
         match card {
@@ -27,6 +28,7 @@ impl Bank {
         Ok(())
     }
 
+    /// Keeps the payment with 0 cents, so that a charge that arrives late takes no money.
     pub async fn refund(&self, payment: Uuid) {
         self.payments.lock().await.insert(payment, 0);
     }

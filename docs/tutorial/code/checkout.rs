@@ -16,6 +16,7 @@ pub struct BuyTicket {
     pub card: String,
 }
 
+/// The compensation of the step `charge`.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "payment.refund")]
 struct Refund {
@@ -29,12 +30,14 @@ pub struct Checkout {
 
 #[service]
 impl Checkout {
+    /// Takes the seat and charges the card. If a step is rejected, the compensations run in reverse order.
     async fn buy(&self, cmd: BuyTicket, saga: &Saga) -> Answer<String, TicketError> {
         let BuyTicket { seat, customer, card } = cmd;
         saga.send(TakeSeat { seat: seat.clone(), customer: customer.clone() })
             .compensate(ReleaseSeat { seat: seat.clone(), customer: customer.clone() })
             .await?;
 
+        // This id is the same in every attempt, so the bank can recognize a repeated charge.
         let payment = saga.id("payment");
         saga.run("charge", || self.bank.charge(payment, &card, PRICE_CENTS))
             .compensate(Refund { payment })

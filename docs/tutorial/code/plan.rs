@@ -27,6 +27,7 @@ impl Plan {
 #[query(name = "plan.get", reply = Plan)]
 pub struct GetPlan {}
 
+/// The service that answers `GetPlan`.
 pub struct Plans {
     pub plan: View<Plan>,
 }

@@ -17,8 +17,10 @@ pub struct SeatReleased {
     pub seat: String,
 }
 
+/// The state of one seat.
 #[derive(Clone, Default, Serialize)]
 pub struct Seat {
+    /// The customer who has the seat, or `None` if it is free.
     holder: Option<String>,
 }
 
@@ -33,6 +35,7 @@ impl Seat {
     }
 }
 
+/// The service that takes and releases seats.
 pub struct Seats;
 
 #[service]
@@ -47,6 +50,7 @@ impl Seats {
         Ok(())
     }
 
+    /// Frees the seat if this customer has it, and otherwise does nothing.
     async fn release(&self, cmd: ReleaseSeat, tx: &mut Tx) -> Answer<()> {
         let seat = tx.open::<Seat>(&cmd.seat).await?;
         if seat.state().is_some_and(|seat| seat.holder == Some(cmd.customer)) {

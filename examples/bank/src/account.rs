@@ -1,4 +1,4 @@
-//! An account: its events, and the state that they fold to.
+//! The events of an account, and the aggregate `Account`, which is the state that these events add up to.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,9 @@ pub struct Deposited {
     pub cents: i64,
 }
 
-/// The deposit event of the first release, which accepted only whole euros.
+/// Version 1 of [`Deposited`], from a release that accepted only whole euros.
+///
+/// Recorded events never change. Catga reads an event of version 1 as this type, and converts it with `From`.
 #[derive(Past, Debug, Deserialize)]
 #[past(name = "account.deposited", version = 1)]
 pub struct DepositedEuros {
@@ -103,7 +105,8 @@ pub struct Account {
     pub interest_months: BTreeSet<String>,
 }
 
-// The events of a closed account are removed after ten years, except `Closed`.
+// Ten years after an account is closed, its events are removed, except `Closed`. With `snapshots`, loading an old
+// account does not need to apply all of its events.
 #[aggregate(name = "account", ended = "3653d", snapshots)]
 impl Account {
     fn opened(event: &Opened) -> Self {

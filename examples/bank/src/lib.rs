@@ -1,4 +1,9 @@
 //! An example: a bank whose journal is kept for ever. Its README shows how to work with that history.
+//!
+//! - `messages` has the commands, the queries and the rejections.
+//! - `account` has the events of an account and its aggregate.
+//! - `service` has the handlers, and the schedule that pays interest.
+//! - `statements` keeps the statements in SQL, for the queries.
 
 mod account;
 mod messages;

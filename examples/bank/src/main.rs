@@ -11,17 +11,21 @@ use catga_cli::Program;
 
 #[tokio::main]
 async fn main() -> catga::Result<()> {
-    // Runs `bank people`, `bank events` and so on, and exits.
+    // If the arguments name a command for operators, such as `bank people` or `bank events`, this runs it and exits.
     Program::from_env().reading(readers()).run_operator_command().await;
     let _logging = catga::logging::start()?;
-    let keys = Environment::of_process().path("PEOPLE_KEYS")?;
+
+    // The root keys protect the names of the customers. The README shows how to create the file.
+    let keys_file = Environment::of_process().path("PEOPLE_KEYS")?;
+    let keys_file = keys_file.unwrap_or_else(|| "people.keys".into());
     let node = Catga::builder()
-        .personal_data(RootKeys::read(keys.unwrap_or_else(|| "people.keys".into()))?)
-        .service(|n| Bank { statements: n.table() })
+        .personal_data(RootKeys::read(keys_file)?)
+        .service(|wiring| Bank { statements: wiring.table() })
         .schedule_with(monthly_interest())
         .data_dir("data/bank")
         .start()
         .await?;
+
     let routes = Routes::new("Bank")
         .version(env!("CARGO_PKG_VERSION"))
         .route("/accounts", post::<OpenAccount>())

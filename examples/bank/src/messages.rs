@@ -97,9 +97,10 @@ pub struct CloseMonth {
     pub from: u32,
 }
 
+/// Accepts only the form `YYYY-MM`, with a month from 01 to 12.
 fn check_month(close: &CloseMonth, faults: &mut FieldFaults) {
     let month = close.month.as_bytes();
-    let is_digit = |at: usize| month[at].is_ascii_digit();
+    let is_digit = |index: usize| month[index].is_ascii_digit();
     let is_month = month.len() == 7
         && month[4] == b'-'
         && [0, 1, 2, 3, 5, 6].into_iter().all(is_digit)

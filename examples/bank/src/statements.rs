@@ -1,4 +1,6 @@
-//! The statements of all accounts: a read model in SQL.
+//! Keeps the statements of all accounts in SQL, as a read model for the queries.
+//!
+//! Each method turns one type of event into SQL statements. `statements.sql` has the schema.
 
 use catga::prelude::*;
 
@@ -31,13 +33,15 @@ impl Statements {
         line(event.account, meta, event.cents, format!("interest of {}", event.month))
     }
 
-    /// Deletes the account's rows to match a rebuild, which sees only this event once the others are removed.
+    /// Deletes the rows of the account. Ten years later, a rebuild of the table sees only this event of the account,
+    /// and so has no rows for it. Deleting them here gives the same table with and without a rebuild.
     fn closed(event: &Closed) -> Rows {
         rows!("delete from accounts where account = $1", event.account)
             .and(rows!("delete from lines where account = $1", event.account))
     }
 }
 
+/// Adds a line to the statement of `account`. `cents` is negative if the account has paid.
 fn line(account: u32, meta: &EventMeta, cents: i64, text: String) -> Rows {
     // The version of the stream numbers the lines of an account.
     let version = meta.version.cast_signed();

@@ -43,7 +43,8 @@ async fn accounts(node: &Node, customer: u32) -> Result<Vec<Balance>, Box<dyn Er
 #[tokio::test]
 async fn a_bank_keeps_its_history_and_forgets_a_customer() -> Result<(), Box<dyn Error>> {
     let temp = tempfile::tempdir()?;
-    let (data, backups) = (temp.path().join("data"), temp.path().join("backups"));
+    let data = temp.path().join("data");
+    let backups = temp.path().join("backups");
     let node = start(&data).await?;
     for (account, customer, name) in [(1, 17, "Ann"), (2, 18, "Bob")] {
         node.send(OpenAccount { account, customer, name: name.into() }).await?;

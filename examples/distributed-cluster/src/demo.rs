@@ -1,4 +1,7 @@
-//! Kills nodes and servers under load, then counts the orders on each node.
+//! The demos of `--demo` and `--chaos`: they kill nodes and servers while clients order, and then count the orders on
+//! each node.
+//!
+//! [`load`] has the clients, [`chaos`] has the random faults of `--chaos`, and [`audit`] counts the orders.
 
 mod audit;
 mod chaos;
@@ -23,9 +26,10 @@ use crate::servers::{MONGO, POSTGRES, PrivateServers, REDIS};
 /// The longest wait for an answer, an election or the last invoice.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The application name, and the name prefix of its journal's stream.
+/// The name of the application on its servers.
 const APPLICATION: &str = "demo";
-const STREAM: &str = "CATGA_demo_";
+/// The name of the JetStream stream that has the application's journal begins with this prefix.
+const STREAM_PREFIX: &str = "CATGA_demo_";
 
 /// The faults of a run.
 pub(crate) enum Plan {
@@ -46,21 +50,15 @@ pub(crate) async fn run(over: Over, clients: u16, plan: Plan) -> Result<()> {
     result.with_context(|| format!("the run failed; data and logs are in {}", dir.keep().display()))
 }
 
+/// Starts the servers and the nodes in `dir`, injects the faults of `plan` while the clients order, and runs the audit.
 async fn run_in(dir: &Path, over: Over, clients: u16, plan: Plan) -> Result<()> {
     writeln!(stdout(), "{clients} clients place orders at two API nodes and a worker.\n")?;
-    let mut servers = PrivateServers::start(over, dir, |_| false)?;
-    // Override the environment, so that the nodes use only the private servers.
-    let mut variables =
-        [REDIS, POSTGRES, MONGO, "Journal__In"].map(|name| (name, String::new())).to_vec();
-    variables.extend(servers.variables());
-    variables.push(("Catga__App", APPLICATION.to_owned()));
-    if !Environment::of_process().is_set("RUST_LOG") {
-        // Logging each order would take most of the CPU time.
-        variables
-            .push(("RUST_LOG", format!("{},distributed_cluster=warn", catga::logging::FILTER)));
-    }
+    // The demo uses only private servers, whichever variables are set.
+    let mut servers = PrivateServers::start(over, dir, |_variable| false)?;
+    let variables = node_variables(&servers);
     let mut nodes = start_nodes(over, dir, free_port(3), &variables).await?;
     let mut load = Load::start(&nodes.addresses(), clients);
+
     let checked = async {
         load.next_order(&mut nodes).await?;
         match plan {
@@ -76,15 +74,31 @@ async fn run_in(dir: &Path, over: Over, clients: u16, plan: Plan) -> Result<()> 
         audit::run(&nodes, &load.finish().await?).await
     };
     let checked = checked.await;
-    // A node that has exited is the cause of any other error.
+    // If a node has exited, report that first, since it is the cause of any other error.
     nodes.check_running()?;
     checked
 }
 
+/// Returns the environment of the nodes.
+fn node_variables(servers: &PrivateServers) -> Vec<(&'static str, String)> {
+    // Empty values override the user's environment, so that the nodes use only the private servers.
+    let mut variables =
+        [REDIS, POSTGRES, MONGO, "Journal__In"].map(|name| (name, String::new())).to_vec();
+    variables.extend(servers.variables());
+    variables.push(("Catga__App", APPLICATION.to_owned()));
+    if !Environment::of_process().is_set("RUST_LOG") {
+        // Logging each order would take most of the CPU time.
+        let filter = format!("{},distributed_cluster=warn", catga::logging::FILTER);
+        variables.push(("RUST_LOG", filter));
+    }
+    variables
+}
+
+/// Kills the leading node `kills` times, and reports each outage.
 async fn kill_leaders(nodes: &mut Servers, load: &mut Load, kills: u16) -> Result<()> {
     for _ in 0..kills {
         sleep(Duration::from_millis(500)).await;
-        let (leader, _) = nodes.leader().await?;
+        let (leader, _term) = nodes.leader().await?;
         let since = Instant::now();
         nodes.kill(&[leader])?;
         // The killed leader stays down, so that another node must take over.
@@ -97,6 +111,8 @@ async fn kill_leaders(nodes: &mut Servers, load: &mut Load, kills: u16) -> Resul
     Ok(())
 }
 
+/// Kills the server that writes the journal, if another one can take over, and then all servers at once. Reports each
+/// outage.
 async fn kill_servers(
     over: Over,
     servers: &mut PrivateServers,
@@ -104,30 +120,31 @@ async fn kill_servers(
     load: &mut Load,
 ) -> Result<()> {
     if let (Over::Nats, Some(nats)) = (over, &mut servers.nats) {
-        let leader = stream_leader(nats).await?;
-        let (leader, since) = (&mut nats.servers[leader], Instant::now());
+        let index = stream_leader(nats).await?;
+        let leader = &mut nats.servers[index];
+        let since = Instant::now();
         leader.kill()?;
-        report(
-            &format!("the leader of the stream ({})", leader.name()),
-            load.next_order(nodes).await? - since,
-        )?;
+        let outage = load.next_order(nodes).await? - since;
+        report(&format!("the leader of the stream ({})", leader.name()), outage)?;
         leader.restart()?;
     }
     if let Some(mongo) = &mut servers.mongo {
-        let primary = mongo.elect()?;
-        let (primary, since) = (&mut mongo.servers[primary], Instant::now());
+        let index = mongo.elect()?;
+        let primary = &mut mongo.servers[index];
+        let since = Instant::now();
         primary.kill()?;
-        report(
-            &format!("the primary ({})", primary.name()),
-            load.next_order(nodes).await? - since,
-        )?;
+        let outage = load.next_order(nodes).await? - since;
+        report(&format!("the primary ({})", primary.name()), outage)?;
         primary.restart()?;
     }
+
     sleep(Duration::from_millis(500)).await;
-    let (mut all, since) = (servers.all(), Instant::now());
+    let mut all = servers.all();
+    let since = Instant::now();
     all.iter_mut().try_for_each(|server| server.kill())?;
     all.iter_mut().try_for_each(|server| server.restart())?;
-    report("all servers, which restart", load.next_order(nodes).await? - since)?;
+    let outage = load.next_order(nodes).await? - since;
+    report("all servers, which restart", outage)?;
     sleep(Duration::from_millis(500)).await;
     Ok(())
 }
@@ -136,7 +153,7 @@ async fn kill_servers(
 async fn stream_leader(nats: &NatsCluster) -> Result<usize> {
     let since = Instant::now();
     while since.elapsed() < TIMEOUT {
-        if let Some(leader) = nats.stream_leader(STREAM) {
+        if let Some(leader) = nats.stream_leader(STREAM_PREFIX) {
             return Ok(leader);
         }
         sleep(Duration::from_millis(100)).await;
@@ -144,6 +161,7 @@ async fn stream_leader(nats: &NatsCluster) -> Result<usize> {
     bail!("the stream has no leader after {TIMEOUT:?}")
 }
 
+/// Prints how long no order was acknowledged after a kill.
 fn report(killed: &str, outage: Duration) -> Result<()> {
     let milliseconds = outage.as_millis();
     Ok(writeln!(

@@ -1,5 +1,15 @@
-//! An example: two API nodes and a worker over NATS, Redis, PostgreSQL or MongoDB. The handlers are in [`service`],
-//! and [`node`] chooses the servers.
+//! An example: two API nodes and a worker that share one journal in NATS, Redis, PostgreSQL or MongoDB.
+//!
+//! The application:
+//! - [`messages`] has the commands and the queries.
+//! - [`order`] has the events, the aggregate and the table.
+//! - [`service`] has the handlers, the subscribers and the routes.
+//! - [`node`] starts one node, and chooses its servers.
+//!
+//! What runs it on this machine:
+//! - [`servers`] starts private servers, and [`processes`] starts the three nodes.
+//! - [`runner`] keeps both running until Ctrl-C.
+//! - [`demo`] kills them while clients order, and then counts the orders.
 
 mod demo;
 mod messages;
@@ -51,7 +61,7 @@ struct Options {
     #[arg(long, group = "test")]
     chaos: bool,
     /// The duration of the random faults [default: 2]
-    #[arg(long, value_name = "N", requires = "test", conflicts_with = "demo", value_parser = minutes)]
+    #[arg(long, value_name = "N", requires = "test", conflicts_with = "demo", value_parser = parse_minutes)]
     minutes: Option<Duration>,
     /// The seed of the random faults [default: random]
     #[arg(long, requires = "test", conflicts_with = "demo")]
@@ -68,17 +78,19 @@ struct Options {
     with_parent: bool,
 }
 
-/// Faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed.
-/// A debug build does not optimize it, so there it would be slower.
+/// mimalloc is faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed. Debug
+/// builds leave mimalloc out, because it is slower when not optimized.
 #[cfg(not(debug_assertions))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[tokio::main]
 async fn main() -> ExitCode {
+    // If the arguments name a command for operators, such as `status`, this runs it and exits.
     catga_cli::run_operator_command().await;
+
     let Err(error) = Box::pin(run(Options::parse())).await else { return ExitCode::SUCCESS };
-    // Without a backtrace: the runner shows only the last lines of a node that has failed.
+    // Print the error without a backtrace, because the runner shows only the last lines of a node that has failed.
     let _ = writeln!(stderr(), "error: {error:#}");
     ExitCode::FAILURE
 }
@@ -89,6 +101,7 @@ async fn run(options: Options) -> Result<()> {
     }
     let Options { over, clients, .. } = options;
     ensure!(cfg!(feature = "mongodb") || over != Over::Mongodb, node::WITHOUT_MONGODB);
+
     if let Some(role) = options.role {
         Box::pin(node::serve(role, over)).await.map_err(|error| anyhow!("{error}"))
     } else if options.demo {
@@ -103,7 +116,8 @@ async fn run(options: Options) -> Result<()> {
     }
 }
 
-fn minutes(text: &str) -> Result<Duration, &'static str> {
+/// Parses the value of `--minutes`, which may have a fraction.
+fn parse_minutes(text: &str) -> Result<Duration, &'static str> {
     let minutes = text.trim().parse::<f64>().ok().filter(|minutes| *minutes > 0.0);
     let duration = minutes.and_then(|minutes| Duration::try_from_secs_f64(minutes * 60.0).ok());
     duration.ok_or("it must be a positive number, such as 5 or 0.5")

@@ -1,4 +1,4 @@
-//! The commands and queries. These types define the HTTP API too.
+//! The commands, queries and rejections of the application. These types define its HTTP API too.
 
 use catga::prelude::*;
 use utoipa::ToSchema;
@@ -16,6 +16,7 @@ pub(crate) struct CreateOrder {
     pub(crate) items: Vec<Item>,
 }
 
+/// Validates the fields of an order before its handler runs. A fault names its field, such as `items[0].quantity`.
 fn check_order(order: &CreateOrder, faults: &mut FieldFaults) {
     faults.require(!order.customer_id.trim().is_empty(), "customerId", "must not be empty");
     faults.require(!order.items.is_empty(), "items", "must not be empty");
@@ -50,6 +51,7 @@ pub(crate) struct GetCustomerOrders {
     pub(crate) customer_id: String,
 }
 
+/// The reasons for which a command or a query is rejected.
 #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum OrderError {
     #[error("there is no order {0}")]

@@ -1,12 +1,14 @@
-//! Starts one node. No other node code depends on the choice of NATS, Redis, PostgreSQL or MongoDB.
+//! Starts one node. This is the only code of a node that depends on the choice of NATS, Redis, PostgreSQL or MongoDB.
 
 use catga::prelude::*;
 use catga::{Nats, Postgres, Redis, VariableError};
 
 use crate::service::{Billing, EventLog, Orders, routes};
 
+/// The error for `--over mongodb` in a build without that feature.
 pub(crate) const WITHOUT_MONGODB: &str = "--over mongodb needs a build with `--features mongodb`";
 
+// The values of `--role`.
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub(crate) enum Role {
     /// Handles commands and queries
@@ -15,6 +17,7 @@ pub(crate) enum Role {
     Worker,
 }
 
+// The values of `--over`: the servers that the nodes run over.
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Over {
     /// The journal is in JetStream, and the nodes communicate over NATS
@@ -30,8 +33,9 @@ pub(crate) enum Over {
 }
 
 impl Over {
-    /// Fails if `Journal__In` names another store, since that setting would override this choice.
+    /// Fails if the setting `Journal__In` names another store than `--over`, since the setting would override the flag.
     pub(crate) fn check(self, config: &Config) -> Result<(), VariableError> {
+        // The names by which the setting may call the chosen store, and the message if it has another value.
         let (stores, expected) = match self {
             // Nodes that communicate over NATS may keep their journal in any store.
             Self::Nats => return Ok(()),
@@ -57,17 +61,21 @@ impl Over {
 
 /// Serves until a stop signal arrives.
 pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
-    let config = Config::load()?; // catga.toml, and over it the environment
+    // This reads `catga.toml` and the environment. A variable overrides the file.
+    let config = Config::load()?;
     let variables = config.variables();
     let _telemetry = catga::telemetry::start_from(variables)?;
     over.check(&config)?;
+
     let builder = Catga::builder()
-        .service(|n| Orders { node: n.node_handle(), book: n.deferred_table() })
+        .service(|wiring| Orders { node: wiring.node_handle(), book: wiring.deferred_table() })
         .service(|_| EventLog);
     let builder = match role {
         Role::Api => builder,
         Role::Worker => builder.service(|_| Billing),
     };
+
+    // By default, a node on NATS opens no port. These nodes serve HTTP, so they need `open_port`.
     let nats = || Nats::from_variables(variables).map(Nats::open_port);
     let builder = match over {
         Over::Nats => builder.nats(nats()?),
@@ -78,7 +86,9 @@ pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
         #[cfg(not(feature = "mongodb"))]
         Over::Mongodb => return Err(Fault::invalid(WITHOUT_MONGODB).into()),
     };
-    // The history and the table are in DATA_DIR. Without it, a node reads the whole journal into memory at each start.
+
+    // The node keeps the history and the table in DATA_DIR. Without that variable, it reads the whole journal into
+    // memory at each start.
     let node = builder.config(&config).start().await?;
     Ok(catga::serve(node, routes()).await?)
 }

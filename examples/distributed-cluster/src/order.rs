@@ -1,8 +1,9 @@
-//! An order: its events, the state that they fold to, and the table of each customer's orders.
+//! The events of an order, the aggregate `Order` that they add up to, and the table of each customer's orders.
 
 use catga::prelude::*;
 use utoipa::ToSchema;
 
+/// An order was placed.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "order.created", stream = Order, key = order_id)]
 pub(crate) struct OrderCreated {
@@ -11,12 +12,14 @@ pub(crate) struct OrderCreated {
     pub(crate) items: Vec<Item>,
 }
 
+/// An order was shipped.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "order.shipped", stream = Order, key = order_id)]
 pub(crate) struct OrderShipped {
     pub(crate) order_id: Uuid,
 }
 
+/// The worker has issued the invoice of a shipped order.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "order.invoiced", stream = Order, key = order_id)]
 pub(crate) struct OrderInvoiced {
@@ -76,7 +79,9 @@ impl Order {
     }
 }
 
-/// The ids of each customer's orders. Each node folds them from the events, so each node answers queries by itself.
+/// A table with the ids of each customer's orders. Its column `line` grows with each order.
+///
+/// Each node fills its own copy from the events, so it answers queries without asking another node.
 pub(crate) struct OrderBook;
 
 #[table(

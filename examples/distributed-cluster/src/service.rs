@@ -1,27 +1,33 @@
-//! The handlers and their routes. They are the same for all servers.
+//! The handlers, the subscribers and the HTTP routes of the application. They are the same on every kind of server.
 
+use catga::NodeHandle;
+use catga::history::{At, StateError};
 use catga::http::{Routes, get, post};
 use catga::prelude::*;
-use catga::{At, NodeHandle, StateError};
 use tracing::info;
 
 use crate::messages::{CreateOrder, GetCustomerOrders, GetOrder, OrderError, ShipOrder};
 use crate::order::{Order, OrderBook, OrderCreated, OrderInvoiced, OrderShipped, Status};
 
-/// The number of ids in one query of the table, whose results are limited.
-const PAGE: u32 = 1000;
+/// The size of a table's results is limited, so the ids of a customer's orders are read in pages of this size.
+const IDS_PER_PAGE: u32 = 1000;
 
+/// Maps HTTP paths to the commands and the queries.
 pub(crate) fn routes() -> Routes {
+    let location = |order: &Order| format!("/orders/{}", order.order_id);
     Routes::new("Distributed cluster")
         .version(env!("CARGO_PKG_VERSION"))
-        .route("/orders", post::<CreateOrder>().created(|it| format!("/orders/{}", it.order_id)))
+        .route("/orders", post::<CreateOrder>().created(location))
         .route("/orders/{id}", get::<GetOrder>())
         .route("/orders/{id}/ship", post::<ShipOrder>())
         .route("/customers/{customerId}/orders", get::<GetCustomerOrders>())
 }
 
-/// Runs on the node that receives the request. After a crash a handler may run again, but only one run takes effect.
+/// Places, ships and reads orders.
+///
+/// A handler runs on the node that receives the request. After a crash it may run again, but only one run takes effect.
 pub(crate) struct Orders {
+    /// Reads single orders from the journal.
     pub(crate) node: NodeHandle,
     pub(crate) book: Table<OrderBook>,
 }
@@ -29,7 +35,8 @@ pub(crate) struct Orders {
 #[service]
 impl Orders {
     async fn create(&self, cmd: CreateOrder, tx: &mut Tx) -> Answer<Order> {
-        let (order_id, CreateOrder { customer_id, items }) = (tx.new_id(), cmd);
+        let CreateOrder { customer_id, items } = cmd;
+        let order_id = tx.new_id();
         info!(command = "order.create", id = %tx.message_id(), %order_id, "processing");
         Ok(tx.create(OrderCreated { order_id, customer_id, items })?.into_state())
     }
@@ -50,21 +57,26 @@ impl Orders {
         Ok(order.ok_or(OrderError::NotFound(query.id))?)
     }
 
+    /// Finds the ids of the customer's orders in the table, and reads each order from the journal.
     async fn of_customer(&self, query: GetCustomerOrders) -> Answer<Vec<Order>> {
         let sql =
             "select line, id from orders where customer = $1 and line > $2 order by line limit $3";
-        // All orders are read at one position, although commands go on.
+        // Commands go on meanwhile. Reading all orders at one position of the journal makes the answer show one moment.
         let at = At::Position(self.node.get()?.position());
-        let (mut orders, mut after) = (Vec::new(), 0);
+
+        let mut orders = Vec::new();
+        let mut last_line = 0;
         loop {
             let ids: Vec<(i64, Uuid)> =
-                self.book.rows(sql, (&query.customer_id, after, PAGE)).await?;
+                self.book.rows(sql, (&query.customer_id, last_line, IDS_PER_PAGE)).await?;
             for &(line, id) in &ids {
+                // An order that does not exist at that position was placed later, and so were all orders after it.
                 let Some(order) = self.order(id, at).await? else { return Ok(orders) };
                 orders.push(order);
-                after = line;
+                last_line = line;
             }
-            if ids.len() < PAGE as usize {
+            // A page that is not full is the last one.
+            if ids.len() < IDS_PER_PAGE as usize {
                 return Ok(orders);
             }
         }
@@ -72,7 +84,9 @@ impl Orders {
 }
 
 impl Orders {
-    /// One aggregate needs no view: the journal finds its events by its key.
+    /// Returns the state of an order at `at`, or `None` if it did not exist then.
+    ///
+    /// Reading one aggregate needs no view, because the journal finds the events of a stream by its key.
     async fn order(&self, id: Uuid, at: At) -> Result<Option<Order>, Fault> {
         match self.node.get()?.state::<Order>(&id).at(at).await {
             Ok(found) => Ok(Some(found.state)),
@@ -82,7 +96,7 @@ impl Orders {
     }
 }
 
-/// Runs on every node.
+/// Logs the orders that are placed and shipped. With `each = "node"`, every node gets every event.
 pub(crate) struct EventLog;
 
 #[service]
@@ -100,14 +114,18 @@ impl EventLog {
     }
 }
 
-/// Runs on one worker at a time. Its event and its cursor are one effect, so an order gets one invoice.
+/// Issues the invoice of each shipped order. With `each = "cluster"`, one worker at a time gets the events.
+///
+/// One transaction records both the invoice and the subscriber's cursor, so an order gets one invoice even after a
+/// crash.
 pub(crate) struct Billing;
 
 #[service]
 impl Billing {
     #[subscriber(name = "invoices", each = "cluster", from = "start")]
     async fn invoice(&self, event: &OrderShipped, tx: &mut Tx) -> Result<(), Fault> {
-        let (order_id, invoice_id) = (event.order_id, tx.new_id());
+        let order_id = event.order_id;
+        let invoice_id = tx.new_id();
         info!(%order_id, %invoice_id, "issuing an invoice");
         tx.append(OrderInvoiced { order_id, invoice_id });
         Ok(())

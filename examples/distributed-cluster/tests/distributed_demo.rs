@@ -67,13 +67,15 @@ async fn wait_until_logged(node: &Server, parts: &[&str]) {
 
 #[tokio::test]
 async fn the_called_node_processes_a_command_and_all_nodes_receive_its_event() {
-    let (nats, dir) = (Nats::start("").expect("NATS"), tempfile::tempdir().expect("a directory"));
+    let nats = Nats::start("").expect("NATS");
+    let dir = tempfile::tempdir().expect("a directory");
     let start = async |role: &str| {
         let options = ServerOptions::new(PROGRAM, dir.path().join(role)).node(role);
         let options = options.arguments(["--role", role]).variable("RUST_LOG", "info");
         Server::start(options.variable("Nats__Url", nats.url())).await.expect("it starts")
     };
-    let (api, worker) = (start("api").await, start("worker").await);
+    let api = start("api").await;
+    let worker = start("worker").await;
     let (_, health) = send(&worker, Call::get("/health")).await;
     assert_eq!(
         (&health["status"], &health["node"]),

@@ -1,5 +1,7 @@
-//! What the teams share: the commands, queries and events that cross between services. With a repository for each
-//! service, this is a crate of its own.
+//! What the teams share: the commands, queries and events that cross between services. There is one module for each
+//! service that offers any: [`inventory`], [`orders`] and [`payments`].
+//!
+//! If each service had its own repository, this would be a crate of its own.
 
 pub mod inventory;
 pub mod orders;

@@ -1,4 +1,8 @@
-//! Runs the services as one program or as four applications. No other code knows the difference.
+//! Puts the services together, as one program or as four applications. No other code knows the difference.
+//!
+//! Each public function returns the builder and the routes of one application. An *import* stands in for a service that
+//! runs in another application. An *export* says which applications may call this one, or copy its events. The
+//! parameter `calls` is the transport between the applications, such as NATS.
 
 use catga::applications::transport::CallTransport;
 use catga::applications::{Export, Import};
@@ -11,26 +15,33 @@ use crate::contracts::payments::{PaymentEvents, PaymentsApi};
 use crate::payments::next_release;
 use crate::{inventory, notifications, orders, payments};
 
-/// All four services, with one journal.
+/// The single program: all four services, with one journal.
 pub fn monolith() -> (Builder, Routes) {
     let builder = Catga::builder()
         .module("orders", orders::module)
         .module("payments", payments::module)
         .module("inventory", inventory::module)
         .module("notifications", notifications::module);
-    let all = [orders::routes, payments::routes, inventory::routes, notifications::routes];
-    (builder, all.into_iter().fold(titled("Shop"), |routes, add| add(routes)))
+    let mut routes = titled("Shop");
+    for add_routes in [orders::routes, payments::routes, inventory::routes, notifications::routes] {
+        routes = add_routes(routes);
+    }
+    (builder, routes)
 }
 
-/// The next release of the monolith, which is the application `shop`. An import takes the place of payments.
+/// The next release of the single program, whose application is named `shop`. An import takes the place of the module
+/// `payments`.
 pub fn shop_without_payments(calls: impl CallTransport) -> (Builder, Routes) {
     let builder = Catga::builder()
         .module("orders", orders::module)
         .import(Import::new("payments", calls).contract::<PaymentsApi>().events::<PaymentEvents>())
         .module("inventory", inventory::module)
         .module("notifications", notifications::module);
-    let all = [orders::routes, inventory::routes, notifications::routes];
-    (builder, all.into_iter().fold(titled("Shop"), |routes, add| add(routes)))
+    let mut routes = titled("Shop");
+    for add_routes in [orders::routes, inventory::routes, notifications::routes] {
+        routes = add_routes(routes);
+    }
+    (builder, routes)
 }
 
 /// The application `orders`. Imports take the place of the two modules that its saga uses.
@@ -55,7 +66,10 @@ pub fn upgraded_payments(calls: impl CallTransport + Clone) -> (Builder, Routes)
     export_payments(builder, || Export::new().contract::<next_release::PaymentsApi>(), calls)
 }
 
-/// Each audience has an export of its own, so `notifications` cannot charge.
+/// Adds the exports of either release of payments. `commands` returns an export with the commands of that release.
+///
+/// Each group of callers has an export of its own, so `notifications` can copy the events but cannot charge. A trusted
+/// caller may also name the user for whom it calls.
 fn export_payments(
     builder: Builder,
     commands: fn() -> Export,
@@ -76,7 +90,7 @@ pub fn inventory(calls: impl CallTransport) -> (Builder, Routes) {
     (builder, inventory::routes(titled("Inventory")))
 }
 
-/// The application `notifications`. It copies the events of two others into its journal.
+/// The application `notifications`. It copies the events of `orders` and `payments` into its own journal.
 pub fn notifications(calls: impl CallTransport + Clone) -> (Builder, Routes) {
     let builder = Catga::builder()
         .module("notifications", notifications::module)
@@ -85,6 +99,7 @@ pub fn notifications(calls: impl CallTransport + Clone) -> (Builder, Routes) {
     (builder, notifications::routes(titled("Notifications")))
 }
 
+/// Returns empty routes, with the title of their OpenAPI document.
 fn titled(title: &str) -> Routes {
     Routes::new(title).version(env!("CARGO_PKG_VERSION"))
 }

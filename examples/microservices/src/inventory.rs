@@ -1,4 +1,4 @@
-//! Tracks the stock of each article.
+//! The inventory service, which tracks the stock of each article. Its commands are in `contracts::inventory`.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::contracts::inventory::{InventoryError, Reserve, Restock};
 
 /// Adds the service to a node.
 pub fn module<E: Layer, H: Layer>(module: Module<E, H>) -> Module<E, H> {
-    module.service(|node| Inventory { levels: node.projection() })
+    module.service(|wiring| Inventory { levels: wiring.projection() })
 }
 
 /// Adds the routes of the service.
@@ -26,23 +26,29 @@ struct GetStock {
     sku: String,
 }
 
+/// The stock of an article has changed.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "inventory.changed", stream = Stock, key = sku)]
 struct StockChanged {
     sku: String,
+    /// Positive if pieces were added, and negative if pieces were reserved.
     change: i64,
 }
 
+/// The stock of one article. The handler of `Reserve` decides on this aggregate.
 #[derive(Clone, Default)]
-struct Stock(u64);
+struct Stock {
+    quantity: u64,
+}
 
 #[aggregate(name = "inventory.stock")]
 impl Stock {
     fn changed(&mut self, event: &StockChanged) {
-        self.0 = self.0.saturating_add_signed(event.change);
+        self.quantity = self.quantity.saturating_add_signed(event.change);
     }
 }
 
+/// The quantity in stock of each article, by its SKU. The query `GetStock` reads this projection.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Levels(BTreeMap<String, u64>);
 
@@ -54,6 +60,7 @@ impl Levels {
     }
 }
 
+/// The handlers of the service.
 struct Inventory {
     levels: View<Levels>,
 }
@@ -62,7 +69,7 @@ struct Inventory {
 impl Inventory {
     async fn reserve(&self, cmd: Reserve, tx: &mut Tx) -> Answer<(), InventoryError> {
         let stock = tx.open::<Stock>(&cmd.sku).await?;
-        if stock.state().is_none_or(|stock| stock.0 < u64::from(cmd.quantity)) {
+        if stock.state().is_none_or(|stock| stock.quantity < u64::from(cmd.quantity)) {
             return Err(InventoryError::OutOfStock.into());
         }
         stock.emit(StockChanged { sku: cmd.sku, change: -i64::from(cmd.quantity) })?;
@@ -70,6 +77,7 @@ impl Inventory {
     }
 
     async fn restock(&self, cmd: Restock, tx: &mut Tx) -> Answer<()> {
+        // Adding needs no decision, so the event is appended without loading the aggregate.
         tx.append(StockChanged { sku: cmd.sku, change: cmd.quantity.into() });
         Ok(())
     }

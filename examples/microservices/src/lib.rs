@@ -1,5 +1,9 @@
-//! A shop of four services. Each uses only the [`contracts`] of the others, so [`deployment`] can run them as one
-//! program or as four applications.
+//! A shop of four services, which run as one program or as four applications.
+//!
+//! - [`contracts`] has the messages that cross between services. A service knows nothing else of the others.
+//! - [`orders`] has the saga, which calls [`inventory`] and [`payments`].
+//! - [`notifications`] reads the events of orders and payments.
+//! - [`deployment`] puts the services together, in either way.
 
 pub mod contracts;
 pub mod deployment;

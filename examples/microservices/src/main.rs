@@ -1,5 +1,9 @@
 //! An example: four services, as one program or as four applications over NATS. The services are in the library, and
 //! this program starts them.
+//!
+//! - [`role`] runs one process: the whole shop, or one application.
+//! - [`processes`] starts the four applications and NATS on this machine.
+//! - [`demo`] disturbs them while clients order, and then counts money and stock.
 
 mod demo;
 mod processes;
@@ -48,26 +52,29 @@ struct Options {
     with_parent: bool,
 }
 
-/// Faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed.
-/// A debug build does not optimize it, so there it would be slower.
+/// mimalloc is faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed. Debug
+/// builds leave mimalloc out, because it is slower when not optimized.
 #[cfg(not(debug_assertions))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[tokio::main]
 async fn main() -> Result<()> {
+    // If the arguments name a command for operators, such as `sagas`, this runs it and exits.
     catga_cli::run_operator_command().await;
+
     let options = Options::parse();
     if options.with_parent {
         catga_fleet::end_with_parent()?;
     }
     if options.demo {
-        let (kills, clients) = (options.kills.unwrap_or(2), options.clients.unwrap_or(32));
-        demo::run(async |nats, dir| demo::kills(nats, dir, kills, clients).await).await
+        let kills = options.kills.unwrap_or(2);
+        let clients = options.clients.unwrap_or(32);
+        demo::run(async |nats, dir| demo::run_with_kills(nats, dir, kills, clients).await).await
     } else if options.demo_move {
         demo::run(demo::moving::run).await
     } else if options.split {
-        let dir = options.dir.unwrap_or_else(|| role::DATA.into());
+        let dir = options.dir.unwrap_or_else(|| role::DEFAULT_DATA_DIR.into());
         processes::run(&dir, options.port.unwrap_or(5001)).await
     } else {
         Box::pin(role::serve(options.role)).await.map_err(|error| anyhow!("{error}"))

@@ -1,4 +1,5 @@
-//! Tells customers about their orders and payments. It only reads events, so no other service waits for it.
+//! The notification service, which tells customers about their orders and refunds. It only reads events, so no other
+//! service waits for it.
 
 use catga::http::get;
 use catga::prelude::*;
@@ -10,7 +11,7 @@ use crate::contracts::payments::{Charged, Refunded};
 
 /// Adds the service to a node.
 pub fn module<E: Layer, H: Layer>(module: Module<E, H>) -> Module<E, H> {
-    module.service(|node| Notifications { digest: node.projection() })
+    module.service(|wiring| Notifications { digest: wiring.projection() })
 }
 
 /// Adds the routes of the service.
@@ -49,6 +50,7 @@ impl Digest {
     }
 }
 
+/// The two subscribers of the service, and the handler of its query.
 struct Notifications {
     digest: View<Digest>,
 }
@@ -57,13 +59,15 @@ struct Notifications {
 impl Notifications {
     #[subscriber(name = "notifications.confirmation", each = "cluster", from = "start")]
     async fn confirm(&self, event: &Placed, delivery: &Delivery) -> Result<(), Fault> {
-        mail(event.order, &format!("{} {} are on their way", event.quantity, event.sku), delivery);
+        let text = format!("{} {} are on their way", event.quantity, event.sku);
+        mail(event.order, &text, delivery);
         Ok(())
     }
 
     #[subscriber(name = "notifications.refund", each = "cluster", from = "start")]
     async fn announce_refund(&self, event: &Refunded, delivery: &Delivery) -> Result<(), Fault> {
-        mail(event.order, &format!("{} cents were refunded", event.cents), delivery);
+        let text = format!("{} cents were refunded", event.cents);
+        mail(event.order, &text, delivery);
         Ok(())
     }
 
@@ -72,7 +76,10 @@ impl Notifications {
     }
 }
 
-/// Stands for a mail provider. A delivery may be repeated after a crash, so the provider gets its key.
+/// Logs a mail, in place of a call of a mail provider.
+///
+/// An event may be delivered again after a crash. Both deliveries have the same idempotency key, with which a provider
+/// sends the mail once.
 fn mail(order: u64, text: &str, delivery: &Delivery) {
     tracing::info!(order, key = delivery.idempotency_key(), "mail: {text}");
 }

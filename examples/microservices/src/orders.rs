@@ -1,4 +1,6 @@
-//! Places orders, by a saga that sends commands to the inventory and the payment service.
+//! The order service. It places an order by a saga that sends commands to the inventory and to the payment service.
+//!
+//! The saga is the same whether those two are modules of this node or other applications.
 
 use std::time::Duration;
 
@@ -14,10 +16,10 @@ use crate::contracts::payments::{Charge, PaymentError, PaymentsApi, Refund};
 /// How long a customer waits for each of the other services.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Adds the service to a node.
+/// Adds the service to a node. The node starts only if a module or an import provides both required contracts.
 pub fn module<E: Layer, H: Layer>(module: Module<E, H>) -> Module<E, H> {
     module
-        .service(|node| Orders { count: node.projection() })
+        .service(|wiring| Orders { count: wiring.projection() })
         .requires::<InventoryApi>()
         .requires::<PaymentsApi>()
 }
@@ -62,7 +64,7 @@ pub enum OrderError {
     TimedOut,
 }
 
-/// The last step of an order. No other service can send it.
+/// Records the order, as the last step of the saga. The type is private, so no other service can send it.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "orders.record", error = OrderError)]
 struct Record(Placed);
@@ -72,6 +74,7 @@ struct Record(Placed);
 #[query(name = "orders.count", reply = u64)]
 struct CountOrders {}
 
+/// The number of placed orders.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Count(u64);
 
@@ -82,33 +85,38 @@ impl Count {
     }
 }
 
+/// The handlers of the service.
 struct Orders {
     count: View<Count>,
 }
 
 #[service]
 impl Orders {
-    /// A step that times out is compensated only if it has run, even if another application runs it.
+    /// If a step is rejected or times out, the compensations run in reverse order.
+    ///
+    /// A step that has timed out is compensated only if it has run. That holds even if another application runs the
+    /// step.
     async fn place(&self, cmd: PlaceOrder, saga: &Saga) -> Answer<(), OrderError> {
         let PlaceOrder { order, sku, quantity, cents } = cmd;
         saga.send(Reserve { sku: sku.clone(), quantity })
             .within(STEP_TIMEOUT)
             .compensate(Restock { sku: sku.clone(), quantity })
             .await
-            .map_err(for_customer)?;
+            .map_err(into_order_failure)?;
         saga.send(Charge { order, cents })
             .within(STEP_TIMEOUT)
             .compensate(Refund { order, cents })
             .await
-            .map_err(for_customer)?;
+            .map_err(into_order_failure)?;
         saga.send(Record(Placed { order, sku, quantity })).await
     }
 
     async fn record(&self, cmd: Record, tx: &mut Tx) -> Answer<(), OrderError> {
-        if tx.load::<Order>(&cmd.0.order).await?.is_some() {
+        let Record(placed) = cmd;
+        if tx.load::<Order>(&placed.order).await?.is_some() {
             return Err(OrderError::NumberTaken.into());
         }
-        tx.create(cmd.0)?;
+        tx.create(placed)?;
         Ok(())
     }
 
@@ -117,8 +125,10 @@ impl Orders {
     }
 }
 
-/// Turns the failure of a step into that of the order.
-fn for_customer<E: Into<OrderError>>(failure: Failure<E>) -> Failure<OrderError> {
+/// Turns the failure of a step into the failure of the order.
+///
+/// A timeout becomes a rejection. If the saga returned the fault, the customer would get only `saga-failed`.
+fn into_order_failure<E: Into<OrderError>>(failure: Failure<E>) -> Failure<OrderError> {
     match failure {
         Failure::Fault(fault) if fault.code() == FaultCode::StepTimedOut => {
             OrderError::TimedOut.into()
@@ -128,13 +138,17 @@ fn for_customer<E: Into<OrderError>>(failure: Failure<E>) -> Failure<OrderError>
 }
 
 impl From<InventoryError> for OrderError {
-    fn from(InventoryError::OutOfStock: InventoryError) -> Self {
-        Self::OutOfStock
+    fn from(error: InventoryError) -> Self {
+        match error {
+            InventoryError::OutOfStock => Self::OutOfStock,
+        }
     }
 }
 
 impl From<PaymentError> for OrderError {
-    fn from(PaymentError::Declined: PaymentError) -> Self {
-        Self::Declined
+    fn from(error: PaymentError) -> Self {
+        match error {
+            PaymentError::Declined => Self::Declined,
+        }
     }
 }

@@ -1,4 +1,7 @@
-//! Takes and refunds payments. No handler looks for duplicates: each step of a saga takes effect once.
+//! The payment service, which takes and refunds payments. No handler looks for duplicates, because each step of a saga
+//! takes effect once.
+//!
+//! [`next_release`] is a later version of this service, to which the demo upgrades.
 
 pub mod next_release;
 
@@ -14,7 +17,7 @@ pub const CARD_LIMIT_CENTS: u32 = 50_000;
 
 /// Adds the service to a node.
 pub fn module<E: Layer, H: Layer>(module: Module<E, H>) -> Module<E, H> {
-    module.service(|_| Charges).service(|node| Books { revenue: node.projection() })
+    module.service(|_| Charges).service(|wiring| Books { revenue: wiring.projection() })
 }
 
 /// Adds the routes of the service.
@@ -47,6 +50,7 @@ impl Revenue {
     }
 }
 
+/// Handles `Charge`. It is apart from [`Books`] because the next release replaces only this handler.
 struct Charges;
 
 #[service]
@@ -56,6 +60,7 @@ impl Charges {
     }
 }
 
+/// Records a payment, unless it is above the limit. Both releases use this function.
 fn take_payment(order: u64, cents: u32, tx: &mut Tx) -> Answer<(), PaymentError> {
     if cents > CARD_LIMIT_CENTS {
         return Err(PaymentError::Declined.into());
@@ -64,6 +69,7 @@ fn take_payment(order: u64, cents: u32, tx: &mut Tx) -> Answer<(), PaymentError>
     Ok(())
 }
 
+/// The handlers that are the same in both releases.
 struct Books {
     revenue: View<Revenue>,
 }

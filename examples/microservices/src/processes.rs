@@ -1,4 +1,4 @@
-//! Runs the four applications and a NATS server on this machine.
+//! Runs the four applications and a NATS server on this machine. A process that the user kills is restarted.
 
 use std::io::{Write, stdout};
 use std::net::{Ipv4Addr, TcpListener};
@@ -23,56 +23,66 @@ pub(crate) struct Processes {
 }
 
 impl Processes {
-    /// Starts the applications on consecutive ports from `first`, and waits until they are ready. `roles` has one
-    /// entry for each node.
+    /// Starts a node for each entry of `roles`, on consecutive ports from `first_port`, and waits until all are ready.
+    ///
+    /// The nodes of a role that is listed several times form a cluster. Each node gets the environment `variables`.
     pub(crate) async fn start(
         nats: Nats,
         dir: &Path,
-        (roles, first): (&[Role], u16),
+        roles: &[Role],
+        first_port: u16,
         variables: &[(&'static str, String)],
     ) -> Result<Self> {
         let program = std::env::current_exe()?;
         let mut applications = Vec::new();
-        let nodes = || roles.iter().copied().zip(first..=u16::MAX);
+        let nodes = || roles.iter().copied().zip(first_port..=u16::MAX);
         for (role, port) in nodes() {
-            // Otherwise another program on the port would be mistaken for the application.
+            // Check that the port is free. Otherwise the program on it would be mistaken for the application.
             TcpListener::bind((Ipv4Addr::LOCALHOST, port)).with_context(|| {
                 format!("cannot listen on port {port}; choose others with --port, and for a second run also --dir")
             })?;
-            let ports: Vec<_> = nodes().filter(|it| it.0 == role).map(|it| it.1).collect();
-            let name = match ports.iter().filter(|it| **it <= port).count() {
+
+            // The nodes of a cluster are named `inventory`, `inventory-2` and so on.
+            let member_ports: Vec<u16> = nodes()
+                .filter(|(other_role, _)| *other_role == role)
+                .map(|(_, member_port)| member_port)
+                .collect();
+            let name = match member_ports.iter().filter(|member_port| **member_port <= port).count()
+            {
                 1 => role.application().to_owned(),
                 number => format!("{}-{number}", role.application()),
             };
+
             let mut options = ServerOptions::new(&program, dir.join(&name))
                 .node(&name)
                 .verbose()
                 .arguments(["--role", role.argument()])
                 .variable("Nats__Url", nats.url())
                 .variable("OTEL_SERVICE_NAME", role.application());
-            if ports.len() > 1 {
+            if member_ports.len() > 1 {
                 let members: Vec<_> =
-                    ports.iter().map(|it| format!("http://127.0.0.1:{it}")).collect();
+                    member_ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
                 options = options.variable("CLUSTER_MEMBERS", members.join(","));
             }
             options.variables.extend_from_slice(variables);
             applications.push(Server::standalone(options, port));
         }
+
         let mut applications = Servers::from_vec(applications);
         applications.spawn()?;
         applications.wait_until_ready().await?;
         Ok(Self { applications, nats })
     }
 
-    /// The first process of the application that `role` belongs to.
-    pub(crate) fn of(&mut self, role: Role) -> &mut Server {
+    /// Returns the first node of the application that `role` belongs to.
+    pub(crate) fn first_node(&mut self, role: Role) -> &mut Server {
         let mut all = self.applications.all_mut().iter_mut();
-        all.find(|it| runs(it, role)).expect("each application is started")
+        all.find(|server| is_node_of(server, role)).expect("each application is started")
     }
 
-    /// Drains the application of `role`, and starts that release with the same data.
+    /// Stops the running release of an application, and starts the release `role` with the same data and port.
     pub(crate) async fn deploy(&mut self, role: Role) -> Result<()> {
-        let server = self.of(role);
+        let server = self.first_node(role);
         server.stop().await?;
         let options = server.options().clone().arguments(["--role", role.argument()]);
         *server = Server::standalone(options, server.address().port());
@@ -81,7 +91,7 @@ impl Processes {
         Ok(())
     }
 
-    /// Restarts killed processes, until an application exits on its own.
+    /// Restarts each process that was killed. Returns an error once an application exits on its own.
     async fn supervise(&mut self) -> Result<()> {
         loop {
             for server in self.applications.all_mut() {
@@ -106,20 +116,20 @@ impl Processes {
 }
 
 /// True if `server` is a node of the application that `role` belongs to.
-pub(crate) fn runs(server: &Server, role: Role) -> bool {
+pub(crate) fn is_node_of(server: &Server, role: Role) -> bool {
     server.options().node.starts_with(role.application())
 }
 
-/// Starts a private server. Calls need no JetStream, since the applications keep their own journals.
+/// Starts a private NATS server. Calls need no JetStream, since the applications keep their own journals.
 pub(crate) fn start_nats() -> Result<Nats> {
     Nats::start("jetstream: false")
 }
 
-/// Runs the processes until a stop signal arrives, and drains them.
+/// Runs the processes until a stop signal arrives, and then lets them finish their work and stop.
 pub(crate) async fn run(dir: &Path, port: u16) -> Result<()> {
     let nats = start_nats()?;
     writeln!(stdout(), "Starting; the data and the logs are in {}.\n", dir.display())?;
-    let mut processes = Processes::start(nats, dir, (&Role::APPLICATIONS, port), &[]).await?;
+    let mut processes = Processes::start(nats, dir, &Role::APPLICATIONS, port, &[]).await?;
     let mut signals = StopSignals::listen()?;
     processes.applications.all().iter().try_for_each(describe)?;
     describe_nats(&mut processes.nats)?;
@@ -128,6 +138,7 @@ pub(crate) async fn run(dir: &Path, port: u16) -> Result<()> {
         failed = processes.supervise() => failed?,
         () = signals.next() => {}
     }
+
     writeln!(stdout(), "Draining; a second signal kills the processes.")?;
     tokio::select! {
         stopped = processes.applications.stop() => Ok(stopped?),
@@ -141,8 +152,10 @@ async fn wait_for_restart(name: &str) -> Result<()> {
     Ok(())
 }
 
+/// Prints the name, the address and the process id of `server`.
 fn describe(server: &Server) -> Result<()> {
-    let (name, pid) = (&server.options().node, server.pid().unwrap_or_default());
+    let name = &server.options().node;
+    let pid = server.pid().unwrap_or_default();
     Ok(writeln!(stdout(), "  {name:<14} http://{}  process {pid}", server.address())?)
 }
 

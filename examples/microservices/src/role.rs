@@ -1,4 +1,4 @@
-//! One process: the whole shop, or one of its applications.
+//! Runs one process of the example: the whole shop, or one of its applications.
 
 use std::path::Path;
 
@@ -7,8 +7,8 @@ use catga::prelude::*;
 use catga::{Cluster, Environment};
 use microservices::deployment;
 
-/// Has a directory for each application, unless `DATA_DIR` is set.
-pub(crate) const DATA: &str = "data/microservices";
+/// Each application keeps its data in a directory below this one, unless `DATA_DIR` is set.
+pub(crate) const DEFAULT_DATA_DIR: &str = "data/microservices";
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Role {
@@ -26,7 +26,7 @@ impl Role {
     pub(crate) const APPLICATIONS: [Self; 4] =
         [Self::Orders, Self::Payments, Self::Inventory, Self::Notifications];
 
-    /// The name by which the other applications call it.
+    /// Returns the name by which the other applications call this one. It stays the same from one release to the next.
     pub(crate) fn application(self) -> &'static str {
         match self {
             Self::Orders => "orders",
@@ -37,7 +37,7 @@ impl Role {
         }
     }
 
-    /// The value of `--role`.
+    /// Returns the value of `--role` that selects this role.
     pub(crate) fn argument(self) -> &'static str {
         match self {
             Self::UpgradedPayments => "upgraded-payments",
@@ -51,6 +51,7 @@ impl Role {
 pub(crate) async fn serve(role: Option<Role>) -> catga::Result<()> {
     let _telemetry = catga::telemetry::start()?;
     let name = role.map_or("shop", Role::application);
+    // The single program needs no NATS, so the settings of NATS are read only for a role.
     let calls = || NatsOptions::from_env().map(|nats| NatsCalls::new(nats, name));
     let (builder, routes) = match role {
         None => deployment::monolith(),
@@ -61,14 +62,15 @@ pub(crate) async fn serve(role: Option<Role>) -> catga::Result<()> {
         Some(Role::UpgradedPayments) => deployment::upgraded_payments(calls()?),
         Some(Role::ShopWithoutPayments) => deployment::shop_without_payments(calls()?),
     };
+
     let dir = Environment::of_process().path("DATA_DIR")?;
-    let dir = dir.unwrap_or_else(|| Path::new(DATA).join(name));
+    let dir = dir.unwrap_or_else(|| Path::new(DEFAULT_DATA_DIR).join(name));
     let members = Environment::of_process().list("CLUSTER_MEMBERS")?;
-    let node = match members.is_empty() {
-        true => builder.data_dir(dir).start().await?,
-        false => {
-            builder.cluster(Cluster::new(name, members).data_dir(dir).with_env()?).start().await?
-        }
+    let node = if members.is_empty() {
+        builder.data_dir(dir).start().await?
+    } else {
+        let cluster = Cluster::new(name, members).data_dir(dir).with_env()?;
+        builder.cluster(cluster).start().await?
     };
     Ok(catga::serve(node, routes).await?)
 }

@@ -58,7 +58,10 @@ async fn without_a_flag_one_process_serves_the_whole_shop() {
     assert!(placed.status.is_success(), "{placed:?}");
     let read = |path| Call::get(path).header("catga-read", "linearizable");
     assert_eq!(send(read("/stock/tea")).await.json(), Some(3));
-    assert_eq!(send(read("/revenue")).await.json().map(|it: Revenue| it.charged), Some(900));
+    assert_eq!(
+        send(read("/revenue")).await.json().map(|revenue: Revenue| revenue.charged),
+        Some(900)
+    );
 }
 
 #[test]

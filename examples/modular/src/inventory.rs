@@ -1,4 +1,4 @@
-//! Tracks the stock of each article.
+//! The module that tracks the stock of each article. This file has its public messages, and `state` has their handlers.
 
 mod state;
 

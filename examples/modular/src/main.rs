@@ -2,7 +2,9 @@
 
 #[tokio::main]
 async fn main() -> catga::Result<()> {
+    // If the arguments name a command for operators, this runs it and exits.
     catga_cli::Program::from_env().configured(modular::settings()).run_operator_command().await;
+
     let config = modular::settings().load()?;
     let _telemetry = catga::telemetry::start_from(config.variables())?;
     let node = modular::builder(&config)?.start().await?;

@@ -1,4 +1,5 @@
-//! Places orders by sending commands to the other modules.
+//! The module that places orders, by sending commands to the other modules. This file has its public messages, and
+//! `state` has their handlers.
 
 mod state;
 

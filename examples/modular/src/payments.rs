@@ -1,4 +1,5 @@
-//! Keeps the payments of orders.
+//! The module that takes and refunds payments. This file has its settings and its public messages, and `state` has
+//! their handlers.
 
 mod state;
 
@@ -22,7 +23,7 @@ impl Default for Settings {
 
 /// Adds the module to a node.
 pub fn module<E: Layer, H: Layer>(module: Module<E, H>, settings: Settings) -> Module<E, H> {
-    module.service(|node| state::Payments::new(node, settings))
+    module.service(|wiring| state::Payments::new(wiring, settings))
 }
 
 /// Takes a payment.

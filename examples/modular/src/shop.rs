@@ -1,3 +1,5 @@
+//! Puts the three modules together: their configuration, the node that runs them, and its HTTP routes.
+
 use catga::config::{ConfigError, Loader};
 use catga::http::{get, post};
 use catga::prelude::*;
@@ -5,21 +7,21 @@ use catga::{Builder, Routes};
 
 use crate::{inventory, orders, payments};
 
-/// The sources of the configuration, with the sections of the modules.
+/// Returns the loader of the configuration, which also knows the sections of the modules.
 pub fn settings() -> Loader {
     Config::loader().section::<payments::Settings>("modules.payments")
 }
 
-/// The node with all modules.
+/// Returns the builder of a node with all modules.
 ///
 /// # Errors
 /// When `config` does not come from [`settings`].
 pub fn builder(config: &Config) -> Result<Builder, ConfigError> {
-    let settings = config.section("modules.payments")?;
+    let payment_settings = config.section("modules.payments")?;
     Ok(Catga::builder()
         .config(config)
         .module("inventory", inventory::module)
-        .module("payments", |m| payments::module(m, settings))
+        .module("payments", |module| payments::module(module, payment_settings))
         .module("orders", orders::module))
 }
 

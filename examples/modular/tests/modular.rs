@@ -70,7 +70,7 @@ fn help_starts_no_node() {
 
 #[tokio::test]
 async fn help_starts_no_node_in_a_plain_program() {
-    if std::env::args().any(|it| it == "--help") {
+    if std::env::args().any(|argument| argument == "--help") {
         use catga::prelude::*;
         let error = Catga::builder().data_dir("data").start().await.expect_err("it is refused");
         return println!("{error}");

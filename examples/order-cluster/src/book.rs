@@ -1,4 +1,8 @@
-//! The read model: the orders of each customer, in SQLite. `book.sql` explains the schema.
+//! Keeps the orders of each customer in SQLite, and reads pages of them.
+//!
+//! The orders of a customer form a *chain*: each row of `orders` points to the previous order of the same customer. A
+//! row has a *line*, which is its key in the table, and a *number*, which counts the orders of its customer from 1. A
+//! page is read by following the chain backwards. `book.sql` says why this is faster to write than an index.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -13,8 +17,12 @@ use crate::order::{Order, OrderCancelled, OrderCreated, Status};
 /// The maximum number of orders in one answer.
 pub const ORDERS_MAX: usize = 100_000;
 
-/// Selects how many orders customer `$1` has, a line from which their chain leads to number `$2`, and the last
-/// cancellation.
+/// Selects where to begin reading a page of customer `$1` that ends with the order number `$2`. The columns are:
+///
+/// 1. How many orders the customer has.
+/// 2. The line at which to enter the chain: that of the first order from number `$2` on that is in the index
+///    `shortcuts`, or else that of the newest order.
+/// 3. The sequence number of the latest cancellation, for [`CHAIN`].
 const START: &str = "
     select placed,
         coalesce((select line from orders where customer = $1 and number >= $2 and number % 256 = 0
@@ -22,8 +30,10 @@ const START: &str = "
         (select coalesce(max(sequence), 0) from cancellations)
     from customers where customer = $1";
 
-/// Follows a chain from line `$1` back to number `$2`, or as far as fits into one result. It ignores the cancellations
-/// after `$3`, so that all parts of a page show the same moment.
+/// Follows a chain from line `$1` back to the order number `$2`, or as far as fits into one result.
+///
+/// A large page needs this query several times. It ignores the cancellations after the sequence number `$3`, so that
+/// all parts of the page show the same moment.
 const CHAIN: &str = "
     with recursive chain (line, bytes) as (
         values ($1, 0)
@@ -35,12 +45,13 @@ const CHAIN: &str = "
         exists (select 1 from cancellations where id = orders.id and sequence <= $3) as is_cancelled
     from chain cross join orders using (line)";
 
-/// A table of all orders, which every node folds from the events.
+/// The table of all orders. Each node fills its own copy from the events.
 #[derive(Debug)]
 pub struct OrderTable;
 
 #[table(name = "orders", version = 1, schema = "book.sql")]
 impl OrderTable {
+    /// Appends the order to the chain of its customer, and makes it the customer's newest order.
     fn created(event: &OrderCreated, meta: &EventMeta) -> Rows {
         let OrderCreated { order_id, product_id, quantity, customer_id } = event;
         let created_ms = meta.at.as_millis().cast_signed();
@@ -62,8 +73,10 @@ impl OrderTable {
 
 /// A row of [`CHAIN`].
 #[derive(Deserialize)]
-struct Line {
+struct OrderRow {
+    /// Counts the orders of the customer, from 1.
     number: usize,
+    /// The line of the customer's previous order. The first order has none.
     previous: Option<i64>,
     id: OrderId,
     product: String,
@@ -72,7 +85,7 @@ struct Line {
     is_cancelled: bool,
 }
 
-impl Line {
+impl OrderRow {
     fn into_order(self, customer: &str) -> Order {
         Order {
             order_id: self.id,
@@ -85,31 +98,42 @@ impl Line {
     }
 }
 
-/// Returns a page of a customer's orders, the newest last: at most `limit` and at most [`ORDERS_MAX`]. With `before`,
-/// it ends before the order of that index.
+/// Returns a page of a customer's orders, the newest last. It has at most `query.limit` orders, and at most
+/// [`ORDERS_MAX`]. With `query.before`, it ends before the order with that index.
 pub(crate) async fn of_customer(
     table: &Table<OrderTable>,
-    GetOrderPage { customer_id, limit, before }: GetOrderPage,
+    query: GetOrderPage,
 ) -> Answer<CustomerOrders, OrderError> {
-    let last = before.and_then(|before| i64::try_from(before).ok()).unwrap_or(i64::MAX);
-    let start: Option<(usize, i64, i64)> = table.row(START, (&customer_id, last)).await?;
-    let Some((count, line, cancellation)) = start else {
+    let GetOrderPage { customer_id, limit, before } = query;
+
+    // Indexes count from 0 and numbers from 1, so the order before the index `before` has the number `before`.
+    let last_number = before.and_then(|before| i64::try_from(before).ok()).unwrap_or(i64::MAX);
+    let start: Option<(usize, i64, i64)> = table.row(START, (&customer_id, last_number)).await?;
+    let Some((count, start_line, last_cancellation)) = start else {
         return Err(OrderError::NoCustomer(customer_id).into());
     };
     let page = page(count, limit, before);
-    let first = page.start + 1;
+    let first_number = page.start + 1;
+
+    // Follow the chain from newer to older orders, until it has reached the first order of the page.
     let mut orders = Vec::with_capacity(page.len());
-    let mut unread = (!page.is_empty()).then_some(line);
-    while let Some(line) = unread {
-        let mut lines: Vec<Line> =
-            table.rows(CHAIN, (line, first.cast_signed(), cancellation)).await?;
-        // Sorted here, since SQLite may need a temporary file for it.
-        lines.sort_unstable_by_key(|line| Reverse(line.number));
-        unread = lines.last().filter(|line| line.number > first).and_then(|line| line.previous);
-        let wanted = lines.into_iter().filter(|line| line.number <= page.end);
-        orders.extend(wanted.map(|line| line.into_order(&customer_id)));
+    let mut next_line = if page.is_empty() { None } else { Some(start_line) };
+    while let Some(line) = next_line {
+        let mut rows: Vec<OrderRow> =
+            table.rows(CHAIN, (line, first_number.cast_signed(), last_cancellation)).await?;
+        // The rows are sorted here, since SQLite may need a temporary file for sorting.
+        rows.sort_unstable_by_key(|row| Reverse(row.number));
+        next_line = match rows.last() {
+            Some(oldest) if oldest.number > first_number => oldest.previous,
+            _ => None,
+        };
+
+        // The chain may have been entered at an order that is newer than the page.
+        let rows_of_page = rows.into_iter().filter(|row| row.number <= page.end);
+        orders.extend(rows_of_page.map(|row| row.into_order(&customer_id)));
     }
     orders.reverse();
+
     let next = (page.start > 0).then_some(page.start as u64);
     Ok(CustomerOrders { customer_id, orders, next })
 }
@@ -119,9 +143,9 @@ pub(crate) async fn of_customer(
 /// Orders are never removed, and all nodes have them in the order of the journal, so an index identifies the same page
 /// on every node at any time.
 pub(crate) fn page(count: usize, limit: Option<u32>, before: Option<u64>) -> Range<usize> {
-    let size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
-    let end = before.map_or(count, |before| size(before).min(count));
-    let limit = limit.map_or(ORDERS_MAX, |limit| size(limit.into()).min(ORDERS_MAX));
+    let to_usize = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
+    let end = before.map_or(count, |before| to_usize(before).min(count));
+    let limit = limit.map_or(ORDERS_MAX, |limit| to_usize(limit.into()).min(ORDERS_MAX));
     end.saturating_sub(limit)..end
 }
 

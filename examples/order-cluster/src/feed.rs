@@ -1,7 +1,9 @@
-//! A poller as a singleton: one node follows a file that all nodes can read, and places an order for each line.
+//! Places an order for each line of a file that all nodes can read. The poller is a singleton, so one node at a time
+//! follows the file.
 //!
-//! The poller may move to another node at any `await`. So its progress is in the journal, in the same effect as the
-//! order, and that effect counts only under the token of its lease.
+//! The poller may move to another node at any `await`, so it keeps its progress in the journal. One transaction records
+//! both an order and the progress past its line. That transaction commits only while the poller's node holds the lease,
+//! so a former holder cannot place an order.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
@@ -19,7 +21,7 @@ use crate::order::OrderCreated;
 /// The name of the singleton and of its lease, and the key of the stream with its progress.
 const NAME: &str = "orders";
 
-/// The pause at the end of the file.
+/// How long the poller waits at the end of the file before it looks for a new line.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Places the order in a line of the file, unless that line has been taken. Replies with the start of the next line.
@@ -46,11 +48,11 @@ fn check_line(line: &TakeLine, faults: &mut FieldFaults) {
 #[derive(Event, Debug, Serialize, Deserialize)]
 #[event(name = "feed.line-taken", stream = Feed, key = feed)]
 pub struct LineTaken {
-    /// Which feed.
+    /// The name of the feed, which is the key of its stream.
     pub feed: String,
     /// Where the next line begins.
     pub end: u64,
-    /// The node that has read it.
+    /// The node that has read the line.
     pub node: String,
     /// The token of that node's lease.
     pub token: u64,
@@ -59,10 +61,11 @@ pub struct LineTaken {
 /// How far the file has been read.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Feed {
+    /// Where the first line that is not yet taken begins, in bytes.
     end: u64,
 }
 
-// Its stream has an event for each line, which the first load after a start would otherwise fold.
+// The stream has an event for each line. Without snapshots, the first load after a start would apply all of them.
 #[aggregate(name = "feed", snapshots)]
 impl Feed {
     fn taken(&mut self, event: &LineTaken) {
@@ -70,6 +73,7 @@ impl Feed {
     }
 }
 
+/// The service that handles `TakeLine`.
 struct Lines;
 
 #[service]
@@ -77,11 +81,14 @@ impl Lines {
     async fn take(&self, cmd: TakeLine, tx: &mut Tx) -> Answer<u64> {
         let TakeLine { start, bytes, order, node, token } = cmd;
         tx.require_lease(NAME, token).await?;
+
+        // If this is not the line that comes next, the reply tells the poller where to continue.
         let feed = tx.open::<Feed>(NAME).await?;
-        let next = feed.state().map_or(0, |feed| feed.end);
-        if start != next {
-            return Ok(next);
+        let next_start = feed.state().map_or(0, |feed| feed.end);
+        if start != next_start {
+            return Ok(next_start);
         }
+
         let end = start + u64::from(bytes);
         feed.emit(LineTaken { feed: NAME.to_owned(), end, node, token })?;
         let CreateOrder { product_id, quantity, customer_id } = order;
@@ -95,22 +102,28 @@ pub fn follow(builder: Builder, path: PathBuf) -> Builder {
     builder.service(|_| Lines).singleton(NAME, move |node, lease| poll(node, lease, path.clone()))
 }
 
-/// Adds the poller's command as a route for operators, who can try it with the token of a former holder.
+/// Adds a route for `TakeLine`. With it, operators can see that the token of a former lease holder is refused.
 pub fn with_route(routes: Routes) -> Routes {
     routes.route("/feed/lines", post::<TakeLine>().for_operators())
 }
 
-/// Begins at the first line. The reply to that says where the former holder has stopped.
+/// Sends `TakeLine` for each line of the file. It returns only with an error, after which the node starts it again.
+///
+/// The poller always begins at the first line. If that line is already taken, the reply says where the previous lease
+/// holder has stopped.
 async fn poll(node: Node, lease: Lease, path: PathBuf) -> SingletonResult {
     let mut start = 0;
     loop {
         let failed = |why: String| format!("cannot take byte {start} of {}: {why}", path.display());
+
+        // Reading a file blocks, so it must not run on a thread of the async runtime.
         let file = path.clone();
         let line = tokio::task::spawn_blocking(move || line_at(&file, start)).await?;
         let Some(line) = line.map_err(|error| failed(error.to_string()))? else {
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         };
+
         let take = TakeLine {
             start,
             bytes: line.len().try_into()?,
@@ -122,14 +135,17 @@ async fn poll(node: Node, lease: Lease, path: PathBuf) -> SingletonResult {
     }
 }
 
-/// The line at `start`, with any blank lines before it. None until its writer has completed it.
+/// Reads the line that begins at the byte `start`, together with any blank lines before it. Returns `None` until the
+/// writer has completed the line with a newline.
 fn line_at(path: &Path, start: u64) -> io::Result<Option<String>> {
     let mut file = File::open(path)?;
     if file.metadata()?.len() < start {
         return Err(io::Error::other("the file has become shorter, and it may only grow"));
     }
     file.seek(SeekFrom::Start(start))?;
-    let (mut reader, mut line) = (BufReader::new(file), Vec::new());
+
+    let mut reader = BufReader::new(file);
+    let mut line = Vec::new();
     while reader.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
         if !line.trim_ascii().is_empty() {
             return String::from_utf8(line).map(Some).map_err(io::Error::other);

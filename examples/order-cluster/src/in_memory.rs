@@ -1,6 +1,8 @@
-//! The same service on a projection, whose memory grows with each order. The program does not use it.
+//! A variant of the order service that keeps all orders in a projection, so its memory grows with each order. The
+//! program does not use it.
 //!
-//! Tests compare the table with it. The simulator runs it, since SQLite cannot use a simulated disk.
+//! Tests compare the answers of the table in `book` with those of this variant. The simulator also runs this variant,
+//! since SQLite cannot use a simulated disk.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +16,11 @@ use crate::messages::{
 use crate::order::{Order, OrderCancelled, OrderCreated};
 use crate::service::OrderCommands;
 
-/// A projection of all orders, which every node folds from the events.
+/// A projection of all orders. Each node computes its own copy from the events.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct OrderBook {
     orders: BTreeMap<OrderId, Order>,
+    /// The orders of each customer, the newest last.
     by_customer: BTreeMap<String, Vec<OrderId>>,
 }
 
@@ -42,8 +45,8 @@ impl OrderBook {
         self.orders.get(id).cloned().ok_or(OrderError::NotFound(*id))
     }
 
-    /// Returns a page of a customer's orders, the newest last: at most `limit` and at most
-    /// `ORDERS_MAX`. With `before`, it ends before the order of that index.
+    /// Returns a page of a customer's orders, the newest last. It has at most `limit` orders, and at most `ORDERS_MAX`.
+    /// With `before`, it ends before the order with that index.
     pub fn of_customer(
         &self,
         customer: &str,
@@ -54,6 +57,7 @@ impl OrderBook {
             .by_customer
             .get(customer)
             .ok_or_else(|| OrderError::NoCustomer(customer.to_owned()))?;
+
         let page = page(ids.len(), limit, before);
         let next = (page.start > 0).then_some(page.start as u64);
         let orders = ids[page].iter().filter_map(|id| self.orders.get(id).cloned()).collect();
@@ -92,13 +96,12 @@ impl Orders {
     }
 }
 
-/// Reads and cancels orders for their customer, who is the caller.
-/// The order of another customer is not found.
+/// Reads and cancels the orders of the authenticated caller. The order of another customer is rejected as not found.
 ///
 /// ```
 /// use order_cluster::service::OwnOrders;
 ///
-/// let builder = catga::Catga::builder().service(|n| OwnOrders { book: n.projection() });
+/// let builder = catga::Catga::builder().service(|wiring| OwnOrders { book: wiring.projection() });
 /// ```
 #[derive(Debug)]
 pub struct OwnOrders {
@@ -111,8 +114,10 @@ impl OwnOrders {
     async fn get(&self, query: GetOwnOrder) -> Answer<Order, OrderError> {
         self.book.with(|book| {
             let order = book.order(&query.order_id)?;
-            let is_own = order.customer_id == query.customer_id;
-            is_own.then_some(order).ok_or(OrderError::NotFound(query.order_id))
+            if order.customer_id != query.customer_id {
+                return Err(OrderError::NotFound(query.order_id));
+            }
+            Ok(order)
         })
     }
 

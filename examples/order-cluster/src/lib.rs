@@ -1,5 +1,12 @@
-//! The order service: its [`messages`], the [`order`] that events fold to, the [`book`] that queries read,
-//! the handlers of the [`service`], and its [`routes`] on the web. A singleton can also take orders from a [`feed`].
+//! The order service, which places, cancels and lists orders.
+//!
+//! - [`messages`] has the commands and the queries.
+//! - [`order`] has the events of an order, its aggregate and the rejections.
+//! - [`service`] has the handlers.
+//! - [`book`] keeps the orders of each customer in SQLite, for the queries.
+//! - [`routes`] maps HTTP paths to the messages.
+//! - [`feed`] is a singleton that takes orders from a file.
+//! - `in_memory` is a variant of the service for tests, without SQLite.
 
 pub mod book;
 pub mod feed;
@@ -9,7 +16,7 @@ pub mod order;
 pub mod routes;
 pub mod service;
 
-/// The former place of the messages and the service for callers.
+/// Deprecated paths of the messages and the service for authenticated callers.
 ///
 /// ```
 /// # #![allow(deprecated, unused_imports)]

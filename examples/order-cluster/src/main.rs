@@ -1,4 +1,7 @@
 //! Starts the order service: a cluster of three processes, one node, or the crash test.
+//!
+//! The service itself is in the library. `traffic` simulates customers for `--traffic`, and `welcome` has the text that
+//! a local cluster prints when it is ready.
 
 mod traffic;
 mod welcome;
@@ -14,8 +17,8 @@ use order_cluster::routes::{routes, routes_of_callers};
 use order_cluster::service::{self, readers};
 use order_cluster::{CLUSTER, feed};
 
-/// Faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed.
-/// A debug build does not optimize it, so there it would be slower.
+/// mimalloc is faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed. Debug
+/// builds leave mimalloc out, because it is slower when not optimized.
 #[cfg(not(debug_assertions))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -56,21 +59,26 @@ struct Options {
 fn main() -> ExitCode {
     let (launcher, options) = Launcher::parse_with::<Options>("order-cluster", CLUSTER);
     if options.demo {
-        let (kills, orders) = (options.kills.into(), options.orders as usize);
+        let kills = options.kills.into();
+        let orders = options.orders as usize;
         return launcher.run_instead(async |nodes, dir| {
             demo(Demo { is_standalone: nodes == 1, dir, kills, orders }).await
         });
     }
-    let launcher = match options.feed {
-        None if options.traffic => launcher
-            .services(|builder| traffic::add(services(builder)))
-            .routes(routes)
-            .routes_of_callers(routes_of_callers),
-        None => launcher.services(services).routes(routes).routes_of_callers(routes_of_callers),
-        Some(file) => launcher
+
+    // `routes_of_callers` takes the place of `routes` if the configuration turns authentication on.
+    let launcher = if let Some(file) = options.feed {
+        launcher
             .services(move |builder| feed::follow(services(builder), file.clone()))
             .routes(|| feed::with_route(routes()))
-            .routes_of_callers(|| feed::with_route(routes_of_callers())),
+            .routes_of_callers(|| feed::with_route(routes_of_callers()))
+    } else if options.traffic {
+        launcher
+            .services(|builder| traffic::add(services(builder)))
+            .routes(routes)
+            .routes_of_callers(routes_of_callers)
+    } else {
+        launcher.services(services).routes(routes).routes_of_callers(routes_of_callers)
     };
     launcher
         .reading(readers())
@@ -79,6 +87,7 @@ fn main() -> ExitCode {
         .run()
 }
 
+/// Adds the handlers and the limits that every node has.
 fn services(builder: Builder) -> Builder {
     let mut limits = Limits::default();
     // A node may have no supervisor that restarts it, so it waits for a majority without a time limit.

@@ -22,6 +22,7 @@ pub struct CreateOrder {
     pub customer_id: String,
 }
 
+/// Validates the fields of an order before its handler runs.
 pub(crate) fn check_order(order: &CreateOrder, faults: &mut FieldFaults) {
     faults.require(!order.product_id.trim().is_empty(), "productId", "must not be empty");
     faults.require(order.quantity >= 1, "quantity", "must be at least 1");

@@ -1,4 +1,4 @@
-//! An order: its id, its events, the state that they fold to, and its rejections.
+//! The id and the events of an order, the aggregate `Order` that these events add up to, and the rejections.
 
 use catga::prelude::*;
 use utoipa::ToSchema;
@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 pub struct OrderId(Uuid);
 
 impl OrderId {
-    /// The id in a table, where its text would take 20 bytes more.
+    /// Returns the 16 bytes that a table stores. The id as text would take 20 bytes more.
     pub(crate) fn as_bytes(&self) -> &[u8; 16] {
         self.0.as_bytes()
     }
@@ -21,11 +21,11 @@ impl OrderId {
 #[derive(Event, Debug, Serialize, Deserialize)]
 #[event(name = "order.created", stream = Order, key = order_id, tag = customer_id)]
 pub struct OrderCreated {
-    /// Its id.
+    /// The id of the new order.
     pub order_id: OrderId,
-    /// What was ordered.
+    /// The product that was ordered.
     pub product_id: String,
-    /// How many of it.
+    /// The number of pieces.
     pub quantity: u32,
     /// The customer.
     pub customer_id: String,
@@ -35,9 +35,9 @@ pub struct OrderCreated {
 #[derive(Event, Debug, Serialize, Deserialize)]
 #[event(name = "order.cancelled", stream = Order, key = order_id)]
 pub struct OrderCancelled {
-    /// Which order.
+    /// The id of the order.
     pub order_id: OrderId,
-    /// Why.
+    /// Why the order was cancelled.
     pub reason: String,
 }
 
@@ -87,7 +87,7 @@ impl Order {
         }
     }
 
-    /// Changes only the status.
+    /// Marks the order as cancelled. The reason stays only in the event.
     pub fn cancelled(&mut self, _event: &OrderCancelled) {
         self.status = Status::Cancelled;
     }

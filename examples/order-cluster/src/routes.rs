@@ -1,4 +1,4 @@
-//! The HTTP routes of the messages.
+//! Maps HTTP paths to the commands and queries of the order service, with and without authentication.
 
 use catga::http::{Routes, get, post};
 
@@ -7,11 +7,11 @@ use crate::messages::{
 };
 use crate::order::Order;
 
-/// Returns the routes of the service.
+/// Returns the routes for a server without authentication, on which any client may act for any customer.
 pub fn routes() -> Routes {
     Routes::new("Order service")
         .version(env!("CARGO_PKG_VERSION"))
-        .route("/orders", post::<CreateOrder>().created(|it| format!("/orders/{}", it.order_id)))
+        .route("/orders", post::<CreateOrder>().created(location))
         .route("/orders/{orderId}", get::<GetOrder>())
         .route(
             "/orders/customer/{customerId}",
@@ -21,7 +21,7 @@ pub fn routes() -> Routes {
         .history::<Order>()
 }
 
-/// Returns the same routes for a server with callers, in which the caller is the customer.
+/// Returns the same routes for a server with authentication. `caller_is` makes the caller the customer of each message.
 ///
 /// ```no_run
 /// let keys = catga::http::ApiKeys::in_file("keys.toml")?;
@@ -30,14 +30,20 @@ pub fn routes() -> Routes {
 /// ```
 pub fn routes_of_callers() -> Routes {
     const CUSTOMER: &str = "customerId";
-    let create = post::<CreateOrder>().created(|it| format!("/orders/{}", it.order_id));
+    let create = post::<CreateOrder>().created(location);
+    let read = get::<GetOwnOrder>().operation("GetOrder");
     let list = get::<GetOrderPage>().operation("GetCustomerOrders");
     let cancel = post::<CancelOwnOrder>().operation("CancelOrder");
     Routes::new("Order service")
         .version(env!("CARGO_PKG_VERSION"))
         .route("/orders", create.caller_is(CUSTOMER))
-        .route("/orders/{orderId}", get::<GetOwnOrder>().operation("GetOrder").caller_is(CUSTOMER))
+        .route("/orders/{orderId}", read.caller_is(CUSTOMER))
         .route("/orders/customer/{customerId}", list.caller_is(CUSTOMER))
         .route("/orders/{orderId}/cancel", cancel.caller_is(CUSTOMER))
         .history::<Order>()
+}
+
+/// Returns the path of a new order, for the header `Location`.
+fn location(order: &Order) -> String {
+    format!("/orders/{}", order.order_id)
 }

@@ -1,8 +1,9 @@
-//! The handlers, which are the same for a single node and a cluster.
+//! The handlers of the order service's commands and queries. They are the same for a single node and for a cluster.
 
+use catga::history::{At, StateError};
 use catga::prelude::*;
 use catga::tools::EventReaders;
-use catga::{At, Builder, NodeHandle, StateError};
+use catga::{Builder, NodeHandle};
 
 use crate::book::{self, OrderTable};
 use crate::feed::Feed;
@@ -17,11 +18,15 @@ use crate::order::{Order, OrderCancelled, OrderCreated};
 /// The id of the cluster.
 pub const CLUSTER: &str = "order-cluster";
 
-/// Adds all handlers. Those for callers are always among them, since the leader handles the commands of all members.
+/// Adds all handlers to a node.
+///
+/// A node without authentication also gets the handlers for authenticated callers. It may become the leader, which
+/// handles the commands of all members.
 pub fn add(builder: Builder) -> Builder {
-    builder
-        .service(|_| OrderCommands)
-        .service(|n| OrderQueries { node: n.node_handle(), table: n.deferred_table() })
+    builder.service(|_| OrderCommands).service(|wiring| OrderQueries {
+        node: wiring.node_handle(),
+        table: wiring.deferred_table(),
+    })
 }
 
 /// Names everything that reads recorded events, for `order-cluster events check`.
@@ -50,39 +55,43 @@ impl OrderCommands {
     }
 
     pub(crate) async fn cancel(&self, cmd: CancelOrder, tx: &mut Tx) -> Answer<Order, OrderError> {
-        let mut order =
-            tx.load::<Order>(&cmd.order_id).await?.ok_or(OrderError::NotFound(cmd.order_id))?;
+        let Some(mut order) = tx.load::<Order>(&cmd.order_id).await? else {
+            return Err(OrderError::NotFound(cmd.order_id).into());
+        };
         order.ensure_open()?;
         order.emit(OrderCancelled { order_id: cmd.order_id, reason: cmd.reason });
         Ok(order.into_state())
     }
 
-    /// The order of another customer is not found.
+    /// Rejects the order of another customer as not found, so that a caller cannot learn which orders exist.
     pub(crate) async fn cancel_own(
         &self,
         cmd: CancelOwnOrder,
         tx: &mut Tx,
     ) -> Answer<Order, OrderError> {
         let order = tx.load::<Order>(&cmd.order_id).await?;
-        let own = order.filter(|order| order.customer_id == cmd.customer_id);
-        let mut order = own.ok_or(OrderError::NotFound(cmd.order_id))?;
+        let own_order = order.filter(|order| order.customer_id == cmd.customer_id);
+        let mut order = own_order.ok_or(OrderError::NotFound(cmd.order_id))?;
         order.ensure_open()?;
         order.emit(OrderCancelled { order_id: cmd.order_id, reason: cmd.reason });
         Ok(order.into_state())
     }
 }
 
-/// Reads orders. Each answer has all that this node has applied, and so the commands that it has answered.
+/// Answers the queries. Each answer includes all events that this node has applied, so a client sees every command that
+/// this node has answered.
 struct OrderQueries {
+    /// Reads single orders from the journal.
     node: NodeHandle,
-    /// Deferred, so that no command waits for it, and many orders share a transaction.
+    /// A deferred table: no command waits until its rows are written, and many orders share one SQL transaction.
     table: Table<OrderTable>,
 }
 
 #[service]
 impl OrderQueries {
-    /// One aggregate needs no view: the journal finds its events by its key.
-    async fn get(&self, GetOrder { order_id }: GetOrder) -> Answer<Order, OrderError> {
+    /// Reading one aggregate needs no view, because the journal finds the events of a stream by its key.
+    async fn get(&self, query: GetOrder) -> Answer<Order, OrderError> {
+        let order_id = query.order_id;
         let node = self.node.get()?;
         match node.state::<Order>(&order_id).at(At::Position(node.position())).await {
             Ok(found) => Ok(found.state),
@@ -91,11 +100,13 @@ impl OrderQueries {
         }
     }
 
-    /// The order of another customer is not found.
+    /// Rejects the order of another customer as not found.
     async fn get_own(&self, query: GetOwnOrder) -> Answer<Order, OrderError> {
         let order = self.get(GetOrder { order_id: query.order_id }).await?;
-        let is_own = order.customer_id == query.customer_id;
-        Ok(is_own.then_some(order).ok_or(OrderError::NotFound(query.order_id))?)
+        if order.customer_id != query.customer_id {
+            return Err(OrderError::NotFound(query.order_id).into());
+        }
+        Ok(order)
     }
 
     async fn of_customer(&self, query: GetCustomerOrders) -> Answer<CustomerOrders, OrderError> {

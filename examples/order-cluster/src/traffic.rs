@@ -1,4 +1,6 @@
-//! Customers for a first look at the dashboard. They are a singleton, so they move on when their node is killed.
+//! Simulates customers for `--traffic`, so that the dashboard has something to show.
+//!
+//! They run as a singleton: if their node is killed, another node continues with them.
 
 use std::time::Duration;
 
@@ -8,6 +10,7 @@ use order_cluster::messages::{CancelOrder, CreateOrder, GetOrder, GetOrderPage};
 
 const CUSTOMERS: [&str; 5] = ["ann", "bo", "chen", "dora", "emeka"];
 
+/// Adds the singleton to a node.
 pub(crate) fn add(builder: Builder) -> Builder {
     builder.singleton("traffic", |node, _lease| run(node))
 }
@@ -15,22 +18,26 @@ pub(crate) fn add(builder: Builder) -> Builder {
 async fn run(node: Node) -> SingletonResult {
     loop {
         tokio::time::sleep(Duration::from_millis(fastrand::u64(50..450))).await;
-        visit(&node, CUSTOMERS[fastrand::usize(..CUSTOMERS.len())]).await;
+        let customer = CUSTOMERS[fastrand::usize(..CUSTOMERS.len())];
+        visit(&node, customer).await;
     }
 }
 
-/// Places an order and looks at it. The answers are ignored: rejections and faults belong to the picture.
+/// Places an order and reads it. Sometimes it also cancels the order, or lists the customer's orders.
+///
+/// Errors are ignored, since the dashboard should show rejections and faults too.
 async fn visit(node: &Node, customer: &str) {
     let create = CreateOrder {
         product_id: format!("PROD-{:03}", fastrand::u8(1..=20)),
-        // A quantity of 0 is invalid.
+        // One order in 40 has the invalid quantity 0.
         quantity: fastrand::u32(0..40).div_ceil(8),
         customer_id: customer.to_owned(),
     };
     let Ok(order) = node.send(create).principal(customer).await else { return };
     let order_id = order.order_id;
     let _ = node.ask(GetOrder { order_id }).await;
-    // The second cancellation of an order is rejected.
+
+    // Most orders are not cancelled. If both the customer and the support cancel one, the second is rejected.
     let cancellers = match fastrand::u8(..20) {
         0 => &[customer, "support"][..],
         1 | 2 => &[customer],
@@ -41,6 +48,7 @@ async fn visit(node: &Node, customer: &str) {
         let cancel = CancelOrder { order_id, reason: "ordered twice".to_owned() };
         let _ = node.send(cancel).principal(*caller).await;
     }
+
     if fastrand::u8(..10) == 0 {
         let page = GetOrderPage { customer_id: customer.to_owned(), limit: Some(20), before: None };
         let _ = node.ask(page).await;

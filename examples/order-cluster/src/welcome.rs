@@ -1,12 +1,14 @@
-//! What the three processes print once they are ready, below the list of the nodes.
+//! The text that a local cluster prints below the list of its nodes, once they are ready.
 
 use catga_fleet::LocalCluster;
 
-/// Returns three requests to try, each at another node.
+/// Returns three requests to try, each at a different node.
 pub(crate) fn welcome(cluster: &LocalCluster) -> String {
     let host = if cluster.has_https { "https://localhost" } else { "localhost" };
     let ports = &cluster.ports;
-    let (one, two, three) = (ports[0], ports[1], ports[ports.len() - 1]);
+    let one = ports[0];
+    let two = ports[1];
+    let three = ports[ports.len() - 1];
     let callers =
         if cluster.has_callers { "The caller is the customer: send no `customerId`." } else { "" };
     format!(

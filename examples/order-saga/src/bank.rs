@@ -1,5 +1,13 @@
-//! The bank. It gives the guarantees that a saga needs from an external system: a repeated charge or refund takes
-//! effect once, and a charge that arrives after its refund is rejected.
+//! The bank, an external system that the shop calls over HTTP. It runs in a process of its own.
+//!
+//! It gives the guarantees that a saga needs from an external system: a repeated charge or refund takes effect once,
+//! and a charge that arrives after its refund is rejected.
+//!
+//! | state of the payment | `Charge` | `Refund` |
+//! |---|---|---|
+//! | unknown | charged, unless the card has expired | refunded, with 0 cents |
+//! | charged | no change | refunded, unless the refunds to its card are stopped |
+//! | refunded | rejected | no change |
 
 use catga::http::{Routes, get, post};
 use catga::prelude::*;
@@ -37,6 +45,7 @@ pub(crate) struct StopRefunds {
 #[query(name = "bank.money", reply = Money)]
 pub(crate) struct GetMoney {}
 
+/// Why a charge was rejected.
 #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum BankError {
     #[error("the card has expired, or the payment was refunded")]
@@ -44,6 +53,7 @@ pub(crate) enum BankError {
     Declined,
 }
 
+/// Why a refund was rejected.
 #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum RefundError {
     #[error("the bank has stopped the refunds to this card")]
@@ -51,6 +61,7 @@ pub(crate) enum RefundError {
     Stopped,
 }
 
+/// The refunds to a card were stopped, or allowed again.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "card.refunds-switched", stream = Card, key = card)]
 struct RefundsSwitched {
@@ -58,6 +69,7 @@ struct RefundsSwitched {
     stopped: bool,
 }
 
+/// The state of one card.
 #[derive(Clone, Default, Serialize)]
 struct Card {
     are_refunds_stopped: bool,
@@ -70,6 +82,7 @@ impl Card {
     }
 }
 
+/// A card was charged.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "payment.charged", stream = Payment, key = payment)]
 struct Charged {
@@ -79,6 +92,7 @@ struct Charged {
     cents: u32,
 }
 
+/// A payment was refunded. `cents` is 0 if the payment was never charged.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "payment.refunded", stream = Payment, key = payment)]
 struct Refunded {
@@ -86,6 +100,7 @@ struct Refunded {
     cents: u32,
 }
 
+/// The state of one payment.
 #[derive(Clone, Default, Serialize)]
 struct Payment {
     card: Option<String>,
@@ -122,6 +137,7 @@ impl Money {
     }
 }
 
+/// The service with the handlers of the bank.
 pub(crate) struct Bank {
     pub(crate) money: View<Money>,
 }
@@ -134,13 +150,16 @@ impl Bank {
         if card == EXPIRED_CARD || stream.state().is_some_and(|payment| payment.is_refunded) {
             return Err(BankError::Declined.into());
         }
+
+        // If the payment exists, this request repeats an earlier one, and succeeds without a second charge.
         if stream.state().is_none() {
             stream.emit(Charged { payment, card: Some(card), cents })?;
         }
         Ok(())
     }
 
-    async fn refund(&self, Refund { payment }: Refund, tx: &mut Tx) -> Answer<(), RefundError> {
+    async fn refund(&self, cmd: Refund, tx: &mut Tx) -> Answer<(), RefundError> {
+        let payment = cmd.payment;
         let stream = tx.open::<Payment>(&payment).await?;
         let Payment { card, cents, is_refunded } = stream.state().cloned().unwrap_or_default();
         if is_refunded {
@@ -151,6 +170,8 @@ impl Bank {
         {
             return Err(RefundError::Stopped.into());
         }
+
+        // A payment that was never charged gets this event too, so that a late charge is rejected.
         stream.emit(Refunded { payment, cents })?;
         Ok(())
     }

@@ -1,4 +1,7 @@
-//! The demo: kills the leader and the bank while sagas run, then counts money and stock.
+//! The demo of `--demo`: kills the leader and the bank while sagas run, and then counts money and stock.
+//!
+//! [`customer`] places the orders and records their answers, [`requests`] repeats each request until it is answered,
+//! and [`audit`] compares the processes with the recorded answers.
 
 mod audit;
 mod customer;
@@ -22,8 +25,9 @@ use self::customer::{Case, Customer, Ledger};
 use crate::processes::{PORTS, Processes};
 use crate::warehouse::Deliver;
 
-/// The only article in the warehouse, and its initial stock.
+/// The only article in the warehouse.
 const SKU: &str = "cup";
+/// The pieces in stock at the start.
 const STOCK: u32 = 1_000_000_000;
 
 /// The longest wait for an answer, and for the last compensations.
@@ -45,7 +49,8 @@ pub(crate) async fn run(kills: u16, clients: u16) -> Result<()> {
 /// Raises the open file limit, which the processes inherit. A node accepts connections up to half of the limit, and
 /// calls the bank and the warehouse for each connection.
 fn allow_connections(clients: u16) -> Result<()> {
-    let (needed, limit) = (6 * u64::from(clients) + 256, getrlimit(Resource::Nofile));
+    let needed = 6 * u64::from(clients) + 256;
+    let limit = getrlimit(Resource::Nofile);
     if limit.current.is_some_and(|current| current < needed) {
         ensure!(
             limit.maximum.is_none_or(|maximum| maximum >= needed),
@@ -56,6 +61,7 @@ fn allow_connections(clients: u16) -> Result<()> {
     Ok(())
 }
 
+/// Starts the processes in `dir`, kills them while the clients order, and runs the audit.
 async fn run_in(dir: &Path, kills: u16, clients: u16) -> Result<()> {
     writeln!(stdout(), "Three nodes take orders. Clients: {clients} by card, 2 on account.\n")?;
     let mut processes = Processes::start(dir, free_port(PORTS.into())).await?;
@@ -63,22 +69,30 @@ async fn run_in(dir: &Path, kills: u16, clients: u16) -> Result<()> {
     let mut warehouse = Client::new(vec![processes.warehouse.address()]);
     requests::expect(&mut warehouse, &delivery.keyed("first"), None).await?;
 
-    let (ledger, nodes) = (RefCell::default(), processes.shop.addresses());
+    let ledger = RefCell::default();
+    let nodes = processes.shop.addresses();
     let customer = || Customer::new(nodes.clone(), &ledger);
-    customer().order(Case::Placed).await?; // the order whose number is taken
+    // This is order 1. The case `NumberTaken` tries to use its number again.
+    customer().order(Case::Placed).await?;
+
     let by_card = (0..clients).map(|_| Case::BY_CARD);
-    let cases = by_card.chain([&[Case::PaidInTime][..], &[Case::NeverPaid]]);
+    let on_account = [&[Case::PaidInTime][..], &[Case::NeverPaid]];
+    let cases_of_clients = by_card.chain(on_account);
+    // While this is locked for writing, the clients begin no new orders.
     let door = RwLock::new(());
-    let customers = try_join_all(cases.map(|cases| customer().run(cases, &door)));
+    let customers = try_join_all(cases_of_clients.map(|cases| customer().run(cases, &door)));
     let ordered = tokio::try_join!(customers, kill_in_turn(&mut processes, kills, &ledger, &door));
-    // A process that has exited is the cause of any other error.
+
+    // If a process has exited, report that first, since it is the cause of any error of the clients.
     processes.all().try_for_each(Server::check_running)?;
     ordered?;
     audit::run(&processes, &ledger.take()).await
 }
 
-/// Kills the leader and the bank in turn. New orders wait until the killed process is back. Otherwise the clients
-/// would use all CPU time, and on a small machine the demo would take several times as long.
+/// Kills the leader and the bank in turn, `kills` times each, and then stops the clients.
+///
+/// `door` holds new orders back until the killed process runs again. Otherwise the clients would use all CPU time, and
+/// on a small machine the demo would take several times as long.
 async fn kill_in_turn(
     processes: &mut Processes,
     kills: u16,
@@ -89,7 +103,7 @@ async fn kill_in_turn(
     let mut recoveries = Vec::new();
     for _ in 0..kills {
         pause().await;
-        let (leader, _) = processes.shop.leader().await?;
+        let (leader, _term) = processes.shop.leader().await?;
         let leader = processes.shop.server_mut(leader);
         let closed = door.write().await;
         leader.kill()?;
@@ -108,20 +122,25 @@ async fn kill_in_turn(
         processes.bank.wait_until_ready().await?;
     }
     ledger.borrow_mut().is_closed = true;
+
     recoveries.sort_by(f64::total_cmp);
-    let (median, longest) = (recoveries[recoveries.len() / 2], recoveries[recoveries.len() - 1]);
+    let median = recoveries[recoveries.len() / 2];
+    let longest = recoveries[recoveries.len() - 1];
     let quick = recoveries.iter().filter(|seconds| **seconds <= 1.0).count();
     let times = format!("median {median:.2} s, longest {longest:.2} s");
     Ok(writeln!(stdout(), "\n  {quick} of {kills} kills of the leader took at most 1 s: {times}")?)
 }
 
-/// Waits until the in-flight card orders are answered, and returns the elapsed seconds.
+/// Waits until the orders by card that are under way have their answers. Prints and returns the seconds that this took.
 async fn report_recovery(killed: &str, ledger: &RefCell<Ledger>) -> Result<f64> {
-    let (since, running) = (Instant::now(), ledger.borrow().running.clone());
+    let since = Instant::now();
+    let running = ledger.borrow().running.clone();
     while !ledger.borrow().running.is_disjoint(&running) {
         sleep(Duration::from_millis(2)).await;
     }
-    let (count, seconds) = (running.len(), since.elapsed().as_secs_f64());
+
+    let count = running.len();
+    let seconds = since.elapsed().as_secs_f64();
     let recovery = format!("all {count} orders under way were answered after {seconds:.2} s");
     writeln!(stdout(), "  kill -9 of {killed:<17} {recovery}")?;
     Ok(seconds)

@@ -1,5 +1,11 @@
-//! An example: orders as sagas. The sagas are in [`shop`]; [`bank`] and [`warehouse`] are the systems that
-//! they call.
+//! An example: a shop that places orders by sagas, which call a bank and a warehouse.
+//!
+//! - [`shop`] has the sagas. Begin there.
+//! - [`bank`] and [`warehouse`] are the external systems that the sagas call over HTTP.
+//! - [`role`] runs one process: a node of the shop, the bank or the warehouse.
+//! - [`processes`] starts all five processes on this machine.
+//! - [`traffic`] places orders, so that the dashboard has something to show.
+//! - [`demo`] kills processes while sagas run, and then counts money and stock.
 
 mod bank;
 mod demo;
@@ -51,15 +57,18 @@ struct Options {
     with_parent: bool,
 }
 
-/// Faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed.
-/// A debug build does not optimize it, so there it would be slower.
+/// mimalloc is faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed. Debug
+/// builds leave mimalloc out, because it is slower when not optimized.
 #[cfg(not(debug_assertions))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[tokio::main]
 async fn main() -> Result<()> {
+    // If the arguments name a command for operators, this runs it and exits. `rehearsing` gives `sagas check` the
+    // services with which it replays sagas.
     Program::from_env().rehearsing(role::shop).run_operator_command().await;
+
     let options = Options::parse();
     if options.with_parent {
         catga_fleet::end_with_parent()?;

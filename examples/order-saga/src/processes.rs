@@ -1,4 +1,5 @@
-//! Runs all five processes on this machine.
+//! Runs all five processes on this machine: three nodes of the shop, the bank and the warehouse. A process that the
+//! user kills is restarted.
 
 use std::io::{Write, stdout};
 use std::net::{Ipv4Addr, TcpListener};
@@ -12,6 +13,7 @@ use tokio::time::sleep;
 
 use crate::traffic::{self, Traffic};
 
+/// The number of consecutive ports that the processes use.
 pub(crate) const PORTS: u16 = 5;
 
 /// How long a killed process stays down, so that the user can see the sagas wait.
@@ -25,37 +27,31 @@ pub(crate) struct Processes {
 }
 
 impl Processes {
-    /// Starts the processes on consecutive ports from `first`, and waits until they are ready.
-    pub(crate) async fn start(dir: &Path, first: u16) -> Result<Self> {
-        // Otherwise another program on a port would be mistaken for one of these processes.
-        for port in (0..PORTS).map(|number| first + number) {
-            TcpListener::bind((Ipv4Addr::LOCALHOST, port)).with_context(|| {
-                format!(
-                    "cannot listen on port {port}; choose others with --port, \
-                     and for a second run also --dir"
-                )
-            })?;
-        }
+    /// Starts the processes on consecutive ports from `first_port`, and waits until they are ready.
+    pub(crate) async fn start(dir: &Path, first_port: u16) -> Result<Self> {
+        check_ports(first_port)?;
+
         let program = std::env::current_exe()?;
         let options = |name: &str, role: &str| {
             ServerOptions::new(&program, dir.join(name)).node(name).arguments(["--role", role])
         };
-        let mut bank = Server::standalone(options("bank", "bank"), first + 3);
-        let mut warehouse = Server::standalone(options("warehouse", "warehouse"), first + 4);
-        let members = [0, 1, 2].map(|number| format!("http://localhost:{}", first + number));
+        let mut bank = Server::standalone(options("bank", "bank"), first_port + 3);
+        let mut warehouse = Server::standalone(options("warehouse", "warehouse"), first_port + 4);
+        let members = [0, 1, 2].map(|number| format!("http://localhost:{}", first_port + number));
         let nodes = ["node1", "node2", "node3"].map(|name| {
             options(name, "shop")
                 .variable("CLUSTER_MEMBERS", members.join(","))
                 .variable("BANK", bank.address().to_string())
                 .variable("WAREHOUSE", warehouse.address().to_string())
         });
-        let mut shop = Servers::new(nodes.into(), first);
+        let mut shop = Servers::new(nodes.into(), first_port);
         if let Some(dir) = shop.dirs_in_use().await.first() {
             bail!(
                 "{} is in use by another process; choose another directory with --dir",
                 dir.display()
             );
         }
+
         bank.spawn()?;
         warehouse.spawn()?;
         shop.spawn()?;
@@ -69,7 +65,7 @@ impl Processes {
         self.shop.all_mut().iter_mut().chain([&mut self.bank, &mut self.warehouse])
     }
 
-    /// Restarts killed processes, until one exits on its own.
+    /// Restarts each process that was killed. Returns an error once a process exits on its own.
     async fn supervise(&mut self) -> Result<()> {
         loop {
             for server in self.all() {
@@ -89,7 +85,20 @@ impl Processes {
     }
 }
 
-/// Runs the processes until a stop signal arrives, and drains them.
+/// Fails if one of the ports is in use. Otherwise the program on that port would be mistaken for one of the processes.
+fn check_ports(first_port: u16) -> Result<()> {
+    for port in (0..PORTS).map(|number| first_port + number) {
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).with_context(|| {
+            format!(
+                "cannot listen on port {port}; choose others with --port, \
+                 and for a second run also --dir"
+            )
+        })?;
+    }
+    Ok(())
+}
+
+/// Runs the processes until a stop signal arrives, and then lets them finish their work and stop.
 pub(crate) async fn run(dir: &Path, port: u16, traffic: traffic::Options) -> Result<()> {
     writeln!(stdout(), "Starting; the data and the logs are in {}.\n", dir.display())?;
     let mut processes = Processes::start(dir, port).await?;
@@ -100,12 +109,14 @@ pub(crate) async fn run(dir: &Path, port: u16, traffic: traffic::Options) -> Res
         stdout(),
         "\n{dashboard}\nEach has its API at /swagger-ui. Try `kill -9`; Ctrl-C stops all."
     )?;
+
     let traffic = Traffic::new(traffic, &processes, dir);
     tokio::select! {
         failed = processes.supervise() => failed?,
         failed = traffic.run() => failed?,
         () = signals.next() => {}
     }
+
     writeln!(stdout(), "Draining; a second signal kills the processes.")?;
     let stop = async {
         // Stop the shop first, since its running steps call the bank and the warehouse.
@@ -115,11 +126,13 @@ pub(crate) async fn run(dir: &Path, port: u16, traffic: traffic::Options) -> Res
     };
     tokio::select! {
         stopped = stop => Ok(stopped?),
-        () = signals.next() => anyhow::bail!("the processes were killed before they had drained"),
+        () = signals.next() => bail!("the processes were killed before they had drained"),
     }
 }
 
+/// Prints the name, the address and the process id of `server`.
 fn describe(server: &Server) -> Result<()> {
-    let (name, pid) = (&server.options().node, server.pid().unwrap_or_default());
+    let name = &server.options().node;
+    let pid = server.pid().unwrap_or_default();
     Ok(writeln!(stdout(), "  {name:<10} http://{}  process {pid}", server.address())?)
 }

@@ -1,4 +1,4 @@
-//! One process: a node of the shop, the bank or the warehouse.
+//! Runs one process of the example: a node of the shop, the bank or the warehouse.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -12,6 +12,7 @@ use crate::shop::partner::Partner;
 use crate::shop::{self, Shop};
 use crate::warehouse::{self, Warehouse};
 
+// The values of `--role`.
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub(crate) enum Role {
     Shop,
@@ -19,57 +20,67 @@ pub(crate) enum Role {
     Warehouse,
 }
 
-/// A quarter of the default, so that a killed process has less to replay.
-const CHECKPOINT_BYTES: usize = 8 << 20;
-
 /// Serves until a stop signal arrives.
 pub(crate) async fn serve(role: Role) -> catga::Result<()> {
     let _telemetry = catga::telemetry::start()?;
-    let dir = Environment::of_process().path("DATA_DIR")?;
-    let data = dir.map(|dir| DataDir::new(dir).checkpoint_bytes(CHECKPOINT_BYTES));
-    let on_disk = |default: &str| {
-        Catga::builder().data_dir(data.clone().unwrap_or_else(|| DataDir::new(default)))
+    let data_dir = Environment::of_process().path("DATA_DIR")?.map(DataDir::new);
+    let single_node = |default_dir: &str| {
+        Catga::builder().data_dir(data_dir.clone().unwrap_or_else(|| DataDir::new(default_dir)))
     };
+
     let (node, routes) = match role {
         Role::Shop => {
             let mut cluster = Cluster::from_env()?;
-            if let Some(data) = &data {
-                cluster = cluster.data_dir(data.clone());
+            if let Some(data_dir) = &data_dir {
+                cluster = cluster.data_dir(data_dir.clone());
             }
-            (shop().cluster(cluster).start().await?, shop::routes())
+            let node = shop().cluster(cluster).start().await?;
+            (node, shop::routes())
         }
         Role::Bank => {
-            let builder = on_disk("data/order-saga/bank");
-            (builder.service(|n| Bank { money: n.projection() }).start().await?, bank::routes())
+            let node = single_node("data/order-saga/bank")
+                .service(|wiring| Bank { money: wiring.projection() })
+                .start()
+                .await?;
+            (node, bank::routes())
         }
         Role::Warehouse => {
-            let builder = on_disk("data/order-saga/warehouse");
-            let builder = builder.service(|n| Warehouse { inventory: n.projection() });
-            (builder.start().await?, warehouse::routes())
+            let node = single_node("data/order-saga/warehouse")
+                .service(|wiring| Warehouse { inventory: wiring.projection() })
+                .start()
+                .await?;
+            (node, warehouse::routes())
         }
     };
     Ok(catga::serve(node, routes).await?)
 }
 
-/// The services of the shop, for its nodes and for `sagas check`.
+/// Returns a builder with the services of the shop. Its nodes use it, and so does `sagas check`.
 pub(crate) fn shop() -> Builder {
     Catga::builder()
-        .try_service(|n| {
-            partners().map(|(bank, warehouse)| Shop {
+        .try_service(|wiring| {
+            partners().map(|Partners { bank, warehouse }| Shop {
                 bank,
                 warehouse,
-                node: n.node_handle(),
-                book: n.projection(),
+                node: wiring.node_handle(),
+                book: wiring.projection(),
             })
         })
-        .try_service(|_| partners().map(|(bank, warehouse)| Baskets { bank, warehouse }))
+        .try_service(|_| partners().map(|Partners { bank, warehouse }| Baskets { bank, warehouse }))
         .service(|_| Mail)
 }
 
-fn partners() -> Result<(Partner, Partner), VariableError> {
-    Ok((partner("BANK", 5004)?, partner("WAREHOUSE", 5005)?))
+/// The clients of the two external systems.
+struct Partners {
+    bank: Partner,
+    warehouse: Partner,
 }
 
+fn partners() -> Result<Partners, VariableError> {
+    Ok(Partners { bank: partner("BANK", 5004)?, warehouse: partner("WAREHOUSE", 5005)? })
+}
+
+/// Returns a client for the address in the environment variable `variable`, or else for `default_port` on this machine.
 fn partner(variable: &'static str, default_port: u16) -> Result<Partner, VariableError> {
     let expected = "it must be an IP address and a port, such as 127.0.0.1:5004";
     let address = Environment::of_process().parse::<SocketAddr>(variable, expected)?;

@@ -1,4 +1,11 @@
-//! The shop: two sagas, and the commands of their steps and compensations.
+//! The shop: a saga for orders by card, a saga for orders on account, and the handlers of their steps and
+//! compensations.
+//!
+//! - [`messages`] has the commands, the queries and the rejections.
+//! - [`order`] has the events of an order, its aggregate, and the projection of the sales.
+//! - [`partner`] is the HTTP client for the bank and the warehouse.
+//! - [`basket`] has a third saga, whose steps run in parallel.
+//! - [`mail`] has the subscribers that write to customers.
 
 pub(crate) mod basket;
 pub(crate) mod mail;
@@ -8,9 +15,10 @@ pub(crate) mod partner;
 
 use std::time::Duration;
 
+use catga::history::{At, StateError};
 use catga::http::{Routes, get, post};
 use catga::prelude::*;
-use catga::{At, Loaded, NodeHandle, StateError};
+use catga::{Loaded, NodeHandle};
 use futures_util::future::{Either, select};
 
 use self::messages::{
@@ -25,19 +33,23 @@ use crate::warehouse::{Release, Reserve};
 /// The header in which a gateway names the user whom it has authenticated.
 pub(crate) const CALLER: &str = "x-user";
 
+/// The service that places, pays, cancels and reads orders.
 pub(crate) struct Shop {
     pub(crate) bank: Partner,
     pub(crate) warehouse: Partner,
+    /// Reads single orders from the journal.
     pub(crate) node: NodeHandle,
     pub(crate) book: View<OrderBook>,
 }
 
 #[service]
 impl Shop {
-    /// A rejection of any step compensates the steps so far, in reverse order.
+    /// The saga of an order by card. If a step is rejected, the compensations run in reverse order.
     async fn place(&self, cmd: PlaceOrder, saga: &Saga) -> Answer<Order, ShopError> {
         let PlaceOrder { order, card, item } = cmd;
-        let payment = saga.id("payment"); // the same in every attempt, on every node
+
+        // This id is the same in every attempt and on every node, so the bank can recognize a repeated charge.
+        let payment = saga.id("payment");
         let charge = Charge { payment, card, cents: item.cents };
         saga.run("charge", || self.bank.post("/charges", &charge))
             .compensate(Refund { payment })
@@ -46,15 +58,22 @@ impl Shop {
         saga.send(CreateOrder { order, item, status: Status::Paid }).await
     }
 
+    /// The saga of an order on account. It waits until the order is paid, or until its term ends.
     async fn on_account(&self, cmd: PlaceOnAccount, saga: &Saga) -> Answer<Order, ShopError> {
         let PlaceOnAccount { order, item, term_seconds } = cmd;
         self.reserve(&item, saga).await?;
         let create = CreateOrder { order, item, status: Status::Unpaid };
         let created = saga.send(create).compensate(CancelOrder { order }).await?;
+
+        // Wait for the payment or for the end of the term, whichever comes first.
         let term = saga.sleep(Duration::from_secs(term_seconds));
-        match select(saga.next::<Paid>(&order), term).await {
-            Either::Left((paid, _)) => paid.map(drop)?,
-            // A payment may arrive just after the timer. The transaction decides which one counts.
+        let payment = saga.next::<Paid>(&order);
+        match select(payment, term).await {
+            Either::Left((paid, _)) => {
+                paid?;
+            }
+            // A payment may arrive just after the timer. The handler of `CancelOrder` decides in its transaction: if
+            // the order is paid by then, the handler rejects the command, and the saga succeeds.
             Either::Right(_) => match saga.send(CancelOrder { order }).await {
                 Ok(()) => return Err(ShopError::Unpaid(order).into()),
                 Err(Failure::Domain(ShopError::AlreadyPaid(_))) => {}
@@ -64,13 +83,15 @@ impl Shop {
         Ok(Order { status: Status::Paid, ..created })
     }
 
+    /// The compensation of the step `charge`. If the bank rejects it, the saga is stuck until an operator retries it.
     async fn refund(&self, cmd: Refund) -> Answer<(), RefundError> {
-        let stopped = |code: &str| (code == "refund.stopped").then_some(RefundError::Stopped);
-        self.bank.call("/refunds", &cmd, stopped).await
+        let rejection_of = |code: &str| (code == "refund.stopped").then_some(RefundError::Stopped);
+        self.bank.call("/refunds", &cmd, rejection_of).await
     }
 
+    /// The compensation of the step `reserve`. The warehouse never rejects it.
     async fn release(&self, cmd: Release) -> Answer<()> {
-        self.warehouse.call("/releases", &cmd, |_| None).await
+        self.warehouse.call("/releases", &cmd, |_code| None).await
     }
 
     async fn create(&self, cmd: CreateOrder, tx: &mut Tx) -> Answer<Order, ShopError> {
@@ -93,15 +114,17 @@ impl Shop {
     }
 
     async fn cancel(&self, cmd: CancelOrder, tx: &mut Tx) -> Answer<(), ShopError> {
-        cancel(tx, Cancelled { order: cmd.order, reason: None }).await
+        cancel_unless_paid(tx, Cancelled { order: cmd.order, reason: None }).await
     }
 
     async fn call_off(&self, cmd: CallOffOrder, tx: &mut Tx) -> Answer<(), ShopError> {
-        cancel(tx, Cancelled { order: cmd.order, reason: Some(cmd.reason) }).await
+        cancel_unless_paid(tx, Cancelled { order: cmd.order, reason: Some(cmd.reason) }).await
     }
 
+    /// Reading one aggregate needs no view, because the journal finds the events of a stream by its key.
     async fn get(&self, query: GetOrder) -> Answer<Order, ShopError> {
-        match self.node.get()?.state::<Order>(&query.order).at(At::Latest).await {
+        let node = self.node.get()?;
+        match node.state::<Order>(&query.order).at(At::Latest).await {
             Ok(found) => Ok(found.state),
             Err(StateError::Fault(fault)) => Err(fault.into()),
             Err(_) => Err(ShopError::NotFound(query.order).into()),
@@ -114,7 +137,7 @@ impl Shop {
 }
 
 impl Shop {
-    /// A step of both sagas.
+    /// Reserves the stock for `item`, as a step of either saga.
     async fn reserve(&self, item: &Item, saga: &Saga) -> Answer<(), ShopError> {
         let reservation = saga.id("reservation");
         let reserve = Reserve { reservation, sku: item.sku.clone(), pieces: item.pieces };
@@ -124,7 +147,9 @@ impl Shop {
     }
 }
 
-async fn cancel(tx: &mut Tx, event: Cancelled) -> Answer<(), ShopError> {
+/// Records `event` if the order is unpaid. An order that is already cancelled is no error, since a saga sends
+/// `CancelOrder` both at the end of the term and as a compensation.
+async fn cancel_unless_paid(tx: &mut Tx, event: Cancelled) -> Answer<(), ShopError> {
     let mut order = load(tx, event.order).await?;
     match order.status {
         Status::Unpaid => order.emit(event),
@@ -134,10 +159,12 @@ async fn cancel(tx: &mut Tx, event: Cancelled) -> Answer<(), ShopError> {
     Ok(())
 }
 
+/// Loads an order, and rejects the command if there is none.
 async fn load(tx: &mut Tx, order: u64) -> Answer<Loaded<Order>, ShopError> {
     Ok(tx.load(&order).await?.ok_or(ShopError::NotFound(order))?)
 }
 
+/// Maps HTTP paths to the shop's messages. The caller of a request is the user in the header [`CALLER`].
 pub(crate) fn routes() -> Routes {
     let location = |order: &Order| format!("/orders/{}", order.order);
     Routes::new("Shop")

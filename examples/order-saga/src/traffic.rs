@@ -1,4 +1,7 @@
-//! Customers for a first look at the dashboard: a few orders a second, with every outcome.
+//! Simulates customers, so that the dashboard has something to show: a few orders a second, with every outcome.
+//!
+//! It also makes the stuck sagas of `--stuck`, and the paused saga of `--paused`. [`case`] has the kinds of orders, and
+//! the requests of each kind.
 
 mod case;
 
@@ -16,12 +19,12 @@ use clap::value_parser;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::time::sleep;
 
-use self::case::{ARTICLES, Case, STOPPED_CARD};
+use self::case::{ARTICLES, Article, Case, STOPPED_CARD};
 use crate::bank::StopRefunds;
 use crate::processes::Processes;
 use crate::warehouse::Deliver;
 
-/// Long enough for a killed process to restart.
+/// How long a request is repeated. That is long enough for a killed process to restart.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 
@@ -41,28 +44,31 @@ pub(crate) struct Options {
     paused: bool,
 }
 
+/// Places the orders that the [`Options`] ask for.
 pub(crate) struct Traffic {
     options: Options,
+    /// The addresses of the shop's nodes.
     nodes: Vec<SocketAddr>,
     shop: Client,
     bank: Client,
     warehouse: Client,
     /// The file with the number of the last order, so that the next start continues after it.
-    counter: PathBuf,
+    last_order_file: PathBuf,
     last_order: u64,
 }
 
 impl Traffic {
     pub(crate) fn new(options: Options, processes: &Processes, dir: &Path) -> Self {
-        let counter = dir.join("last-order");
-        let last_order = fs::read_to_string(&counter).ok().and_then(|text| text.parse().ok());
+        let last_order_file = dir.join("last-order");
+        let last_order =
+            fs::read_to_string(&last_order_file).ok().and_then(|text| text.parse().ok());
         Self {
             options,
             nodes: processes.shop.addresses(),
             shop: Client::new(processes.shop.addresses()),
             bank: Client::new(vec![processes.bank.address()]),
             warehouse: Client::new(vec![processes.warehouse.address()]),
-            counter,
+            last_order_file,
             last_order: last_order.unwrap_or(1000),
         }
     }
@@ -71,9 +77,10 @@ impl Traffic {
     pub(crate) async fn run(mut self) -> Result<()> {
         let Options { traffic, stuck, paused } = self.options;
         if traffic || stuck.is_some() || paused {
-            self.open().await.context("cannot place the first orders")?;
+            self.place_first_orders().await.context("cannot place the first orders")?;
         }
         if !traffic {
+            // Returning would stop all processes.
             return std::future::pending().await;
         }
         loop {
@@ -84,14 +91,16 @@ impl Traffic {
         }
     }
 
-    /// Fills the warehouse, and places one order of each case.
-    async fn open(&mut self) -> Result<()> {
-        for (sku, _) in ARTICLES {
+    /// Fills the warehouse. Then it places what the options ask for: an order of each case, a paused saga, and stuck
+    /// sagas.
+    async fn place_first_orders(&mut self) -> Result<()> {
+        for Article { sku, .. } in ARTICLES {
             let delivery =
                 Call::post("/deliveries", &Deliver { sku: sku.into(), pieces: 10_000_000 });
             send(&mut self.warehouse, delivery.keyed(format!("{sku}-{}", self.last_order))).await?;
         }
         writeln!(stdout())?;
+
         if self.options.traffic {
             for case in Case::OPENING {
                 self.order(case).await?;
@@ -107,13 +116,18 @@ impl Traffic {
         Ok(writeln!(stdout(), "The first orders are placed.")?)
     }
 
+    /// Stops the refunds to one card, and places `count` orders with that card for an article that is out of stock. The
+    /// bank rejects their refunds, so their sagas are stuck.
     async fn make_stuck(&mut self, count: u16) -> Result<()> {
         let stop = StopRefunds { card: STOPPED_CARD.into(), stopped: true };
         let key = format!("stop-{}", self.last_order);
         send(&mut self.bank, Call::post("/refund-stops", &stop).keyed(key)).await?;
-        let (orders, nodes) = (self.next_orders(count)?, &self.nodes);
+
+        let orders = self.next_orders(count)?;
+        let nodes = &self.nodes;
         let place = async |order| Case::Stuck.place(&mut Client::new(nodes.clone()), order).await;
         stream::iter(orders).map(place).buffered(16).try_collect::<()>().await?;
+
         let bank = self.bank.server();
         Ok(writeln!(
             stdout(),
@@ -131,10 +145,11 @@ impl Traffic {
         Ok(order)
     }
 
+    /// Returns the numbers for `count` new orders, and writes the last one to the file.
     fn next_orders(&mut self, count: u16) -> Result<RangeInclusive<u64>> {
         let first = self.last_order + 1;
         self.last_order += u64::from(count);
-        fs::write(&self.counter, self.last_order.to_string())?;
+        fs::write(&self.last_order_file, self.last_order.to_string())?;
         Ok(first..=self.last_order)
     }
 }

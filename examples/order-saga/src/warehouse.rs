@@ -1,4 +1,13 @@
-//! The warehouse. A repeated request takes effect once, and a reservation that arrives after its release is rejected.
+//! The warehouse, an external system that the shop calls over HTTP. It runs in a process of its own.
+//!
+//! It gives the guarantees that a saga needs from an external system: a repeated reservation or release takes effect
+//! once, and a reservation that arrives after its release is rejected.
+//!
+//! | state of the reservation | `Reserve` | `Release` |
+//! |---|---|---|
+//! | unknown | held, if enough pieces are free | released |
+//! | held | no change | released, and its pieces are free again |
+//! | released | rejected | no change |
 
 use std::collections::BTreeMap;
 
@@ -37,6 +46,7 @@ pub(crate) struct GetStock {
     sku: String,
 }
 
+/// Why a reservation was rejected.
 #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum WarehouseError {
     #[error("too few pieces are free, or the reservation was released")]
@@ -44,13 +54,16 @@ pub(crate) enum WarehouseError {
     Unavailable,
 }
 
+/// The stock of an article has changed.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "stock.changed", stream = Stock, key = sku)]
 struct StockChanged {
     sku: String,
+    /// The number of free pieces after the change.
     free: u64,
 }
 
+/// The stock of one article.
 #[derive(Clone, Default, Serialize)]
 struct Stock {
     free: u64,
@@ -63,6 +76,7 @@ impl Stock {
     }
 }
 
+/// Pieces were taken from the stock for a reservation.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "reservation.made", stream = Reservation, key = reservation)]
 struct Reserved {
@@ -71,12 +85,14 @@ struct Reserved {
     pieces: u32,
 }
 
+/// A reservation was released, perhaps before it was made.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "reservation.released", stream = Reservation, key = reservation)]
 struct Released {
     reservation: Uuid,
 }
 
+/// The state of one reservation.
 #[derive(Clone, Default, Serialize)]
 enum Reservation {
     Held {
@@ -98,6 +114,7 @@ impl Reservation {
     }
 }
 
+/// The free pieces of each article, by its SKU. The query `GetStock` reads this projection.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Inventory(BTreeMap<String, u64>);
 
@@ -108,6 +125,7 @@ impl Inventory {
     }
 }
 
+/// The service with the handlers of the warehouse.
 pub(crate) struct Warehouse {
     pub(crate) inventory: View<Inventory>,
 }
@@ -120,7 +138,8 @@ impl Warehouse {
 
     async fn reserve(&self, cmd: Reserve, tx: &mut Tx) -> Answer<(), WarehouseError> {
         let Reserve { reservation, sku, pieces } = cmd;
-        // Load the contended stream first, since commands queue on the first stream that they load.
+        // Many reservations compete for one stock. Commands queue on the first stream that they load, so load the stock
+        // first.
         let mut stock = tx.load::<Stock>(&sku).await?.ok_or(WarehouseError::Unavailable)?;
         let stream = tx.open::<Reservation>(&reservation).await?;
         match stream.state() {
@@ -128,17 +147,20 @@ impl Warehouse {
             Some(Reservation::Released) => return Err(WarehouseError::Unavailable.into()),
             None => {}
         }
+
         let free = stock.free.checked_sub(pieces.into()).ok_or(WarehouseError::Unavailable)?;
         stock.emit(StockChanged { sku: sku.clone(), free });
         stream.emit(Reserved { reservation, sku, pieces })?;
         Ok(())
     }
 
-    async fn release(&self, Release { reservation }: Release, tx: &mut Tx) -> Answer<()> {
+    async fn release(&self, cmd: Release, tx: &mut Tx) -> Answer<()> {
+        let reservation = cmd.reservation;
         let stream = tx.open::<Reservation>(&reservation).await?;
         match stream.state().cloned() {
             Some(Reservation::Held { sku, pieces }) => add_stock(tx, sku, pieces).await?,
             Some(Reservation::Released) => return Ok(()),
+            // The release is recorded all the same, so that a late reservation is rejected.
             None => {}
         }
         stream.emit(Released { reservation })?;
@@ -150,6 +172,7 @@ impl Warehouse {
     }
 }
 
+/// Adds free pieces to the stock of an article, which may be a new one.
 async fn add_stock(tx: &mut Tx, sku: String, pieces: u32) -> Answer<()> {
     let stock = tx.open::<Stock>(&sku).await?;
     let free = stock.state().map_or(0, |stock| stock.free) + u64::from(pieces);

@@ -1,4 +1,4 @@
-//! Runs the shop of the library, or its [demo].
+//! Runs one replica of the shop, which is in the library. With `--demo` it runs the [demo] instead.
 
 #![allow(clippy::large_futures, reason = "each call of sqlx that may connect is above the limit")]
 
@@ -29,6 +29,7 @@ struct Options {
 
 #[tokio::main]
 async fn main() -> Result<()> {
+    // If the arguments name a command for operators, such as `dashboard`, this runs it and exits.
     catga_cli::run_operator_command().await;
     let options = Options::parse();
     if options.demo {
@@ -38,14 +39,14 @@ async fn main() -> Result<()> {
         catga_fleet::end_with_parent()?;
     }
 
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| "info".into());
-    let log = tracing_subscriber::fmt().with_env_filter(filter);
-    log.with_writer(stderr).with_ansi(stderr().is_terminal()).init();
+    start_logging();
     let port = variable("PORT").map_or(Ok(3000), |port| port.parse()).context("PORT is invalid")?;
     if let Some(url) = variable("DATABASE_URL") {
         let dir = variable("DATA_DIR").unwrap_or_else(|| format!("data/own-database/{port}"));
         return Box::pin(serve(&url, port, dir.into())).await;
     }
+
+    // Without DATABASE_URL, both the database and the data directory are temporary.
     let postgres = catga_servers::Postgres::start(&["fsync=on"])
         .context("DATABASE_URL is not set, and no private PostgreSQL starts")?;
     let dir = tempfile::tempdir()?;
@@ -53,6 +54,19 @@ async fn main() -> Result<()> {
     Box::pin(serve(&postgres.url(), port, dir.path().into())).await
 }
 
+/// The shop sets up its own logging, and Catga logs through the same `tracing` subscriber.
+fn start_logging() {
+    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| "info".into());
+    tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(stderr)
+        .with_ansi(stderr().is_terminal())
+        .init();
+}
+
+/// Returns an environment variable without the blanks around it. An empty variable counts as unset.
 fn variable(name: &str) -> Option<String> {
-    Some(std::env::var(name).ok()?.trim().to_owned()).filter(|value| !value.is_empty())
+    let value = std::env::var(name).ok()?;
+    let value = value.trim();
+    if value.is_empty() { None } else { Some(value.to_owned()) }
 }

@@ -1,4 +1,5 @@
-//! The shop's own axum handlers, with its own error type.
+//! The shop's own axum handlers, with its own error type. They use Catga only to begin and to cancel the saga of an
+//! order.
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -11,12 +12,14 @@ use sqlx::PgPool;
 
 use crate::Fulfil;
 
+/// The state of the axum router.
 #[derive(Clone)]
 pub(crate) struct App {
     pub(crate) pool: PgPool,
     pub(crate) node: Node,
 }
 
+/// The body of `POST /orders`.
 #[derive(Deserialize)]
 pub(crate) struct NewOrder {
     customer: String,
@@ -24,6 +27,7 @@ pub(crate) struct NewOrder {
     quantity: i32,
 }
 
+/// The errors that a client sees. Their messages leave out the causes, which may quote the database.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ApiError {
     #[error("an order needs a known customer, a known product and a quantity above 0")]
@@ -40,48 +44,68 @@ pub(crate) enum ApiError {
     Catga(Fault),
 }
 
+/// Inserts an order, and begins its saga in the same transaction.
 pub(crate) async fn place(
     State(app): State<App>,
-    Json(new): Json<NewOrder>,
+    Json(new_order): Json<NewOrder>,
 ) -> Result<Json<Value>, ApiError> {
     let mut db = app.pool.begin().await?;
     let insert = "insert into shop.orders (customer, product, quantity, cents)
         select customer, name, $3, $3 * products.cents from shop.accounts, shop.products
         where customer = $1 and name = $2 and $3 > 0 returning id";
-    let insert = sqlx::query_scalar(insert).bind(new.customer).bind(new.product).bind(new.quantity);
-    let order = insert.fetch_optional(&mut *db).await?.ok_or(ApiError::Invalid)?;
-    // The saga begins if and only if this transaction commits.
+    let order = sqlx::query_scalar(insert)
+        .bind(new_order.customer)
+        .bind(new_order.product)
+        .bind(new_order.quantity)
+        .fetch_optional(&mut *db)
+        .await?
+        .ok_or(ApiError::Invalid)?;
+
+    // The saga begins if and only if this transaction commits. The arguments are the name of the command, the key of
+    // the saga, and the command as JSON.
     sqlx::query("select catga.send($1, $2, $3)")
         .bind(Fulfil::NAME)
-        .bind(format!("order-{order}"))
+        .bind(saga_key(order))
         .bind(json!(Fulfil { order }).to_string())
         .execute(&mut *db)
         .await?;
     db.commit().await?;
+
     tracing::info!(order, "an order was placed");
     Ok(Json(json!({ "id": order })))
 }
 
+/// Returns the state of an order from the shop's table, which the saga updates.
 pub(crate) async fn show(
     State(app): State<App>,
     Path(order): Path<i64>,
 ) -> Result<Json<Value>, ApiError> {
-    let state = sqlx::query_scalar("select state from shop.orders where id = $1").bind(order);
-    let state: String = state.fetch_optional(&app.pool).await?.ok_or(ApiError::NotFound)?;
+    let state: String = sqlx::query_scalar("select state from shop.orders where id = $1")
+        .bind(order)
+        .fetch_optional(&app.pool)
+        .await?
+        .ok_or(ApiError::NotFound)?;
     Ok(Json(json!({ "id": order, "state": state })))
 }
 
+/// Cancels the saga of an order. The status is 202, because the compensations run afterwards.
 pub(crate) async fn cancel(
     State(app): State<App>,
     Path(order): Path<i64>,
 ) -> Result<StatusCode, ApiError> {
-    app.node.saga::<Fulfil>(&format!("order-{order}")).cancel("the customer has cancelled").await?;
+    app.node.saga::<Fulfil>(&saga_key(order)).cancel("the customer has cancelled").await?;
     Ok(StatusCode::ACCEPTED)
+}
+
+/// Returns the key of an order's saga. One key never begins a second saga.
+fn saga_key(order: i64) -> String {
+    format!("order-{order}")
 }
 
 impl From<Fault> for ApiError {
     fn from(fault: Fault) -> Self {
         match fault.code() {
+            // The order has no saga, or its saga can no longer be cancelled.
             FaultCode::NotFound | FaultCode::WrongState => Self::NotOpen,
             _ if fault.is_retryable() => Self::Busy,
             _ => Self::Catga(fault),

@@ -1,4 +1,4 @@
-//! An ordinary service of accounts. It knows nothing of shards.
+//! An ordinary service that opens accounts and moves money between them. It knows nothing of shards.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,7 @@ pub(crate) struct Open {
     pub(crate) cents: u32,
 }
 
+/// Takes money from an account, as the first step of a transfer.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "account.debit", error = BankError)]
 pub(crate) struct Debit {
@@ -20,6 +21,7 @@ pub(crate) struct Debit {
     cents: u32,
 }
 
+/// Adds money to an account, as the second step of a transfer or as the compensation of the first.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "account.credit", error = BankError)]
 pub(crate) struct Credit {
@@ -43,7 +45,7 @@ pub(crate) struct Balance {
     pub(crate) account: u32,
 }
 
-/// Asks for the cents in all accounts of this journal.
+/// Asks for the cents in all accounts of one journal, which is one shard.
 #[derive(Clone, Query, Serialize, Deserialize)]
 #[query(name = "account.sum", reply = i64)]
 pub(crate) struct Sum {}
@@ -61,13 +63,16 @@ pub(crate) enum BankError {
     Overdrawn,
 }
 
+/// Money was added to an account, or taken from it. The first such event opens the account.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "account.booked", stream = Account, key = account)]
 pub(crate) struct Booked {
     account: u32,
+    /// Negative if money was taken.
     cents: i64,
 }
 
+/// The state of one account. The handlers of commands decide on this aggregate.
 #[derive(Clone, Default)]
 pub(crate) struct Account {
     cents: i64,
@@ -80,6 +85,7 @@ impl Account {
     }
 }
 
+/// The cents of each account, by its number. The queries read this projection.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Balances(BTreeMap<u32, i64>);
 
@@ -90,6 +96,7 @@ impl Balances {
     }
 }
 
+/// The service with all handlers of accounts.
 pub(crate) struct Accounts {
     pub(crate) balances: View<Balances>,
 }
@@ -112,6 +119,8 @@ impl Accounts {
         book(tx, cmd.account, cmd.cents.into()).await
     }
 
+    /// A transfer is a saga, because its accounts may be in two journals, and a transaction covers only one. If the
+    /// credit is rejected, the compensation gives the money back.
     async fn transfer(&self, cmd: Transfer, saga: &Saga) -> Answer<(), BankError> {
         let Transfer { from, to, cents } = cmd;
         saga.send(Debit { account: from, cents })
@@ -121,18 +130,20 @@ impl Accounts {
     }
 
     async fn balance(&self, query: Balance) -> Answer<i64, BankError> {
-        let cents = self.balances.read(|all| all.0.get(&query.account).copied())?;
+        let cents = self.balances.read(|balances| balances.0.get(&query.account).copied())?;
         Ok(cents.ok_or(BankError::Unknown)?)
     }
 
     async fn sum(&self, _query: Sum) -> Answer<i64> {
-        Ok(self.balances.read(|all| all.0.values().sum())?)
+        Ok(self.balances.read(|balances| balances.0.values().sum())?)
     }
 }
 
+/// Adds `cents` to an account that exists, unless a negative amount would overdraw it.
 async fn book(tx: &mut Tx, account: u32, cents: i64) -> Answer<(), BankError> {
     let stream = tx.open::<Account>(&account).await?;
-    if stream.state().ok_or(BankError::Unknown)?.cents + cents < 0 {
+    let balance = stream.state().ok_or(BankError::Unknown)?.cents;
+    if balance + cents < 0 {
         return Err(BankError::Overdrawn.into());
     }
     stream.emit(Booked { account, cents })?;

@@ -1,4 +1,8 @@
-//! Starts the bank: `cargo run -p sharded-bank -- --shards 4`.
+//! Starts a bank whose accounts are spread over shards: `cargo run -p sharded-bank -- --shards 4`.
+//!
+//! - `accounts` is an ordinary service, which knows nothing of shards.
+//! - `shards` says which shard handles each message.
+//! - `demo` moves money while it kills nodes, and then counts the cents.
 
 mod accounts;
 mod demo;
@@ -6,8 +10,8 @@ mod shards;
 
 use std::process::ExitCode;
 
-use catga::Config;
 use catga::http::{Routes, get, post};
+use catga::{Builder, Config};
 use catga_fleet::{Launcher, Sharding};
 
 use crate::accounts::{Accounts, Balance, Open, Transfer};
@@ -27,21 +31,27 @@ fn main() -> ExitCode {
     let sharding = Sharding::of::<AccountsApi>(shards);
     let (launcher, options) = Launcher::parse_sharded_with::<Options>("sharded-bank", sharding);
     if options.demo {
-        return launcher.run_instead(async |nodes, _| Ok(demo::run(nodes).await?));
+        return launcher.run_instead(async |nodes, _dir| Ok(demo::run(nodes).await?));
     }
     launcher
         .configured(Config::loader().set("node.data_dir", "data/sharded-bank"))
-        .services(|builder| {
-            builder
-                .service(|node| Accounts { balances: node.projection() })
-                .service(|node| Totals { accounts: node.import("accounts") })
-        })
-        .routes(|| {
-            Routes::new("Bank")
-                .route("/accounts", post::<Open>())
-                .route("/accounts/{account}", get::<Balance>())
-                .route("/transfers", post::<Transfer>())
-                .route("/total", get::<GetTotal>())
-        })
+        .services(services)
+        .routes(routes)
         .run()
+}
+
+/// Adds the services that each node of each shard runs.
+fn services(builder: Builder) -> Builder {
+    builder
+        .service(|wiring| Accounts { balances: wiring.projection() })
+        .service(|wiring| Totals { accounts: wiring.import("accounts") })
+}
+
+/// Every node serves all routes. It passes a message on if its key belongs to another shard.
+fn routes() -> Routes {
+    Routes::new("Bank")
+        .route("/accounts", post::<Open>())
+        .route("/accounts/{account}", get::<Balance>())
+        .route("/transfers", post::<Transfer>())
+        .route("/total", get::<GetTotal>())
 }

@@ -1,4 +1,5 @@
-//! All that shards add to the service: the key of each message, and a query that asks them all.
+//! Everything that shards add to the service: the key that selects the shard of each message, and a query that asks all
+//! shards.
 
 use std::time::Duration;
 
@@ -8,16 +9,21 @@ use utoipa::ToSchema;
 
 use crate::accounts::{Account, Balance, Credit, Debit, Open, Sum, Transfer};
 
+// The messages that one shard may pass on to another.
 contract! { pub(crate) AccountsApi: Open, Debit, Credit, Transfer, Balance, Sum }
 
+/// Spreads the accounts over `count` shards, by the hash of their numbers.
 pub(crate) fn shards(count: usize) -> Shards {
     Shards::hashed("accounts", count)
-        .key(|it: &Open| it.account)
-        .key(|it: &Debit| it.account)
-        .key(|it: &Credit| it.account)
-        .key(|it: &Transfer| it.from)
-        .key(|it: &Balance| it.account)
+        .key(|cmd: &Open| cmd.account)
+        .key(|cmd: &Debit| cmd.account)
+        .key(|cmd: &Credit| cmd.account)
+        // The saga runs on the shard of the payer, and each of its steps on the shard of that step's account.
+        .key(|cmd: &Transfer| cmd.from)
+        .key(|query: &Balance| query.account)
+        // A handler fails if it uses an account of another shard.
         .streams::<Account>()
+        // The shard that receives this query handles it.
         .local::<GetTotal>()
 }
 
@@ -33,17 +39,20 @@ pub(crate) struct Total {
     pub(crate) missing: Vec<String>,
 }
 
+/// The service that answers `GetTotal`.
 pub(crate) struct Totals {
+    /// Reaches all shards.
     pub(crate) accounts: ImportHandle,
 }
 
 #[service]
 impl Totals {
+    /// Adds up the shards that answer within a second, and names the others.
     async fn total(&self, _query: GetTotal) -> Answer<Total> {
-        let all = self.accounts.ask_all(Sum {}, Duration::from_secs(1)).await?;
+        let answers = self.accounts.ask_all(Sum {}, Duration::from_secs(1)).await?;
         Ok(Total {
-            cents: all.replies.iter().map(|(_, cents)| cents).sum(),
-            missing: all.failures.into_iter().map(|(shard, _)| shard).collect(),
+            cents: answers.replies.iter().map(|(_shard, cents)| cents).sum(),
+            missing: answers.failures.into_iter().map(|(shard, _failure)| shard).collect(),
         })
     }
 }

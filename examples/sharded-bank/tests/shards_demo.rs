@@ -36,11 +36,11 @@ impl Running {
     fn start(dir: &Path, variables: &str) -> Self {
         let port = free_port(3);
         let mut command = bank(dir, &format!("{variables} --shards 2 --nodes 1 --port {port}"));
-        let mut it =
+        let mut started =
             Self { parent: command.stdout(Stdio::piped()).spawn().expect("it starts"), port };
-        let lines = BufReader::new(it.parent.stdout.as_mut().expect("a pipe")).lines();
+        let lines = BufReader::new(started.parent.stdout.as_mut().expect("a pipe")).lines();
         assert!(lines.map_while(Result::ok).any(|line| line.contains("2 processes form 2 shards")));
-        it
+        started
     }
 
     async fn send(&self, shard: u16, call: Call) -> Answer {
@@ -102,7 +102,8 @@ async fn one_flag_runs_shards_that_keep_their_backups_and_their_number() {
 
 #[tokio::test]
 async fn shards_on_one_nats_server_have_a_journal_each() {
-    let (dir, nats) = (tempfile::tempdir().expect("a directory"), Nats::start("").expect("NATS"));
+    let dir = tempfile::tempdir().expect("a directory");
+    let nats = Nats::start("").expect("NATS");
     let url = nats.url();
     let variables =
         format!("Journal__In=jetstream Catga__App=test Nats__Url={url} SHARDS__NATS__URL={url}");
@@ -133,13 +134,14 @@ fn the_pods_of_each_shard_get_valid_settings_and_the_urls_of_its_members() {
     let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/shards.sh"));
     let manifest = script.args(["accounts", "2", "bank:1"]).output().expect("it starts").stdout;
     let manifest: String = String::from_utf8_lossy(&manifest).split_whitespace().collect();
-    let sets: Vec<_> = manifest.split("---").filter(|it| it.contains("kind:StatefulSet")).collect();
+    let sets: Vec<_> =
+        manifest.split("---").filter(|document| document.contains("kind:StatefulSet")).collect();
     assert_eq!(sets.len(), 2);
     for (number, set) in sets.into_iter().enumerate() {
-        let variables = set.split("-{name:").filter_map(|it| it.strip_suffix("'}"));
+        let variables = set.split("-{name:").filter_map(|entry| entry.strip_suffix("'}"));
         let variables = variables.collect::<Vec<_>>().join(" ").replace(",value:'", "=");
-        let (shard, (_, urls)) =
-            (format!("accounts-{number}"), variables.split_once("URLS=").expect("URLs"));
+        let shard = format!("accounts-{number}");
+        let (_, urls) = variables.split_once("URLS=").expect("URLs");
         assert!(set.contains(&format!(">-{}-name:", urls.replace("{shard}", &shard))), "{set}");
         assert!(
             set.contains("shard-of:accounts") && set.contains("name:accountskey:cluster-secret")

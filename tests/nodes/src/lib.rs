@@ -1,10 +1,13 @@
 //! The harness, the sample service and other fixtures of the integration tests.
 
+pub mod altered;
 mod answers;
 pub mod certificates;
 mod cluster;
 mod files;
 pub mod ledger;
+pub mod office;
+pub mod purses;
 mod shared_backend;
 pub mod shared_log;
 pub mod shop;

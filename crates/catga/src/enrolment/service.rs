@@ -53,7 +53,7 @@ impl Enrolment {
     }
 
     /// Sets how long certificates are valid (365 days, and at most a hundred years). Nodes do not renew them
-    /// automatically, and a node with an expired certificate loses its peers. [`Health`](crate::Health)
+    /// automatically, and a node with an expired certificate loses its peers. [`Health`](crate::status::Health)
     /// warns when a quarter of the time is left.
     #[must_use]
     pub fn valid_for(mut self, valid_for: Duration) -> Self {

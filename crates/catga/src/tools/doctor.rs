@@ -55,7 +55,7 @@ where
 ///
 /// ```no_run
 /// # async fn example() {
-/// let backups = catga::Backups::new("/backups/shop");
+/// let backups = catga::admin::Backups::new("/backups/shop");
 /// println!("{}", catga::tools::check_backups(&backups, "data/node1".as_ref()).await);
 /// # }
 /// ```

@@ -1,4 +1,11 @@
-//! Starts the shop: three nodes on this machine, one node of a cluster, or a command for operators.
+//! Starts the shop. The command line chooses between three nodes on this machine, one node of a cluster, and a command
+//! for operators.
+//!
+//! - `shop` has the commands, their handlers, and the saga that places an order. Begin there.
+//! - `order` has the events of an order and its aggregate.
+//! - `sales` has a projection that sums up the orders, and the query that reads it.
+//! - `mail` has a subscriber that tells customers about their orders.
+//! - `warehouse` stands in for an external system.
 
 mod mail;
 mod order;
@@ -23,15 +30,17 @@ use crate::shop::{PayOrder, PlaceOrder, Shop};
 
 const NAME: &str = env!("CARGO_PKG_NAME");
 
-/// Faster than the system's allocator. A debug build does not optimize it, so there it would be slower.
+/// mimalloc is faster than the system's allocator. Debug builds leave it out, because it is slower when not optimized.
 #[cfg(not(debug_assertions))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    // The arguments are the name of the program and the id of its cluster.
     Launcher::parse(NAME, NAME).services(services).routes(routes).run()
 }
 
+/// Adds the services to a node. A service is a type whose methods handle commands, queries or events.
 fn services(builder: Builder) -> Builder {
     builder
         .service(|_| Shop::default())
@@ -40,6 +49,7 @@ fn services(builder: Builder) -> Builder {
         .singleton("sample-order", |node, _lease| place_sample_order(node))
 }
 
+/// Maps HTTP paths to commands and queries. `history` lets operators read the events of each order.
 fn routes() -> Routes {
     Routes::new(NAME)
         .version(env!("CARGO_PKG_VERSION"))
@@ -49,16 +59,23 @@ fn routes() -> Routes {
         .history::<Order>()
 }
 
-/// Gives the dashboard a saga to show. Under its key, it begins only once. Delete this when you have orders.
+/// Places one order, so that the dashboard has a saga to show. Delete this function when you have real orders.
+///
+/// It runs as a singleton, which is a task that runs on one node at a time. Each run sends the same idempotency key, so
+/// the saga begins only once.
 async fn place_sample_order(node: Node) -> SingletonResult {
     let order = PlaceOrder { order: 1, item: "teapot".to_owned(), cents: 2900 };
-    match node.send(order).key("sample").deadline(Duration::from_secs(1)).await {
-        // `SagaRunning` says that it has begun. After an error, the node starts the singleton again.
-        Err(Failure::Fault(fault))
-            if fault.is_retryable() && fault.code() != FaultCode::SagaRunning =>
-        {
-            Err(fault.into())
-        }
-        _ => std::future::pending().await,
+    let answer = node.send(order).key("sample").deadline(Duration::from_secs(1)).await;
+
+    // The saga waits for its payment, so the call usually ends with `SagaRunning`: the saga has begun. After any other
+    // temporary fault, return an error, so that the node starts the singleton again.
+    if let Err(Failure::Fault(fault)) = answer
+        && fault.is_retryable()
+        && fault.code() != FaultCode::SagaRunning
+    {
+        return Err(fault.into());
     }
+
+    // The node would start a singleton that returns again, so wait for ever.
+    std::future::pending().await
 }

@@ -1,6 +1,7 @@
-//! A projection of all orders, and the query that reads it.
+//! A projection that sums up all orders, and the query that reads it.
 //!
-//! A projection is in memory, so it keeps only sums. A list of all orders belongs in a `#[table]`.
+//! Each node keeps a projection in memory, so this one has only sums. A list of all orders belongs in a `#[table]`,
+//! which is kept in SQL.
 
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
@@ -15,7 +16,7 @@ pub(crate) struct Sales {
     pub(crate) cents: u64,
 }
 
-// Raise the version when a method changes, so that the nodes fold all events again.
+// Raise the version when you change a method, so that the nodes compute the projection again from all events.
 #[projection(name = "sales", version = 1)]
 impl Sales {
     fn created(&mut self, _event: &Created) {
@@ -37,7 +38,9 @@ impl Sales {
 #[query(name = "sales.get", reply = Sales)]
 pub(crate) struct GetSales {}
 
+/// The service that answers `GetSales`.
 pub(crate) struct Reports {
+    /// Reads this node's copy of the projection.
     pub(crate) sales: View<Sales>,
 }
 

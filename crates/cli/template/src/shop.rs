@@ -1,4 +1,8 @@
-//! The commands of the shop and their handlers. A handler with a `Saga` may run for days, and survives crashes.
+//! The commands of the shop and their handlers.
+//!
+//! The type of a handler's first argument says which command it handles. A handler with a `Tx` is one transaction,
+//! which loads aggregates and records events. A handler with a `Saga` runs in steps: it may take days, and continues
+//! after a crash.
 
 use std::time::Duration;
 
@@ -9,6 +13,7 @@ use futures_util::future::{Either, select};
 use crate::order::{Cancelled, Created, Order, Paid, Status};
 use crate::warehouse::Warehouse;
 
+/// How long an order waits for its payment before it is cancelled.
 const TIME_TO_PAY: Duration = Duration::from_hours(48);
 
 /// Reserves the item, creates the order and waits for its payment.
@@ -22,6 +27,7 @@ pub(crate) struct PlaceOrder {
     pub(crate) cents: u32,
 }
 
+/// Validates the fields of the command before its handler runs.
 fn check_order(cmd: &PlaceOrder, faults: &mut FieldFaults) {
     faults.require(!cmd.item.trim().is_empty(), "item", "must not be empty");
     faults.require(cmd.cents > 0, "cents", "must be at least 1");
@@ -34,6 +40,7 @@ pub(crate) struct PayOrder {
     pub(crate) order: u64,
 }
 
+/// Creates the order. It is a step of the saga, and has no route.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "order.create", error = OrderError)]
 struct CreateOrder {
@@ -42,18 +49,21 @@ struct CreateOrder {
     cents: u32,
 }
 
+/// Cancels the order. It is the compensation of `CreateOrder`.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "order.cancel")]
 struct CancelOrder {
     order: u64,
 }
 
+/// Releases the reserved item. It is the compensation of the step `reserve`.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "stock.release")]
 struct Release {
     reservation: Uuid,
 }
 
+/// The reasons for which the shop rejects a command. An HTTP client gets the `code` and the message.
 #[derive(DomainError, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum OrderError {
     #[error("the item is out of stock")]
@@ -73,6 +83,7 @@ pub(crate) enum OrderError {
     Unpaid(u64),
 }
 
+/// The service that places, pays and cancels orders.
 #[derive(Default)]
 pub(crate) struct Shop {
     pub(crate) warehouse: Warehouse,
@@ -80,16 +91,25 @@ pub(crate) struct Shop {
 
 #[service]
 impl Shop {
-    /// If this fails, the compensations of its steps run in reverse order.
+    /// The saga of an order. If it fails, the compensations of its steps run in reverse order.
     async fn place(&self, cmd: PlaceOrder, saga: &Saga) -> Answer<(), OrderError> {
         let PlaceOrder { order, item, cents } = cmd;
-        let reservation = saga.id("reservation"); // the same in every attempt, on every node
+
+        // This id is the same in every attempt and on every node, so the warehouse can recognize a repeated call.
+        let reservation = saga.id("reservation");
         saga.run("reserve", || self.warehouse.reserve(reservation, &item))
             .compensate(Release { reservation })
             .await?;
         saga.send(CreateOrder { order, item, cents }).compensate(CancelOrder { order }).await?;
-        match select(saga.next::<Paid>(&order), saga.sleep(TIME_TO_PAY)).await {
-            Either::Left((paid, _)) => Ok(paid.map(drop)?),
+
+        // Wait for the payment or for the timer, whichever comes first.
+        let payment = saga.next::<Paid>(&order);
+        let timer = saga.sleep(TIME_TO_PAY);
+        match select(payment, timer).await {
+            Either::Left((paid, _timer)) => {
+                paid?;
+                Ok(())
+            }
             Either::Right(_) => Err(OrderError::Unpaid(order).into()),
         }
     }
@@ -104,8 +124,9 @@ impl Shop {
     }
 
     async fn pay(&self, cmd: PayOrder, tx: &mut Tx) -> Answer<(), OrderError> {
-        let mut order =
-            tx.load::<Order>(&cmd.order).await?.ok_or(OrderError::NotFound(cmd.order))?;
+        let Some(mut order) = tx.load::<Order>(&cmd.order).await? else {
+            return Err(OrderError::NotFound(cmd.order).into());
+        };
         if order.status != Status::Unpaid {
             return Err(OrderError::Closed(cmd.order).into());
         }
@@ -113,8 +134,10 @@ impl Shop {
         Ok(())
     }
 
-    /// A payment may arrive just after the timer, so this refunds a paid order.
+    /// A payment may arrive just after the saga's timer has ended, so this handler also cancels a paid order, with a
+    /// refund.
     async fn cancel(&self, cmd: CancelOrder, tx: &mut Tx) -> Answer<()> {
+        // A compensation must succeed if there is nothing to compensate.
         let Some(mut order) = tx.load::<Order>(&cmd.order).await? else { return Ok(()) };
         let refund_cents = match order.status {
             Status::Unpaid => 0,
@@ -125,6 +148,7 @@ impl Shop {
         Ok(())
     }
 
+    /// This handler has no `Tx`, so it may call an external system. It runs at least once.
     async fn release(&self, cmd: Release) -> Answer<()> {
         self.warehouse.release(cmd.reservation).await
     }

@@ -1,4 +1,4 @@
-//! These tests need no cluster, and their time is virtual.
+//! Tests the shop without a cluster. Time is virtual, so the two days to pay pass at once.
 
 use std::time::Duration;
 
@@ -24,16 +24,22 @@ fn place(order: u64) -> PlaceOrder {
 
 #[test]
 fn an_order_is_paid_once() {
-    let (shop, unpaid) = (Shop::default(), given().event(created(7)));
-    unpaid.when(&shop, PayOrder { order: 7 }).then_events([paid(7)]);
-    unpaid.event(paid(7)).when(&shop, PayOrder { order: 7 }).then_rejected(OrderError::Closed(7));
+    let shop = Shop::default();
+
+    let unpaid_order = given().event(created(7));
+    unpaid_order.when(&shop, PayOrder { order: 7 }).then_events([paid(7)]);
+
+    let paid_order = unpaid_order.event(paid(7));
+    paid_order.when(&shop, PayOrder { order: 7 }).then_rejected(OrderError::Closed(7));
 }
 
 #[test]
 fn sales_leave_out_cancelled_orders() {
-    let past = given().events([created(1), created(2)]).events([paid(1), paid(2)]);
-    let past = past.event(Cancelled { order: 2, refund_cents: 900 });
-    assert_eq!(past.projection::<Sales>(), Sales { orders: 1, cents: 900 });
+    let history = given()
+        .events([created(1), created(2)])
+        .events([paid(1), paid(2)])
+        .event(Cancelled { order: 2, refund_cents: 900 });
+    assert_eq!(history.projection::<Sales>(), Sales { orders: 1, cents: 900 });
 }
 
 #[test]
@@ -44,6 +50,7 @@ fn an_order_without_a_payment_is_cancelled() {
     });
 }
 
+/// Runs the saga once for each fault and each of the two rejections. `then_each` checks the end of every run.
 #[test]
 fn an_item_stays_reserved_only_if_its_order_succeeds() {
     given()
@@ -64,9 +71,12 @@ fn a_new_node_has_the_sample_order() {
     catga_testkit::run(1, async |host| {
         let node = crate::services(Catga::builder()).host(host).start().await.expect("it starts");
         let sample = node.saga::<PlaceOrder>("sample");
-        let is_waiting =
-            async || sample.status().await.is_ok_and(|it| it.summary.state == SagaState::Waiting);
+        let is_waiting = async || {
+            let status = sample.status().await;
+            status.is_ok_and(|status| status.summary.state == SagaState::Waiting)
+        };
         Wait::secs(10).until_async("the sample order waits", is_waiting).await;
+
         let _router = crate::routes().into_router(node).expect("the routes are valid");
     });
 }

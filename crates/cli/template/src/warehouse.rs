@@ -7,12 +7,16 @@ use catga::prelude::*;
 
 use crate::shop::OrderError;
 
-/// The item of each reservation; none once it is released.
+/// Reserves items, and gives the guarantees that a saga needs from an external system.
 #[derive(Default)]
-pub(crate) struct Warehouse(Mutex<BTreeMap<Uuid, Option<String>>>);
+pub(crate) struct Warehouse {
+    /// The item of each reservation, or `None` once the reservation is released.
+    reservations: Mutex<BTreeMap<Uuid, Option<String>>>,
+}
 
 impl Warehouse {
-    /// A saga may repeat a call, so a reservation counts once. It does not count after its release.
+    /// Reserves `item`. A saga may repeat a call, so a second call with the same `reservation` changes nothing, even
+    /// after the release.
     pub(crate) async fn reserve(&self, reservation: Uuid, item: &str) -> Answer<(), OrderError> {
         if item == "unicorn" {
             return Err(OrderError::OutOfStock.into());
@@ -21,12 +25,13 @@ impl Warehouse {
         Ok(())
     }
 
+    /// Releases a reservation. Its id is remembered, because a slow call of `reserve` may still arrive afterwards.
     pub(crate) async fn release(&self, reservation: Uuid) -> Answer<()> {
         self.reservations().insert(reservation, None);
         Ok(())
     }
 
     pub(crate) fn reservations(&self) -> MutexGuard<'_, BTreeMap<Uuid, Option<String>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reservations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

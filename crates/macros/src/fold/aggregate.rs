@@ -54,7 +54,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
             #(#cfgs)*
             if event.has_name_of::<#event>() {
                 let read = event.decode::<#event>()?;
-                let next = <Self as #root::Folds<#event>>::fold_event(state, &read, &event.meta)?;
+                let next =
+                    <Self as #root::plumbing::Folds<#event>>::fold_event(state, &read, &event.meta)?;
                 state = ::core::option::Option::Some(next);
                 is_folded = true;
             }
@@ -84,7 +85,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let may_fold = (!steps.is_empty()).then(|| {
         quote! {
             fn may_fold(event: &str) -> bool {
-                #root::StreamPlace::of_other_name::<Self>(event).is_some()
+                #root::plumbing::StreamPlace::of_other_name::<Self>(event).is_some()
             }
         }
     });
@@ -102,8 +103,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         let codec = quote_spanned!(span=> of::<Self, #root::MessagePack>());
         let digest = super::debug_digest(&root);
         quote! {
-            const SNAPSHOTS: ::core::option::Option<#root::SnapshotCodec> =
-                ::core::option::Option::Some(#root::SnapshotCodec::#codec.compared_by(#digest));
+            const SNAPSHOTS: ::core::option::Option<#root::plumbing::SnapshotCodec> =
+                ::core::option::Option::Some(#root::plumbing::SnapshotCodec::#codec.compared_by(#digest));
         }
     });
     quote! {
@@ -140,15 +141,15 @@ fn place_of(root: &TokenStream, steps: &[FoldMethod]) -> TokenStream {
         quote! {
             #(#cfgs)*
             if event == <#event as #root::Message>::NAME {
-                return ::core::option::Option::Some(#root::StreamPlace::#place);
+                return ::core::option::Option::Some(#root::plumbing::StreamPlace::#place);
             }
         }
     });
     quote! {
         #[inline]
-        fn place_of(event: &str) -> ::core::option::Option<#root::StreamPlace> {
+        fn place_of(event: &str) -> ::core::option::Option<#root::plumbing::StreamPlace> {
             #(#arms)*
-            #root::StreamPlace::of_other_name::<Self>(event)
+            #root::plumbing::StreamPlace::of_other_name::<Self>(event)
         }
     }
 }
@@ -199,7 +200,7 @@ fn folds(
     };
     quote! {
         #(#cfgs)*
-        impl #root::Folds<#event> for #state {
+        impl #root::plumbing::Folds<#event> for #state {
             fn fold_event(
                 state: ::core::option::Option<Self>,
                 event: &#event,
@@ -239,10 +240,10 @@ mod tests {
             impl ::catga::Stream for Order {
                 const CATEGORY: &'static str = "order";
                 fn may_fold(event: &str) -> bool {
-                    ::catga::StreamPlace::of_other_name::<Self>(event).is_some()
+                    ::catga::plumbing::StreamPlace::of_other_name::<Self>(event).is_some()
                 }
             }
-            impl ::catga::Folds<OrderCreated> for Order {
+            impl ::catga::plumbing::Folds<OrderCreated> for Order {
                 fn fold_event(
                     state: ::core::option::Option<Self>,
                     event: &OrderCreated,
@@ -263,7 +264,7 @@ mod tests {
                     let mut is_folded = false;
                     if event.has_name_of::<OrderCreated>() {
                         let read = event.decode::<OrderCreated>()?;
-                        let next = <Self as ::catga::Folds<OrderCreated>>::fold_event(
+                        let next = <Self as ::catga::plumbing::Folds<OrderCreated>>::fold_event(
                             state,
                             &read,
                             &event.meta
@@ -279,8 +280,8 @@ mod tests {
                     }
                 }
 
-                fn visit_events(visitor: &mut impl ::catga::EventVisitor) {
-                    visitor.visit::<OrderCreated>(::catga::StreamPlace::Any);
+                fn visit_events(visitor: &mut impl ::catga::plumbing::EventVisitor) {
+                    visitor.visit::<OrderCreated>(::catga::plumbing::StreamPlace::Any);
                 }
             }
         };
@@ -302,8 +303,9 @@ mod tests {
         let written = written.to_string();
         assert!(written.contains("FoldError :: not_again (< OrderCreated"));
         assert!(written.contains("FoldError :: not_first (< OrderCancelled"));
-        assert!(written.contains("visit :: < OrderCreated > (:: catga :: StreamPlace :: First)"));
-        assert!(written.contains("visit :: < OrderCancelled > (:: catga :: StreamPlace :: Later)"));
+        let place = ":: catga :: plumbing :: StreamPlace";
+        assert!(written.contains(&format!("visit :: < OrderCreated > ({place} :: First)")));
+        assert!(written.contains(&format!("visit :: < OrderCancelled > ({place} :: Later)")));
         assert!(!written.contains("unwrap_or_default") && !written.contains("compile_error"));
     }
 

@@ -118,20 +118,22 @@ fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
             ::core::option::Option<::std::vec::Vec<u8>>,
             #root::EncodeError,
         > {
-            let bytes = <#state as #root::Checkpointed>::save_as::<#root::MessagePack>(self)?;
+            let bytes =
+                <#state as #root::__private::Checkpointed>::save_as::<#root::MessagePack>(self)?;
             ::core::result::Result::Ok(::core::option::Option::Some(bytes))
         }
         fn restore(
             bytes: &[u8],
         ) -> ::core::result::Result<::core::option::Option<Self>, #root::DecodeError> {
-            let state = <#state as #root::Checkpointed>::restore_as::<#root::MessagePack>(bytes)?;
+            let state =
+                <#state as #root::__private::Checkpointed>::restore_as::<#root::MessagePack>(bytes)?;
             ::core::result::Result::Ok(::core::option::Option::Some(state))
         }
         fn unsaved_struct(bytes: &[u8]) -> ::core::option::Option<&'static str> {
-            <#state as #root::Checkpointed>::unsaved_struct_as::<#root::MessagePack>(bytes)
+            <#state as #root::__private::Checkpointed>::unsaved_struct_as::<#root::MessagePack>(bytes)
         }
         fn streaming_steps() -> ::core::option::Option<#root::__private::Streaming<Self>> {
-            <#state as #root::Checkpointed>::streaming_as::<#root::MessagePack>()
+            <#state as #root::__private::Checkpointed>::streaming_as::<#root::MessagePack>()
         }
     }
 }
@@ -204,10 +206,10 @@ mod tests {
                     }
                     ::core::result::Result::Ok(())
                 }
-                fn visit_events(visitor: &mut impl ::catga::EventVisitor) {
-                    visitor.visit::<OrderCreated>(::catga::StreamPlace::Any);
+                fn visit_events(visitor: &mut impl ::catga::plumbing::EventVisitor) {
+                    visitor.visit::<OrderCreated>(::catga::plumbing::StreamPlace::Any);
                     #[cfg(feature = "cancel")]
-                    visitor.visit::<OrderCancelled>(::catga::StreamPlace::Any);
+                    visitor.visit::<OrderCancelled>(::catga::plumbing::StreamPlace::Any);
                 }
                 const DEBUG_DIGEST: ::core::option::Option<::catga::__private::DebugDigest> = {
                     use ::catga::__private::NotDebug as _;
@@ -222,7 +224,7 @@ mod tests {
                     ::catga::EncodeError,
                 > {
                     let bytes =
-                        <Book as ::catga::Checkpointed>::save_as::<::catga::MessagePack>(self)?;
+                        <Book as ::catga::__private::Checkpointed>::save_as::<::catga::MessagePack>(self)?;
                     ::core::result::Result::Ok(::core::option::Option::Some(bytes))
                 }
                 fn restore(
@@ -230,14 +232,14 @@ mod tests {
                 ) -> ::core::result::Result<::core::option::Option<Self>, ::catga::DecodeError>
                 {
                     let state =
-                        <Book as ::catga::Checkpointed>::restore_as::<::catga::MessagePack>(bytes)?;
+                        <Book as ::catga::__private::Checkpointed>::restore_as::<::catga::MessagePack>(bytes)?;
                     ::core::result::Result::Ok(::core::option::Option::Some(state))
                 }
                 fn unsaved_struct(bytes: &[u8]) -> ::core::option::Option<&'static str> {
-                    <Book as ::catga::Checkpointed>::unsaved_struct_as::<::catga::MessagePack>(bytes)
+                    <Book as ::catga::__private::Checkpointed>::unsaved_struct_as::<::catga::MessagePack>(bytes)
                 }
                 fn streaming_steps() -> ::core::option::Option<::catga::__private::Streaming<Self>> {
-                    <Book as ::catga::Checkpointed>::streaming_as::<::catga::MessagePack>()
+                    <Book as ::catga::__private::Checkpointed>::streaming_as::<::catga::MessagePack>()
                 }
             }
         };

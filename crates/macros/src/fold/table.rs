@@ -203,10 +203,10 @@ mod tests {
                     }
                     ::core::result::Result::Ok(rows)
                 }
-                fn visit_events(visitor: &mut impl ::catga::EventVisitor) {
-                    visitor.visit::<Placed>(::catga::StreamPlace::Any);
+                fn visit_events(visitor: &mut impl ::catga::plumbing::EventVisitor) {
+                    visitor.visit::<Placed>(::catga::plumbing::StreamPlace::Any);
                     #[cfg(feature = "cancel")]
-                    visitor.visit::<Cancelled>(::catga::StreamPlace::Any);
+                    visitor.visit::<Cancelled>(::catga::plumbing::StreamPlace::Any);
                 }
             }
         };

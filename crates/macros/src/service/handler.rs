@@ -129,23 +129,23 @@ impl Handler {
         // its future is not `Send` or has the wrong output type.
         let (scope, argument, pass) = match tx {
             Some(saga) if is_saga(saga) => (
-                relocated(quote!(#root::Journalled), saga),
+                relocated(quote!(#root::plumbing::Journalled), saga),
                 quote!(saga: &'a #root::Saga),
                 relocated(quote!(, saga), saga),
             ),
             Some(tx) => (
-                relocated(quote!(#root::Durable), tx),
+                relocated(quote!(#root::plumbing::Durable), tx),
                 quote!(tx: &'a mut #root::Tx),
                 relocated(quote!(, tx), tx),
             ),
-            None => (relocated(quote!(#root::Plain), method), quote!((): ()), quote!()),
+            None => (relocated(quote!(#root::plumbing::Plain), method), quote!((): ()), quote!()),
         };
         let future_of = relocated(quote!(impl ::core::future::Future), method);
         let sendable = relocated(quote!(+ ::core::marker::Send + 'a), answer);
         let future = quote!(#future_of<Output = #answer> #sendable);
         // With one span, an error of the message type is reported once.
         let handle = relocated(quote!(#root::Handle), message);
-        let offers = relocated(quote!(#root::Offers), message);
+        let offers = relocated(quote!(#root::plumbing::Offers), message);
         let open = relocated(quote!(<), message);
         let close = relocated(quote!(>), message);
         quote! {

@@ -31,7 +31,7 @@ pub(super) fn implementation(
     let Block { root, service, generics, .. } = block;
     let part = name(block);
     let mut register_generics = generics.clone();
-    register_generics.params.push(parse_quote!(Registrar: #root::Registrar<#service>));
+    register_generics.params.push(parse_quote!(Registrar: #root::plumbing::Registrar<#service>));
     let (register_generics, _, where_clause) = register_generics.split_for_impl();
     let messages = handlers.iter().map(Handler::message_of_contract);
     let registrations = handlers.iter().map(Handler::registration);
@@ -46,7 +46,7 @@ pub(super) fn implementation(
         )]
         #[allow(private_bounds, private_interfaces, reason = "only the main block names it")]
         pub(crate) trait #part {
-            fn messages(list: &mut #root::ContractList) {
+            fn messages(list: &mut #root::plumbing::ContractList) {
                 let _ = &list;
                 #(#messages)*
             }

@@ -135,8 +135,8 @@ impl Subscriber {
             None => quote!(""),
         };
         let scope = match self.tx() {
-            Some(tx) => relocated(quote!(#root::Durable), tx),
-            None => relocated(quote!(#root::Plain), &self.method),
+            Some(tx) => relocated(quote!(#root::plumbing::Durable), tx),
+            None => relocated(quote!(#root::plumbing::Plain), &self.method),
         };
         let each = match self.each {
             Some(Each::Cluster) => quote!(Cluster),
@@ -151,7 +151,10 @@ impl Subscriber {
                 OnFailure::Park => quote!(Park),
                 OnFailure::Pass => quote!(Pass),
             };
-            quote!(const ON_FAILURE: #root::OnFailure = #root::OnFailure::#on_failure;)
+            quote! {
+                const ON_FAILURE: #root::plumbing::OnFailure =
+                    #root::plumbing::OnFailure::#on_failure;
+            }
         });
         let attempt_timeout = self.attempt_timeout.map(|seconds| {
             quote! {
@@ -172,8 +175,8 @@ impl Subscriber {
                     type Event = #event;
                     type Scope = #scope;
                     const NAME: &'static str = #name;
-                    const EACH: #root::Each = #root::Each::#each;
-                    const FROM: #root::StartFrom = #root::StartFrom::#from;
+                    const EACH: #root::plumbing::Each = #root::plumbing::Each::#each;
+                    const FROM: #root::plumbing::StartFrom = #root::plumbing::StartFrom::#from;
                     #imported
                     #on_failure
                     #attempt_timeout

@@ -30,7 +30,7 @@ fn a_handler_is_durable_if_it_takes_a_tx() {
         &written,
         quote! {
             impl ::catga::Handle<CreateOrder> for Orders {
-                type Scope = ::catga::Durable;
+                type Scope = ::catga::plumbing::Durable;
                 fn handle<'a>(&'a self, message: CreateOrder, tx: &'a mut ::catga::Tx)
                 -> impl ::core::future::Future<Output = Answer<Order, OrderError>>
                     + ::core::marker::Send + 'a
@@ -38,10 +38,10 @@ fn a_handler_is_durable_if_it_takes_a_tx() {
                     Self::create(self, message, tx)
                 }
             }
-            impl ::catga::Offers<CreateOrder> for Orders {}
+            impl ::catga::plumbing::Offers<CreateOrder> for Orders {}
             #[cfg(feature = "reading")]
             impl ::catga::Handle<GetOrder> for Orders {
-                type Scope = ::catga::Plain;
+                type Scope = ::catga::plumbing::Plain;
                 fn handle<'a>(&'a self, message: GetOrder, (): ())
                 -> impl ::core::future::Future<Output = Answer<Order, OrderError>>
                     + ::core::marker::Send + 'a
@@ -50,7 +50,7 @@ fn a_handler_is_durable_if_it_takes_a_tx() {
                 }
             }
             #[cfg(feature = "reading")]
-            impl ::catga::Offers<GetOrder> for Orders {}
+            impl ::catga::plumbing::Offers<GetOrder> for Orders {}
         },
     );
     contains(
@@ -64,7 +64,7 @@ fn a_handler_is_durable_if_it_takes_a_tx() {
     contains(
         &written,
         quote! {
-            fn register<Registrar: ::catga::Registrar<Self>>(registrar: &mut Registrar) {
+            fn register<Registrar: ::catga::plumbing::Registrar<Self>>(registrar: &mut Registrar) {
                 let _ = &registrar;
                 registrar.handler::<CreateOrder>();
                 #[cfg(feature = "reading")]
@@ -92,10 +92,10 @@ fn a_subscriber_gets_its_own_type() {
             struct ConfirmSubscriber<C: Clock>(::std::sync::Arc<Orders<C>>);
             impl<C: Clock> ::catga::Subscriber for ConfirmSubscriber<C> {
                 type Event = OrderCreated;
-                type Scope = ::catga::Plain;
+                type Scope = ::catga::plumbing::Plain;
                 const NAME: &'static str = "confirm-by-mail";
-                const EACH: ::catga::Each = ::catga::Each::Node;
-                const FROM: ::catga::StartFrom = ::catga::StartFrom::Start;
+                const EACH: ::catga::plumbing::Each = ::catga::plumbing::Each::Node;
+                const FROM: ::catga::plumbing::StartFrom = ::catga::plumbing::StartFrom::Start;
                 fn deliver<'a>(
                     &'a self,
                     event: &'a OrderCreated,
@@ -131,11 +131,11 @@ fn a_subscriber_of_the_cluster_may_take_a_tx() {
     contains(
         &written,
         quote! {
-            type Scope = ::catga::Durable;
+            type Scope = ::catga::plumbing::Durable;
             const NAME: &'static str = "ship";
-            const EACH: ::catga::Each = ::catga::Each::Cluster;
-            const FROM: ::catga::StartFrom = ::catga::StartFrom::Now;
-            const ON_FAILURE: ::catga::OnFailure = ::catga::OnFailure::Pass;
+            const EACH: ::catga::plumbing::Each = ::catga::plumbing::Each::Cluster;
+            const FROM: ::catga::plumbing::StartFrom = ::catga::plumbing::StartFrom::Now;
+            const ON_FAILURE: ::catga::plumbing::OnFailure = ::catga::plumbing::OnFailure::Pass;
             fn deliver<'a>(
                 &'a self,
                 event: &'a Placed,

@@ -24,6 +24,7 @@ struct Counts {
     doubled: usize,
 }
 
+/// Prints the counts of each node, and fails if any node has lost or doubled an order or an invoice.
 pub(super) async fn run(nodes: &Servers, customers: &[Customer]) -> Result<()> {
     let acknowledged = || customers.iter().flat_map(|customer| &customer.orders);
     let shipped = acknowledged().filter(|order| order.status == Status::Shipped).count();
@@ -32,13 +33,19 @@ pub(super) async fn run(nodes: &Servers, customers: &[Customer]) -> Result<()> {
         "\n{} orders were acknowledged, and {shipped} of them shipped.",
         acknowledged().count()
     )?;
-    let (since, mut has_passed) = (Instant::now(), true);
+
+    let since = Instant::now();
+    let mut has_passed = true;
     for node in nodes.all() {
-        let (mut client, mut counts) = (Client::new(vec![node.address()]), Counts::default());
+        let mut client = Client::new(vec![node.address()]);
+        let mut counts = Counts::default();
         for customer in customers {
-            counts.add(&customer.orders, &read(&mut client, &customer.id, since).await?);
+            let found = read_orders(&mut client, &customer.id, since).await?;
+            counts.add(&customer.orders, &found);
         }
-        let (name, Counts { orders, invoices, lost, doubled }) = (&node.options().node, counts);
+
+        let name = &node.options().node;
+        let Counts { orders, invoices, lost, doubled } = counts;
         writeln!(
             stdout(),
             "  {name:<7} has {orders} orders and {invoices} invoices: {lost} lost, {doubled} doubled"
@@ -49,14 +56,15 @@ pub(super) async fn run(nodes: &Servers, customers: &[Customer]) -> Result<()> {
     Ok(writeln!(stdout(), "Passed.")?)
 }
 
-/// Reads the orders of a customer, once the worker has issued their invoices or `TIMEOUT` has passed.
-async fn read(client: &mut Client, customer: &str, since: Instant) -> Result<Vec<Order>> {
+/// Reads the orders of a customer. It waits for the worker to issue their invoices, until `TIMEOUT` has passed after
+/// `since`.
+async fn read_orders(client: &mut Client, customer: &str, since: Instant) -> Result<Vec<Order>> {
     let call =
         Call::get(format!("/customers/{customer}/orders")).header("catga-read", "linearizable");
     let lacks_invoice =
         |order: &Order| order.status == Status::Shipped && order.invoices.is_empty();
     loop {
-        let (orders, _): (Vec<Order>, _) = send(client, &call).await?;
+        let orders: Vec<Order> = send(client, &call).await?.body;
         if !orders.iter().any(lacks_invoice) || since.elapsed() > TIMEOUT {
             return Ok(orders);
         }
@@ -65,22 +73,27 @@ async fn read(client: &mut Client, customer: &str, since: Instant) -> Result<Vec
 }
 
 impl Counts {
-    /// Every request was acknowledged, so any other order of the customer is a duplicate.
+    /// Compares the `acknowledged` orders of one customer with those `found` on the node.
+    ///
+    /// Every request was repeated until it was acknowledged, so any further order of the customer is a duplicate.
     fn add(&mut self, acknowledged: &[Order], found: &[Order]) {
         let by_id: HashMap<_, _> = found.iter().map(|order| (order.order_id, order)).collect();
-        let mut expected = 0;
+        let mut matched = 0;
         for order in acknowledged {
-            let Some(found) = by_id.get(&order.order_id) else {
+            let Some(stored) = by_id.get(&order.order_id) else {
                 self.lost += 1;
                 continue;
             };
-            expected += 1;
-            let invoices = usize::from(order.status == Status::Shipped);
-            let is_same = (found.status, &found.items) == (order.status, &order.items);
-            self.lost += usize::from(!is_same || found.invoices.len() < invoices);
-            self.doubled += found.invoices.len().saturating_sub(invoices);
+            matched += 1;
+
+            let invoices_due = usize::from(order.status == Status::Shipped);
+            let is_same = stored.status == order.status && stored.items == order.items;
+            if !is_same || stored.invoices.len() < invoices_due {
+                self.lost += 1;
+            }
+            self.doubled += stored.invoices.len().saturating_sub(invoices_due);
         }
-        self.doubled += found.len() - expected;
+        self.doubled += found.len() - matched;
         self.orders += found.len();
         self.invoices += found.iter().map(|order| order.invoices.len()).sum::<usize>();
     }
@@ -93,7 +106,8 @@ mod tests {
     use super::*;
 
     fn order(id: u128, status: Status, invoices: usize) -> Order {
-        let (order_id, invoices) = (Uuid::from_u128(id), vec![Uuid::nil(); invoices]);
+        let order_id = Uuid::from_u128(id);
+        let invoices = vec![Uuid::nil(); invoices];
         Order { order_id, customer_id: "ann".to_owned(), items: Vec::new(), status, invoices }
     }
 

@@ -1,4 +1,5 @@
-//! Injects random faults. In each round, a server fault overlaps with a node fault.
+//! Injects the random faults of `--chaos`. In each round, a fault of the NATS servers overlaps with a fault of the
+//! nodes.
 
 use std::io::{Write, stdout};
 use std::time::{Duration, Instant};
@@ -12,6 +13,7 @@ use tokio::time::sleep;
 use super::load::Load;
 use super::stream_leader;
 
+/// What happens to one process, or to all of a kind, for the duration of a round.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
     Nothing,
@@ -24,12 +26,21 @@ enum Fault {
 
 use Fault::{Kill, KillAll, Nothing, Pause, RollBack};
 
+/// The faults of one round.
+struct Round {
+    of_server: Fault,
+    of_node: Fault,
+}
+
 const OF_SERVERS: [Fault; 5] = [Nothing, Kill, Pause, KillAll, RollBack];
 const OF_NODES: [Fault; 4] = [Nothing, Kill, Pause, KillAll];
 
-/// Maximum fault durations, from shorter than any timeout to longer than a node or JetStream election.
+/// The upper limits for the duration of a fault. They range from shorter than any timeout to longer than an election of
+/// the nodes or of JetStream.
 const DURATIONS_MS: [u64; 3] = [300, 3_000, 12_000];
 
+/// Runs rounds of faults for `duration`. After each round, it waits until an order is acknowledged and all processes
+/// are ready.
 pub(super) async fn run(
     nats: &mut NatsCluster,
     nodes: &mut Servers,
@@ -38,22 +49,29 @@ pub(super) async fn run(
     seed: u64,
 ) -> Result<()> {
     writeln!(stdout(), "The seed is {seed}.")?;
-    let (mut rng, since, mut rounds) = (Rng::with_seed(seed), Instant::now(), Vec::new());
+    let mut rng = Rng::with_seed(seed);
+    let since = Instant::now();
+    let mut rounds = Vec::new();
     while since.elapsed() < duration {
+        // Go through all rounds in a random order before any is repeated.
         if rounds.is_empty() {
             rounds = all_rounds();
             rng.shuffle(&mut rounds);
         }
-        let (of_server, of_node) = rounds.swap_remove(0);
+        let Round { of_server, of_node } = rounds.swap_remove(0);
+
         // Leaders are picked more often than followers.
-        let leaders = (stream_leader(nats).await?, nodes.leader().await?.0);
+        let leading_server = stream_leader(nats).await?;
+        let (leading_node, _term) = nodes.leader().await?;
         let mut pick = |leader| if rng.bool() { leader } else { rng.usize(..3) };
-        let (server, node) = (pick(leaders.0), pick(leaders.1));
-        let hold = DURATIONS_MS[rng.usize(..DURATIONS_MS.len())];
-        let hold = Duration::from_millis(rng.u64(hold / 3..hold));
+        let server = pick(leading_server);
+        let node = pick(leading_node);
+        let hold_ms_max = DURATIONS_MS[rng.usize(..DURATIONS_MS.len())];
+        let hold = Duration::from_millis(rng.u64(hold_ms_max / 3..hold_ms_max));
+
         let faults = [
-            describe(of_server, nats.servers[server].name(), server == leaders.0, "servers"),
-            describe(of_node, &nodes.all()[node].options().node, node == leaders.1, "nodes"),
+            describe(of_server, nats.servers[server].name(), server == leading_server, "servers"),
+            describe(of_node, &nodes.all()[node].options().node, node == leading_node, "nodes"),
         ];
         let faults = faults.into_iter().flatten().collect::<Vec<_>>().join(", ");
         write!(
@@ -80,15 +98,23 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// All pairs of a fault of servers and a fault of nodes.
-fn all_rounds() -> Vec<(Fault, Fault)> {
-    let pairs =
-        OF_SERVERS.into_iter().flat_map(|of_server| OF_NODES.map(|of_node| (of_server, of_node)));
-    let pairs = pairs.filter(|pair| *pair != (Nothing, Nothing));
-    // Only running nodes can restore the records that a server has lost.
-    pairs.map(|pair| if pair.0 == RollBack { (RollBack, Nothing) } else { pair }).collect()
+/// Combines each fault of the servers with each fault of the nodes.
+fn all_rounds() -> Vec<Round> {
+    let mut rounds = Vec::new();
+    for of_server in OF_SERVERS {
+        for of_node in OF_NODES {
+            match (of_server, of_node) {
+                (Nothing, Nothing) => {}
+                // The nodes get no fault here, since only running nodes can restore the records that a server has lost.
+                (RollBack, _) => rounds.push(Round { of_server, of_node: Nothing }),
+                _ => rounds.push(Round { of_server, of_node }),
+            }
+        }
+    }
+    rounds
 }
 
+/// Describes a fault of the process `name` for the report. `all` is the word for all processes of its kind.
 fn describe(fault: Fault, name: &str, is_leader: bool, all: &str) -> Option<String> {
     let role = if is_leader { " (leader)" } else { "" };
     match fault {

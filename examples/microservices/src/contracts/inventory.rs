@@ -1,4 +1,4 @@
-//! What the inventory offers.
+//! The commands that other services may send to the inventory, and its rejection.
 
 use catga::prelude::*;
 use utoipa::ToSchema;

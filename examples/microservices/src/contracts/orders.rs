@@ -1,4 +1,4 @@
-//! What the order service publishes.
+//! The event that other services may read from the order service.
 
 use catga::prelude::*;
 
@@ -17,7 +17,7 @@ pub struct Placed {
     pub quantity: u32,
 }
 
-/// The stream of an order.
+/// The aggregate of an order. It is public because [`Placed`] names it as its stream, and it needs no fields.
 #[derive(Clone, Debug)]
 pub struct Order;
 

@@ -1,4 +1,4 @@
-//! What the payment service offers and publishes.
+//! The commands that other services may send to the payment service, and the events that they may read from it.
 
 use catga::prelude::*;
 
@@ -59,7 +59,8 @@ pub struct Refunded {
     pub cents: u32,
 }
 
-/// The stream of the payments for an order.
+/// The aggregate of the payments for one order. It is public because the events name it as their stream, and it needs
+/// no fields.
 #[derive(Clone, Debug, Default)]
 pub struct Account;
 

@@ -17,14 +17,22 @@ use tokio::time::sleep;
 use super::customer::{Case, Ledger};
 use super::{POLL_INTERVAL, SKU, STOCK, TIMEOUT, send};
 
-/// The processes that run orders, payments, inventory and notifications.
-type Services<'a> = [&'a Server; 4];
+/// A process that runs each service. One process may run several.
+#[derive(Clone, Copy)]
+pub(super) struct Services<'a> {
+    pub(super) orders: &'a Server,
+    pub(super) payments: &'a Server,
+    pub(super) inventory: &'a Server,
+    pub(super) notifications: &'a Server,
+}
 
+/// The list of open sagas, of which only the length matters.
 #[derive(Deserialize)]
 struct OpenSagas {
     items: Vec<IgnoredAny>,
 }
 
+/// One line of the report.
 struct Count {
     name: &'static str,
     expected: i128,
@@ -43,13 +51,15 @@ impl Count {
 
 /// Prints the counts, and fails if one is wrong.
 pub(super) async fn run(services: Services<'_>, ledger: &Ledger) -> Result<()> {
-    // A saga answers before its compensations have run, and a copy follows its source.
+    // A saga answers before its compensations have run, and notifications copies events a little after they were
+    // recorded. So count again until all is right or the time is over.
     let since = Instant::now();
-    let mut counts = count(services, ledger).await?;
+    let mut counts = read_counts(services, ledger).await?;
     while !counts.iter().all(Count::is_right) && since.elapsed() < TIMEOUT {
         sleep(5 * POLL_INTERVAL).await;
-        counts = count(services, ledger).await?;
+        counts = read_counts(services, ledger).await?;
     }
+
     let mut out = stdout().lock();
     writeln!(out, "\n{:>52}", "orders")?;
     for (case, sum) in &ledger.answered {
@@ -67,20 +77,22 @@ pub(super) async fn run(services: Services<'_>, ledger: &Ledger) -> Result<()> {
     Ok(writeln!(out, "\nPassed: money, stock and orders add up.")?)
 }
 
-async fn count(services: Services<'_>, ledger: &Ledger) -> Result<[Count; 8]> {
-    let [orders, payments, inventory, notifications] = services;
+/// Asks each service for its counts, and computes what they should be.
+async fn read_counts(services: Services<'_>, ledger: &Ledger) -> Result<[Count; 8]> {
+    let Services { orders, payments, inventory, notifications } = services;
     // Read the open sagas first: once there are none, the money and the stock are final.
     let open: OpenSagas = read(orders, "/cluster/sagas").await?;
     let open_in_payments: OpenSagas = read(payments, "/cluster/sagas").await?;
-    let orders: u64 = read(orders, "/orders/count").await?;
+    let order_count: u64 = read(orders, "/orders/count").await?;
     let revenue: Revenue = read(payments, "/revenue").await?;
     let stock: u64 = read(inventory, &format!("/stock/{SKU}")).await?;
     let digest: Digest = read(notifications, "/digest").await?;
+
     let placed = ledger.sum_of(Case::Placed);
     let kept = i128::from(revenue.charged) - i128::from(revenue.refunded);
     Ok([
         Count::new("orders: open sagas", 0, open.items.len() as u64),
-        Count::new("orders: placed", placed.orders, orders),
+        Count::new("orders: placed", placed.orders, order_count),
         Count::new("payments: open sagas", 0, open_in_payments.items.len() as u64),
         Count::new("payments: cents less refunds", placed.cents + ledger.invoiced_cents, kept),
         Count::new("inventory: pieces", u64::from(STOCK) - placed.pieces, stock),
@@ -90,6 +102,7 @@ async fn count(services: Services<'_>, ledger: &Ledger) -> Result<[Count; 8]> {
     ])
 }
 
+/// Reads `path` as an operator. The read is linearizable, so it sees all acknowledged commands.
 async fn read<T: DeserializeOwned>(server: &Server, path: &str) -> Result<T> {
     let token = match operator_token().map_err(anyhow::Error::msg)? {
         Some(token) => token,

@@ -1,5 +1,7 @@
-//! The second demo: moves payments out of the single program with the commands of an operator, while clients place
-//! orders.
+//! The demo of `--demo-move`: moves payments out of the single program while clients place orders.
+//!
+//! It runs the commands for operators that the README lists under "Moving payments out", and then counts money and
+//! stock.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -17,25 +19,30 @@ use serde::Deserialize;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::audit::Services;
 use super::customer::{Case, Customer, Ledger};
 use super::{POLL_INTERVAL, TIMEOUT, audit, report_recovery, restock, send};
 use crate::role::Role;
 
 const CLIENTS: usize = 8;
 
+/// The body of `GET /health`.
 #[derive(Deserialize)]
 struct Health {
     findings: Vec<Finding>,
 }
 
+/// One health warning.
 #[derive(Debug, Deserialize)]
 struct Finding {
     code: String,
     parameters: BTreeMap<String, String>,
 }
 
+/// Starts the single program in `dir`, moves payments out of it, and runs the audit.
 pub(crate) async fn run(nats: Nats, dir: &Path) -> Result<()> {
-    let (program, port) = (std::env::current_exe()?, free_port(2));
+    let program = std::env::current_exe()?;
+    let port = free_port(2);
     let options = |name: &str| {
         ServerOptions::new(&program, dir.join(name))
             .arguments([""; 0])
@@ -45,9 +52,11 @@ pub(crate) async fn run(nats: Nats, dir: &Path) -> Result<()> {
     let mut shop = Server::standalone(options("shop"), port);
     let role = ["--role", Role::Payments.argument()];
     let mut payments = Server::standalone(options("payments").arguments(role), port + 1);
+
     start(&mut shop).await?;
     restock(&shop).await?;
-    let (ledger, address) = (RefCell::default(), shop.address());
+    let ledger = RefCell::default();
+    let address = shop.address();
     Customer::new(address, &ledger).order(Case::Placed, None).await?;
 
     writeln!(stdout(), "{CLIENTS} clients place orders in the single program.")?;
@@ -57,16 +66,22 @@ pub(crate) async fn run(nats: Nats, dir: &Path) -> Result<()> {
         clean_up(server).await.with_context(|| format!("{name} is not healthy"))?;
         writeln!(stdout(), "\n{name} is healthy.")?;
     }
-    audit::run([&shop, &payments, &shop, &shop], &ledger.take()).await
+
+    let services =
+        Services { orders: &shop, payments: &payments, inventory: &shop, notifications: &shop };
+    audit::run(services, &ledger.take()).await
 }
 
+/// Deploys the release of the shop that imports payments, and starts `payments` from a backup of the shop. Then it
+/// stops the clients.
 async fn move_out(
     shop: &mut Server,
     payments: &mut Server,
     ledger: &RefCell<Ledger>,
 ) -> Result<()> {
     sleep(Duration::from_millis(500)).await;
-    // A drain would let the open sagas end. The kill leaves them at all of their steps.
+    // A graceful stop would let the open sagas end. A kill leaves sagas open at all of their steps, so the move must
+    // deal with each.
     shop.kill()?;
     let since = Instant::now();
     let role = ["--role", Role::ShopWithoutPayments.argument()];
@@ -74,15 +89,17 @@ async fn move_out(
     start(shop).await?;
     writeln!(stdout(), "The release with the import runs, and orders wait for payments.")?;
 
-    let printed = ask(shop, &["imports", "hand-over", "payments"]).await?;
+    // The hand-over makes a backup, and prints its number after `--which`.
+    let printed = operate_at(shop, &["imports", "hand-over", "payments"]).await?;
     let mut words = printed.split_whitespace().skip_while(|word| *word != "--which");
     let number = words.nth(1).context("the hand-over has named no backup")?;
     let backups = shop.options().dir.with_file_name("shop-backups");
-    let (from, into) = (backups.to_string_lossy(), payments.options().dir.to_string_lossy());
+    let from = backups.to_string_lossy();
+    let into = payments.options().dir.to_string_lossy();
     operate(payments, &["restore", &from, "--which", number, "--name", "node1", "--into", &into])
         .await?;
     start(payments).await?;
-    ask(payments, &["resume"]).await?;
+    operate_at(payments, &["resume"]).await?;
 
     writeln!(stdout())?;
     report_recovery("move of payments", since, ledger).await?;
@@ -90,9 +107,13 @@ async fn move_out(
     Ok(())
 }
 
-/// Removes the subscribers that run on the other side, and waits until `server` has no findings.
+/// Waits until `server` has no health warnings.
+///
+/// After the move, a journal may have the cursors of subscribers that run in the other application. The health warnings
+/// name these subscribers, and this function removes them.
 async fn clean_up(server: &Server) -> Result<()> {
-    let (since, mut client) = (Instant::now(), Client::new(vec![server.address()]));
+    let since = Instant::now();
+    let mut client = Client::new(vec![server.address()]);
     let mut removed = Vec::new();
     loop {
         let answer = send(&mut client, &Call::get("/health")).await?;
@@ -101,10 +122,12 @@ async fn clean_up(server: &Server) -> Result<()> {
             return Ok(());
         }
         ensure!(since.elapsed() < TIMEOUT, "{findings:?}");
-        let ownerless = findings.iter().filter(|it| it.code == "subscriber-without-owner");
-        for name in ownerless.filter_map(|it| it.parameters.get("subscriber")) {
+
+        let ownerless =
+            findings.iter().filter(|finding| finding.code == "subscriber-without-owner");
+        for name in ownerless.filter_map(|finding| finding.parameters.get("subscriber")) {
             if !removed.contains(name) {
-                ask(server, &["subscribers", "remove", name]).await?;
+                operate_at(server, &["subscribers", "remove", name]).await?;
                 removed.push(name.clone());
             }
         }
@@ -118,12 +141,14 @@ async fn start(server: &mut Server) -> Result<()> {
     Ok(())
 }
 
-/// Runs a command for operators that asks `server`.
-async fn ask(server: &Server, words: &[&str]) -> Result<String> {
-    operate(server, &[words, &["--at", &format!("http://{}", server.address())]].concat()).await
+/// Runs a command for operators against the running `server`.
+async fn operate_at(server: &Server, words: &[&str]) -> Result<String> {
+    let url = format!("http://{}", server.address());
+    operate(server, &[words, &["--at", &url]].concat()).await
 }
 
-/// Runs a command for operators with the data directory of `server`, which has its token. Prints and returns the output.
+/// Runs a command for operators, and prints and returns its output. The command gets the data directory of `server`,
+/// where it finds the operator's token.
 async fn operate(server: &Server, words: &[&str]) -> Result<String> {
     writeln!(stdout(), "\n$ microservices {}", words.join(" "))?;
     let mut command = Command::new(&server.options().program);

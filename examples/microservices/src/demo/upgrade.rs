@@ -13,13 +13,16 @@ use super::customer::Ledger;
 use crate::processes::Processes;
 use crate::role::Role;
 
-/// A tool of the back office sends version 2. It must be refused before the upgrade, and charged after it.
+/// Upgrades payments, and sends version 2 of `Charge` as a tool of the back office would. Payments must refuse that
+/// command before the upgrade, and take the payment after it.
 pub(super) async fn run(processes: &mut Processes, ledger: &RefCell<Ledger>) -> Result<()> {
-    // A client is a node in memory with only an import.
+    // The tool is a node in memory that has only an import.
     let calls = NatsCalls::new(processes.nats.url(), "backoffice");
     let payments = Import::new("payments", calls).contract::<PaymentsApi>();
     let client = Catga::builder().import(payments).start().await?;
-    let (goods_cents, shipping_cents) = (1_200, 450);
+
+    let goods_cents = 1_200;
+    let shipping_cents = 450;
     let invoice = || {
         let charge = Charge { order: 0, goods_cents, shipping_cents };
         client.send(charge).key("invoice-1").deadline(TIMEOUT)
@@ -30,6 +33,7 @@ pub(super) async fn run(processes: &mut Processes, ledger: &RefCell<Ledger>) -> 
         matches!(&early, Err(Failure::Fault(fault)) if fault.code() == FaultCode::UpgradePending),
         "the former release of payments has answered version 2 of `Charge` with {early:?}"
     );
+
     processes.deploy(Role::UpgradedPayments).await?;
     invoice().await.context("the next release of payments has refused version 2 of `Charge`")?;
     ledger.borrow_mut().invoiced_cents += u64::from(goods_cents + shipping_cents);

@@ -1,5 +1,7 @@
-//! The next release of the payment service, in which `Charge` has version 2. A team would change the command in its
-//! contracts. Here both releases are in one program, so that the demo can upgrade.
+//! The next release of the payment service, in which `Charge` has version 2.
+//!
+//! A team would change the command in its contracts. Here both releases are in one program, so that the demo can
+//! upgrade from one to the other.
 
 use catga::prelude::*;
 use catga::{Layer, Module, Past};
@@ -9,7 +11,7 @@ use crate::contracts::payments::{PaymentError, Refund};
 
 /// Adds the service to a node.
 pub fn module<E: Layer, H: Layer>(module: Module<E, H>) -> Module<E, H> {
-    module.service(|_| Charges).service(|node| Books { revenue: node.projection() })
+    module.service(|_| Charges).service(|wiring| Books { revenue: wiring.projection() })
 }
 
 contract! {
@@ -29,7 +31,8 @@ pub struct Charge {
     pub shipping_cents: u32,
 }
 
-/// What the order service still sends.
+/// Version 1 of [`Charge`], which the order service still sends. Catga converts it with `From`, so the handler gets
+/// only version 2.
 #[derive(Past, Deserialize)]
 #[past(name = "payments.charge", version = 1)]
 struct ChargeV1 {
@@ -43,11 +46,13 @@ impl From<ChargeV1> for Charge {
     }
 }
 
+/// Handles version 2 of `Charge`.
 struct Charges;
 
 #[service]
 impl Charges {
     async fn charge(&self, cmd: Charge, tx: &mut Tx) -> Answer<(), PaymentError> {
-        take_payment(cmd.order, cmd.goods_cents.saturating_add(cmd.shipping_cents), tx)
+        let cents = cmd.goods_cents.saturating_add(cmd.shipping_cents);
+        take_payment(cmd.order, cents, tx)
     }
 }

@@ -1,3 +1,5 @@
+//! The private part of the module `inventory`: its event, its aggregate, its projection and its handlers.
+
 use std::collections::BTreeMap;
 
 use catga::Wiring;
@@ -5,23 +7,29 @@ use catga::prelude::*;
 
 use super::{GetStock, InventoryError, Reserve, Restock};
 
+/// The stock of an article has changed.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "inventory.changed", stream = Stock, key = sku)]
 struct StockChanged {
     sku: String,
+    /// Positive if pieces were added, and negative if pieces were reserved.
     change: i64,
 }
 
+/// The stock of one article. The handler of `Reserve` decides on this aggregate.
 #[derive(Clone, Default)]
-struct Stock(u64);
+struct Stock {
+    quantity: u64,
+}
 
 #[aggregate(name = "inventory.stock")]
 impl Stock {
     fn changed(&mut self, event: &StockChanged) {
-        self.0 = self.0.saturating_add_signed(event.change);
+        self.quantity = self.quantity.saturating_add_signed(event.change);
     }
 }
 
+/// The quantity in stock of each article, by its SKU. The query `GetStock` reads this projection.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Levels(BTreeMap<String, u64>);
 
@@ -33,26 +41,28 @@ impl Levels {
     }
 }
 
+/// The service of the module.
 pub(super) struct Inventory {
     levels: View<Levels>,
 }
 
 impl Inventory {
-    pub(super) fn new(node: &mut Wiring) -> Self {
-        Self { levels: node.projection() }
+    pub(super) fn new(wiring: &mut Wiring) -> Self {
+        Self { levels: wiring.projection() }
     }
 }
 
 #[service]
 impl Inventory {
     async fn restock(&self, cmd: Restock, tx: &mut Tx) -> Answer<()> {
+        // Adding needs no decision, so the event is appended without loading the aggregate.
         tx.append(StockChanged { sku: cmd.sku, change: cmd.quantity.into() });
         Ok(())
     }
 
     async fn reserve(&self, cmd: Reserve, tx: &mut Tx) -> Answer<(), InventoryError> {
         let stock = tx.open::<Stock>(&cmd.sku).await?;
-        if stock.state().is_none_or(|stock| stock.0 < u64::from(cmd.quantity)) {
+        if stock.state().is_none_or(|stock| stock.quantity < u64::from(cmd.quantity)) {
             return Err(InventoryError::OutOfStock.into());
         }
         stock.emit(StockChanged { sku: cmd.sku, change: -i64::from(cmd.quantity) })?;

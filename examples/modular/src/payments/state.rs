@@ -1,8 +1,11 @@
+//! The private part of the module `payments`: its events, its aggregate, its projection and its handlers.
+
 use catga::Wiring;
 use catga::prelude::*;
 
 use super::{Charge, GetRevenue, PaymentError, Refund, Settings};
 
+/// A payment was taken.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "payments.charged", stream = Payment, key = payment)]
 struct Charged {
@@ -10,6 +13,7 @@ struct Charged {
     cents: u32,
 }
 
+/// A payment was paid back.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "payments.refunded", stream = Payment, key = payment)]
 struct Refunded {
@@ -17,8 +21,10 @@ struct Refunded {
     cents: u32,
 }
 
+/// The state of one payment.
 #[derive(Clone)]
 struct Payment {
+    /// What was charged and not yet refunded.
     refundable_cents: u32,
 }
 
@@ -33,6 +39,7 @@ impl Payment {
     }
 }
 
+/// The sum of all payments that were not refunded, in cents.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Revenue(u64);
 
@@ -47,14 +54,15 @@ impl Revenue {
     }
 }
 
+/// The service of the module.
 pub(super) struct Payments {
     revenue: View<Revenue>,
     settings: Settings,
 }
 
 impl Payments {
-    pub(super) fn new(node: &mut Wiring, settings: Settings) -> Self {
-        Self { revenue: node.projection(), settings }
+    pub(super) fn new(wiring: &mut Wiring, settings: Settings) -> Self {
+        Self { revenue: wiring.projection(), settings }
     }
 }
 
@@ -68,9 +76,12 @@ impl Payments {
         Ok(())
     }
 
+    /// A compensation must succeed if there is nothing to compensate, so an unknown or refunded payment is no error.
     async fn refund(&self, cmd: Refund, tx: &mut Tx) -> Answer<()> {
-        let payment = tx.open::<Payment>(&cmd.payment).await?;
-        if let Some(mut payment) = payment.into_loaded().filter(|it| it.refundable_cents > 0) {
+        let stream = tx.open::<Payment>(&cmd.payment).await?;
+        if let Some(mut payment) = stream.into_loaded()
+            && payment.refundable_cents > 0
+        {
             let cents = payment.refundable_cents;
             payment.emit(Refunded { payment: cmd.payment, cents });
         }

@@ -60,7 +60,8 @@ struct Recorder;
 impl Recorder {
     async fn record(&self, cmd: Record, tx: &mut Tx) -> Answer<()> {
         let Record { order_id, kind } = cmd;
-        let (product_id, customer_id) = ("tea".to_owned(), "ann".to_owned());
+        let product_id = "tea".to_owned();
+        let customer_id = "ann".to_owned();
         match kind {
             Kind::Created => {
                 tx.append(Created { order_id, product_id, quantity: 2.into(), customer_id });
@@ -100,7 +101,8 @@ fn events(words: &[&str], dir: &Path) -> Output {
 #[tokio::test]
 async fn events_that_the_program_cannot_read_are_named() -> Result<(), Box<dyn Error>> {
     let dir = tempfile::tempdir()?;
-    let (data, backups) = (dir.path().join("data"), dir.path().join("backups"));
+    let data = dir.path().join("data");
+    let backups = dir.path().join("backups");
     let recorded = [
         (1, Kind::Created),
         (2, Kind::CreatedByTheDozen),
@@ -159,7 +161,8 @@ async fn events_that_the_program_cannot_read_are_named() -> Result<(), Box<dyn E
 #[tokio::test]
 async fn sampled_events_are_read_by_the_tests_of_the_program() -> Result<(), Box<dyn Error>> {
     let dir = tempfile::tempdir()?;
-    let (data, backups) = (dir.path().join("data"), dir.path().join("backups"));
+    let data = dir.path().join("data");
+    let backups = dir.path().join("backups");
     record(&data, &backups, &[(1, Kind::Created), (1, Kind::Cancelled)]).await?;
     let check = events(&["check"], &backups);
     assert!(check.status.success(), "{check:?}");
@@ -172,7 +175,8 @@ async fn sampled_events_are_read_by_the_tests_of_the_program() -> Result<(), Box
         assert_eq!(String::from_utf8(sample.stdout)?.matches(word).count(), 2);
     }
     let id = Uuid::from_u128(7);
-    let (product_id, customer_id) = ("pot".to_owned(), "bob".to_owned());
+    let product_id = "pot".to_owned();
+    let customer_id = "bob".to_owned();
     Golden::in_dir(&into)
         .write_missing(false)
         .sample(OrderCreated { order_id: id.into(), product_id, quantity: 1, customer_id })

@@ -42,7 +42,7 @@ async fn a_lost_cluster_is_restored_from_its_backup() {
     let dir = tempfile::tempdir().expect("a directory");
     let backups = dir.path().join("backups");
     let options = ServerOptions::cluster(PROGRAM, dir.path()).into_iter();
-    let options = options.map(|it| it.variable("BACKUP_DIR", backups.display().to_string()));
+    let options = options.map(|node| node.variable("BACKUP_DIR", backups.display().to_string()));
     let mut servers = Servers::start(options.collect()).await.expect("the node starts");
     let count = by_tier(50, 200);
     let mut answers = Vec::new();
@@ -76,7 +76,8 @@ async fn a_lost_cluster_is_restored_from_its_backup() {
         fs::remove_dir_all(&servers.all()[number].options().dir).expect("removed");
     }
     let own = servers.all()[0].options().dir.clone();
-    let (from, into) = (backups.display().to_string(), own.display().to_string());
+    let from = backups.display().to_string();
+    let into = own.display().to_string();
     let list = run(&["backups", &from], &[]).expect("a list of backups");
     assert_eq!(list.matches(&format!("node{}", follower + 1)).count(), 3, "{list}");
     let output = run(&["verify", &from], &[]).expect("no corrupt files");
@@ -122,7 +123,8 @@ async fn a_lost_cluster_is_restored_from_its_backup() {
 #[tokio::test(flavor = "multi_thread")]
 async fn errors_of_backups_and_restores_say_what_to_do() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (backups, data) = (dir.path().join("backups"), dir.path().join("data"));
+    let backups = dir.path().join("backups");
+    let data = dir.path().join("data");
     let name = |path: &Path| path.display().to_string();
     const TOKEN: &str = "0123456789abcdef0123456789abcdef";
     let options = ServerOptions::new(PROGRAM, &data).variable("ADMIN_TOKEN", TOKEN);
@@ -144,7 +146,8 @@ async fn errors_of_backups_and_restores_say_what_to_do() {
 
     let new = dir.path().join("new");
     let restore = |from: &Path, words: &[&str]| {
-        let (from, into) = (name(from), name(&new));
+        let from = name(from);
+        let into = name(&new);
         run(&[&["restore", &from, "--into", &into, "--name", "node1"], words].concat(), &[])
     };
     let why = restore(&dir.path().join("none"), &[]).expect_err("the directory is missing");
@@ -179,7 +182,8 @@ async fn errors_of_backups_and_restores_say_what_to_do() {
     let output = run(&["backups", &name(&backups)], &[]).expect_err("a backup is corrupt");
     let mut rows = output.lines().skip_while(|line| !line.trim_start().starts_with("1 "));
     let mut row = || rows.next().expect("a row");
-    let (first, second) = (row(), row());
+    let first = row();
+    let second = row();
     assert!(first.contains("DAMAGED") && first.contains(&name(&manifest)), "{output}");
     assert!(second.contains("node1") && !second.contains("DAMAGED"), "{output}");
     fs::write(&manifest, &whole).expect("written");

@@ -15,7 +15,10 @@ const URL: &str = "s3://backups/shop";
 
 fn with_bucket(options: ServerOptions, store: &Seaweed) -> ServerOptions {
     let options = options.variable("BACKUP_DIR", URL);
-    store.variables().into_iter().fold(options, |it, (name, value)| it.variable(name, value))
+    store
+        .variables()
+        .into_iter()
+        .fold(options, |options, (name, value)| options.variable(name, value))
 }
 
 fn borrowed<'a>(variables: &'a [(&'static str, String)]) -> Vec<(&'static str, &'a str)> {
@@ -30,17 +33,17 @@ async fn order_until_backed_up(server: &Server, key: &str, store: &Seaweed) -> c
     let mut newest = None;
     WAIT.every_ms(200).blocking_until("a backup has the order", || {
         newest = backups.newest(&(std::sync::Arc::new(catga::host::Disk) as _)).expect("a list");
-        newest.as_ref().is_some_and(|it| it.position.offset >= position.offset)
+        newest.as_ref().is_some_and(|backup| backup.position.offset >= position.offset)
     });
     newest.expect("a backup")
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_bucket_brings_the_orders_back_after_all_disks_are_lost() {
-    let (store, dir) =
-        (Seaweed::start().expect("SeaweedFS"), tempfile::tempdir().expect("a directory"));
+    let store = Seaweed::start().expect("SeaweedFS");
+    let dir = tempfile::tempdir().expect("a directory");
     let options = ServerOptions::cluster(PROGRAM, dir.path()).into_iter();
-    let options = options.map(|it| with_bucket(it, &store).variable("BACKUP_EVERY", "1s"));
+    let options = options.map(|node| with_bucket(node, &store).variable("BACKUP_EVERY", "1s"));
     let mut servers = Servers::start(options.collect()).await.expect("the nodes start");
     for number in 0..20 {
         order(&servers.all()[number % 3], &format!("a-{number}")).await;
@@ -83,8 +86,8 @@ async fn the_bucket_brings_the_orders_back_after_all_disks_are_lost() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failing_bucket_is_explained_and_harms_nothing() {
-    let (mut store, dir) =
-        (Seaweed::start().expect("SeaweedFS"), tempfile::tempdir().expect("a directory"));
+    let mut store = Seaweed::start().expect("SeaweedFS");
+    let dir = tempfile::tempdir().expect("a directory");
     let options = with_bucket(ServerOptions::new(PROGRAM, dir.path().join("data")), &store);
     let mut server = Server::start(options.clone()).await.expect("the node starts");
     order(&server, "first").await;

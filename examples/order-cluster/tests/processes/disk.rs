@@ -25,7 +25,8 @@ async fn a_corrupt_file_is_named_at_startup_and_left_unchanged() {
     rig.kill_when_idle().await;
     let log = Frames::of_log(&rig.data);
     let records = log.records();
-    let (middle, last) = (records[records.len() / 2], records[records.len() - 1]);
+    let middle = records[records.len() / 2];
+    let last = records[records.len() - 1];
     let identity = rig.data.join("identity");
     let half = fs::metadata(&identity).expect("a file").len() as usize / 2;
     for (what, path, at) in [

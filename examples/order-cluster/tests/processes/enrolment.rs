@@ -23,7 +23,8 @@ struct Cluster {
 impl Cluster {
     async fn start() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let (tls, no_key) = (dir.path().join("tls"), dir.path().join("tls-without-key"));
+        let tls = dir.path().join("tls");
+        let no_key = dir.path().join("tls-without-key");
         run(&["certificates", text(&tls), "--keep-ca-key"], &[]).expect("certificates");
         assert_eq!(mode(&tls.join(CA_KEY)), 0o600);
         fs::create_dir(&no_key).expect("a directory");
@@ -66,7 +67,8 @@ impl Cluster {
 
     /// Runs `enroll` for the node `name` against one of the nodes.
     fn enroll(&self, token: &str, at: usize, name: &str, into: &str) -> Result<String, String> {
-        let (at, into) = (self.url(at), self.path(into));
+        let at = self.url(at);
+        let into = self.path(into);
         let words = ["enroll", "--at", &at, "--name", name, "--into", text(&into)];
         run(&words, &[("JOIN_TOKEN", token)])
     }
@@ -88,9 +90,10 @@ fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).expect("a directory") {
         let path = entry.expect("an entry").path();
-        match path.is_dir() {
-            true => found.extend(files(&path)),
-            false => found.push((path.clone(), fs::read(&path).expect("a readable file"))),
+        if path.is_dir() {
+            found.extend(files(&path));
+        } else {
+            found.push((path.clone(), fs::read(&path).expect("a readable file")));
         }
     }
     found
@@ -145,7 +148,8 @@ async fn a_token_admits_one_node_and_is_stored_nowhere() {
     joined.wait_until_ready().await.expect("the node joins");
     let first = &cluster.servers.all()[0];
     run_at(first, &["members"], &["promote", "node4"]).expect("the node is promoted");
-    let four = |status: &Status| status.members.iter().filter(|it| it.has_vote).count() == 4;
+    let four =
+        |status: &Status| status.members.iter().filter(|member| member.has_vote).count() == 4;
     wait_until(&joined, "four vote", four).await;
     order(&joined, "a-2").await;
 
@@ -153,7 +157,8 @@ async fn a_token_admits_one_node_and_is_stored_nowhere() {
     let why = cluster.token(&["--name", "node4"]).expect_err("the member exists");
     assert!(why.contains("is a member already"), "{why}");
     let renewal = cluster.token(&["--name", "node4", "--renews"]).expect("a token");
-    let (renewed, file) = (cluster.path("renewed"), cluster.path("renewal"));
+    let renewed = cluster.path("renewed");
+    let file = cluster.path("renewal");
     fs::write(&file, &renewal).expect("written");
     let first = cluster.url(0);
     let words = ["enroll", "--at", &first, "--name", "node4", "--into", text(&renewed)];
@@ -178,7 +183,8 @@ fn expect_token_is_not_stored(cluster: &Cluster, token: &str) {
     let seed = token.split('.').nth(1).expect("a seed");
     let bytes: Base64<32> = seed.parse().expect("32 bytes");
     let public = JoinToken::parse(token).expect("a token").public_key().to_string();
-    let (mut known, mut logged) = (0, 0);
+    let mut known = 0;
+    let mut logged = 0;
     for (path, content) in files(cluster.dir.path()) {
         for secret in [token.as_bytes(), seed.as_bytes(), &bytes.0] {
             assert!(!holds(&content, secret), "{}", path.display());
@@ -221,7 +227,8 @@ async fn unauthorized_invalid_and_expired_requests_are_rejected() {
     // With the hash of another CA in its token, the new node rejects the answer of the cluster.
     run(&["certificates", text(&cluster.path("others"))], &[]).expect("certificates");
     let other = fs::read(cluster.path("others").join(CA)).expect("a CA");
-    let (own, other) = (unregistered.reveal(), JoinToken::make(&other).expect("a token").reveal());
+    let own = unregistered.reveal();
+    let other = JoinToken::make(&other).expect("a token").reveal();
     let own = own.rsplit_once('.').expect("three parts").1;
     let swapped = cluster.token(&["--name", "node5"]).expect("a token").trim().to_owned();
     let swapped = swapped.replace(own, other.rsplit_once('.').expect("three parts").1);

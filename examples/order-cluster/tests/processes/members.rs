@@ -140,9 +140,10 @@ async fn a_node_joins_from_another_machine() {
     for (name, machine, has_cluster_address) in [("node4", 4, true), ("node5", 5, false)] {
         let host = [127, 0, 0, machine];
         let options = ServerOptions::new(PROGRAM, dir.path().join(name)).node(name).join();
-        let options = match has_cluster_address {
-            true => options.variable("CLUSTER_ADDRESS", format!("http://127.0.0.{machine}:{port}")),
-            false => options,
+        let options = if has_cluster_address {
+            options.variable("CLUSTER_ADDRESS", format!("http://127.0.0.{machine}:{port}"))
+        } else {
+            options
         };
         let mut server = Server::member(options.host(host), port, all.clone());
         server.spawn().expect("the node starts");
@@ -173,7 +174,8 @@ async fn the_admin_token_of_each_local_node_is_found() {
     let servers = start_cluster(dir.path()).await;
     let above = dir.path().to_str().expect("UTF-8");
     for server in servers.all() {
-        let (at, name) = (format!("http://{}", server.address()), &*server.options().node);
+        let at = format!("http://{}", server.address());
+        let name = &*server.options().node;
         let words = ["members", "--at", &at, "lead", name];
         run(&words, &[("DATA_DIR", above)]).expect("the node becomes the leader");
     }

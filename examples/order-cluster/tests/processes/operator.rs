@@ -19,9 +19,10 @@ pub(crate) fn run(words: &[&str], variables: &[(&str, &str)]) -> Result<String, 
     let output = command(PROGRAM, words, variables, None).output();
     let output = output.expect("the program runs");
     let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
-    match output.status.success() {
-        true => Ok(text(output.stdout)),
-        false => Err(text(output.stdout) + &text(output.stderr)),
+    if output.status.success() {
+        Ok(text(output.stdout))
+    } else {
+        Err(text(output.stdout) + &text(output.stderr))
     }
 }
 
@@ -34,7 +35,8 @@ pub(crate) fn run_at(server: &Server, tool: &[&str], words: &[&str]) -> Result<S
 
 /// Places an order of the customer `ann`.
 pub(crate) async fn order(server: &Server, key: &str) -> Answer {
-    let (product_id, customer_id) = ("PROD-001".to_owned(), "ann".to_owned());
+    let product_id = "PROD-001".to_owned();
+    let customer_id = "ann".to_owned();
     let order = CreateOrder { product_id, quantity: 1, customer_id };
     let call = Call::post("/orders", &order).keyed(key);
     let answer = Client::new(vec![server.address()]).send(&call).await.expect("a response");

@@ -58,8 +58,9 @@ async fn wait_until_taken(server: &Server, lines: usize) -> Vec<LineTaken> {
     let mut taken = Vec::new();
     WAIT.until_async(&format!("{lines} lines are taken"), async || {
         let answer = as_operator(server, Call::get("/streams/feed/orders?limit=1000")).await;
-        let page = answer.and_then(|it| it.json::<Value>()).unwrap_or_default();
-        let data = page["events"].as_array().into_iter().flatten().map(|it| it["data"].clone());
+        let page = answer.and_then(|answer| answer.json::<Value>()).unwrap_or_default();
+        let data =
+            page["events"].as_array().into_iter().flatten().map(|event| event["data"].clone());
         taken = data.map(|data| serde_json::from_value(data).expect("an event")).collect();
         taken.len() >= lines
     })
@@ -80,7 +81,8 @@ async fn a_poller_runs_on_one_node_through_a_kill_and_a_pause() {
     let mut feed = Feed { file: File::create(&path).expect("a file"), lines: 0 };
     let first_port = catga_fleet::free_port(3);
     let options = ServerOptions::cluster(PROGRAM, dir.path()).into_iter().map(|options| {
-        let (port, path) = (first_port.to_string(), path.to_str().expect("UTF-8"));
+        let port = first_port.to_string();
+        let path = path.to_str().expect("UTF-8");
         options
             .arguments(["--port", &port, "--feed", path])
             .variable("CATGA__LIMITS__LEASE_TIME", "2s")
@@ -89,7 +91,8 @@ async fn a_poller_runs_on_one_node_through_a_kill_and_a_pause() {
     let mut servers = Servers::new(options.collect(), first_port);
     servers.spawn().expect("the nodes start");
     servers.wait_until_ready().await.expect("the nodes are ready");
-    let index_of = |node: &str| (0..3).find(|it| node == format!("node{}", it + 1)).expect(node);
+    let index_of =
+        |node: &str| (0..3).find(|index| node == format!("node{}", index + 1)).expect(node);
 
     let first = feed.wait_until_polled(&servers.all()[0]).await;
     let killed = index_of(&first.node);
@@ -100,7 +103,8 @@ async fn a_poller_runs_on_one_node_through_a_kill_and_a_pause() {
     servers.wait_until_ready().await.expect("it is ready");
 
     let second = feed.wait_until_polled(&servers.all()[killed]).await;
-    let (paused, other) = (index_of(&second.node), (index_of(&second.node) + 1) % 3);
+    let paused = index_of(&second.node);
+    let other = (index_of(&second.node) + 1) % 3;
     servers.server_mut(paused).pause().expect("the holder is paused");
     let third = feed.wait_until_polled(&servers.all()[other]).await;
     assert!(third.token > second.token && third.node != second.node, "{second:?}, {third:?}");
@@ -109,11 +113,12 @@ async fn a_poller_runs_on_one_node_through_a_kill_and_a_pause() {
 
     // The pause rarely falls just before the poller sends a command. So the test sends that late command itself. It is
     // for the next line, so only its token keeps it from counting.
-    let (start, token) = (taken.last().expect("an event").end, second.token);
+    let start = taken.last().expect("an event").end;
+    let token = second.token;
     let late = TakeLine { start, bytes: 1, order: order(1), node: second.node, token };
     WAIT.until_async("the late command is refused", async || {
         let answer = as_operator(&servers.all()[paused], Call::post("/feed/lines", &late)).await;
-        let Some(answer) = answer.filter(|it| !it.is_retryable()) else { return false };
+        let Some(answer) = answer.filter(|answer| !answer.is_retryable()) else { return false };
         let problem = answer.json::<Value>().expect("JSON");
         assert_eq!(problem["code"], "lease-lost", "{answer:?}");
         true
@@ -128,8 +133,8 @@ async fn a_poller_runs_on_one_node_through_a_kill_and_a_pause() {
     }
     WAIT.until_async("each line is one order", async || {
         let answer = as_operator(&servers.all()[paused], Call::get("/orders/customer/ann")).await;
-        let orders = answer.and_then(|it| it.json::<CustomerOrders>());
-        orders.is_some_and(|it| it.orders.iter().map(|order| order.quantity).eq(1..=feed.lines))
+        let orders = answer.and_then(|answer| answer.json::<CustomerOrders>());
+        orders.is_some_and(|page| page.orders.iter().map(|order| order.quantity).eq(1..=feed.lines))
     })
     .await;
     WAIT.until("only the listed holder polls", || {

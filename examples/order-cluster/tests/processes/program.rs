@@ -76,7 +76,8 @@ impl Program {
     fn start_program(program: &str, options: &[&str], variables: &[(&str, &str)]) -> Self {
         // Another process may take the port before the program binds it, so this is retried.
         for _ in 0..5 {
-            let (port, temporary) = (free_port(1), tempfile::tempdir().expect("a directory"));
+            let port = free_port(1);
+            let temporary = tempfile::tempdir().expect("a directory");
             let dir = temporary.path().join("node1");
             let mut command = command(program, options, variables, Some(&dir));
             command.env("PORT", port.to_string());
@@ -163,7 +164,8 @@ impl Program {
 
     /// Waits until the program exits. Returns its status, and the rest of its standard output and error.
     pub(crate) fn wait(&mut self) -> (ExitStatus, String) {
-        let (mut output, mut log) = (String::new(), String::new());
+        let mut output = String::new();
+        let mut log = String::new();
         // First the log of a node, which may be longer than its pipe.
         let stderr = self.child.stderr.as_mut().expect("stderr is piped");
         stderr.read_to_string(&mut log).expect("UTF-8 output");

@@ -284,8 +284,8 @@ fn the_demo_reports_kills_and_lost_orders() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut demo = demo(&dir.path().join("node1"));
     let shown = demo.args(["--orders", "400"]).output().expect("the demo runs");
-    let (report, output) =
-        (String::from_utf8_lossy(&shown.stdout), String::from_utf8_lossy(&shown.stderr));
+    let report = String::from_utf8_lossy(&shown.stdout);
+    let output = String::from_utf8_lossy(&shown.stderr);
     assert!(shown.status.success(), "{report} {output}");
     let rows: Vec<Vec<&str>> =
         report.lines().map(|line| line.split_whitespace().collect()).collect();

@@ -112,7 +112,8 @@ async fn nodes_that_shut_down_under_load_answer_all_accepted_requests() {
 /// because of the shutdown.
 async fn order_until_shutdown(port: u16) -> Vec<Answer> {
     let new = json!({"productId": "PROD-001", "quantity": 2, "customerId": "ann"});
-    let (call, mut unexpected) = (Call::post("/orders", &new), Vec::new());
+    let call = Call::post("/orders", &new);
+    let mut unexpected = Vec::new();
     // Uses new connections, which also test the listener during the shutdown.
     let client = || Client::new(vec![(Ipv4Addr::LOCALHOST, port).into()]);
     while let Ok(answer) = client().send(&call).await {
@@ -134,7 +135,8 @@ fn a_node_that_exits_is_reported_and_the_others_continue() {
     order(runner.port_of(1), "a-1");
     fs::remove_dir_all(dir.path().join("node2")).expect("removed");
     // The node detects the missing directory when it writes.
-    let (two, mut number) = (runner.port_of(2), 1);
+    let two = runner.port_of(2);
+    let mut number = 1;
     while TcpStream::connect((Ipv4Addr::LOCALHOST, two)).is_ok() {
         number += 1;
         order(runner.port_of(1), &format!("a-{number}"));
@@ -200,7 +202,8 @@ fn a_killed_node_is_restarted_and_the_others_go_on() {
     let leader = leads.split_whitespace().next().expect("a name");
     kill(&welcome, leader);
     let number: u16 = leader.trim_start_matches("node").parse().expect("a number");
-    let (dead, other) = (runner.port_of(number), runner.port_of(number % 3 + 1));
+    let dead = runner.port_of(number);
+    let other = runner.port_of(number % 3 + 1);
     let output = runner.read_until("was killed");
     assert!(output.contains(&format!("{leader} was killed")), "{output}");
     let second = order(other, "a-2");
@@ -284,8 +287,9 @@ fn peers_use_tls_on_the_http_port() {
     // A node does not start with the certificate of another node, or with missing files.
     let file = |name: &str| format!("{certificates}/{name}");
     let [ca, two, key] = ["ca.pem", "node2.pem", "node2.key"].map(file);
-    let (ca, two, key) =
-        (("CLUSTER_TLS_CA", &*ca), ("CLUSTER_TLS_CERT", &*two), ("CLUSTER_TLS_KEY", &*key));
+    let ca = ("CLUSTER_TLS_CA", &*ca);
+    let two = ("CLUSTER_TLS_CERT", &*two);
+    let key = ("CLUSTER_TLS_KEY", &*key);
     let one = ("NODE_ID", "node1");
     let new = tempfile::tempdir().expect("a directory");
     for (variables, parts) in [

@@ -20,27 +20,37 @@ use crate::bank::Money;
 use crate::processes::Processes;
 use crate::shop::order::Sales;
 
+/// The list of open sagas, of which only the length matters.
 #[derive(Deserialize)]
 struct OpenSagas {
     items: Vec<IgnoredAny>,
 }
 
+/// One line of the report.
 struct Count {
     name: String,
+    /// What the answers to the clients imply.
     expected: u64,
+    /// What the process has answered.
     found: u64,
+}
+
+impl Count {
+    fn is_right(&self) -> bool {
+        self.expected == self.found
+    }
 }
 
 /// Prints the counts, and fails if one is wrong.
 pub(super) async fn run(processes: &Processes, ledger: &Ledger) -> Result<()> {
-    let is_right = |count: &Count| count.expected == count.found;
-    // A saga answers before its compensations have run.
+    // A saga answers before its compensations have run, so count again until all is right or the time is over.
     let since = Instant::now();
-    let mut counts = count(processes, ledger).await?;
-    while !counts.iter().all(is_right) && since.elapsed() < TIMEOUT {
+    let mut counts = read_counts(processes, ledger).await?;
+    while !counts.iter().all(Count::is_right) && since.elapsed() < TIMEOUT {
         sleep(Duration::from_millis(100)).await;
-        counts = count(processes, ledger).await?;
+        counts = read_counts(processes, ledger).await?;
     }
+
     let mut out = stdout().lock();
     writeln!(out, "\n{:>48}", "sagas")?;
     for (case, sales) in &ledger.answered {
@@ -48,37 +58,56 @@ pub(super) async fn run(processes: &Processes, ledger: &Ledger) -> Result<()> {
     }
     writeln!(out, "\n{:>48}{:>14}", "expected", "found")?;
     for count @ Count { name, expected, found } in &counts {
-        let mark = if is_right(count) { "" } else { "  WRONG" };
+        let mark = if count.is_right() { "" } else { "  WRONG" };
         writeln!(out, "  {name:<34}{expected:>12}{found:>14}{mark}")?;
     }
-    ensure!(counts.iter().all(is_right), "the counts differ from the answers to the clients");
+    ensure!(
+        counts.iter().all(Count::is_right),
+        "the counts differ from the answers to the clients"
+    );
     Ok(writeln!(out, "\nPassed: money, stock and orders add up.")?)
 }
 
-async fn count(processes: &Processes, ledger: &Ledger) -> Result<Vec<Count>> {
+/// Asks each process for its counts, and computes from `ledger` what they should be.
+async fn read_counts(processes: &Processes, ledger: &Ledger) -> Result<Vec<Count>> {
+    // Adds up one field over all answered orders of some cases.
     let sum = |cases: &[Case], field: fn(&Sales) -> u64| -> u64 {
         cases.iter().filter_map(|case| ledger.answered.get(case)).map(field).sum()
     };
     let mut counts = Vec::new();
     let mut add =
         |name: &str, expected, found| counts.push(Count { name: name.into(), expected, found });
+
     // Read the open sagas first: once there are none, the other counts are final.
     let open: OpenSagas = read(&processes.shop.all()[0], "/cluster/sagas").await?;
     add("open sagas", 0, open.items.len() as u64);
+
+    // The saga charges the card first, so an order that a later step rejects is charged and then refunded.
     let money: Money = read(&processes.bank, "/money").await?;
-    add("cents charged", sum(&[Placed, OutOfStock, NumberTaken], |it| it.cents), money.charged);
-    add("cents refunded", sum(&[OutOfStock, NumberTaken], |it| it.cents), money.refunded);
+    add(
+        "cents charged",
+        sum(&[Placed, OutOfStock, NumberTaken], |sales| sales.cents),
+        money.charged,
+    );
+    add("cents refunded", sum(&[OutOfStock, NumberTaken], |sales| sales.cents), money.refunded);
+
     let sold = [Placed, PaidInTime];
     let free = read(&processes.warehouse, &format!("/stock/{SKU}")).await?;
-    add("pieces in stock", u64::from(STOCK) - sum(&sold, |it| it.pieces), free);
+    add("pieces in stock", u64::from(STOCK) - sum(&sold, |sales| sales.pieces), free);
     for node in processes.shop.all() {
-        let (name, sales) = (&node.options().node, read::<Sales>(node, "/sales").await?);
-        add(&format!("orders at {name}"), sum(&sold, |it| it.orders), sales.orders);
-        add(&format!("cents of the orders at {name}"), sum(&sold, |it| it.cents), sales.cents);
+        let name = &node.options().node;
+        let sales: Sales = read(node, "/sales").await?;
+        add(&format!("orders at {name}"), sum(&sold, |sales| sales.orders), sales.orders);
+        add(
+            &format!("cents of the orders at {name}"),
+            sum(&sold, |sales| sales.cents),
+            sales.cents,
+        );
     }
     Ok(counts)
 }
 
+/// Reads `path` as an operator. The read is linearizable, so it sees all acknowledged commands.
 async fn read<T: DeserializeOwned>(server: &Server, path: &str) -> Result<T> {
     let token = match operator_token().map_err(anyhow::Error::msg)? {
         Some(token) => token,

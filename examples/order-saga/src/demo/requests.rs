@@ -1,4 +1,4 @@
-//! Requests that are repeated until they have an answer.
+//! Repeats a request of the demo until it is answered, and checks the answer.
 
 use std::time::{Duration, Instant};
 
@@ -10,10 +10,11 @@ use tokio::time::sleep;
 use super::TIMEOUT;
 use crate::shop::partner::Problem;
 
-/// A thousand clients that retry at once would starve the election.
+/// The delay between two attempts. Without it, the retries of a thousand clients would starve the election of a leader.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(160));
 
-/// Retries `call` until it is answered. The answer must have the code `rejection`, or be a success if that is `None`.
+/// Retries `call` until it is answered. With `rejection`, the answer must be an error with that code. Without it, the
+/// answer must be a success.
 pub(super) async fn expect(
     client: &mut Client,
     call: &Call,
@@ -23,12 +24,13 @@ pub(super) async fn expect(
     let answer = loop {
         let answered = client.send_until_answered(call, TIMEOUT, BACKOFF).await;
         let answer = answered.map_err(|why| anyhow!("{call:?}: {why}"))?.answer;
-        // The order may not exist yet.
+        // A 404 is retried too, because the saga may not have created the order yet.
         if answer.status != 404 || since.elapsed() > TIMEOUT {
             break answer;
         }
         sleep(BACKOFF.delay(2, fastrand::u64(..))).await;
     };
+
     let is_expected = match rejection {
         Some(code) => answer.json::<Problem>().is_some_and(|problem| problem.code == code),
         None => answer.status.is_success(),

@@ -1,4 +1,4 @@
-//! A saga with parallel steps.
+//! A saga with parallel steps: it charges the card and reserves all articles of a basket at the same time.
 
 use catga::prelude::*;
 use futures_util::future::{try_join, try_join_all};
@@ -9,6 +9,7 @@ use super::partner::Partner;
 use crate::bank::{Charge, Refund};
 use crate::warehouse::{Release, Reserve};
 
+/// The service that handles `PlaceBasket`.
 pub(crate) struct Baskets {
     pub(crate) bank: Partner,
     pub(crate) warehouse: Partner,
@@ -16,21 +17,29 @@ pub(crate) struct Baskets {
 
 #[service]
 impl Baskets {
-    /// Charges the card and reserves all articles at once.
+    /// If the charge or any reservation is rejected, all of them are compensated.
     async fn place(&self, cmd: PlaceBasket, saga: &Saga) -> Answer<Order, ShopError> {
         let PlaceBasket { order, card, items } = cmd;
-        let (payment, item) = (saga.id("payment"), Item::total(&items));
-        let charge = Charge { payment, card, cents: item.cents };
+        let payment = saga.id("payment");
+        let total = Item::total(&items);
+        let charge = Charge { payment, card, cents: total.cents };
+
+        // These steps are not awaited one by one, so they run in parallel.
         let charged = saga
             .run("charge", || self.bank.post("/charges", &charge))
             .compensate(Refund { payment });
-        try_join(charged, try_join_all(items.iter().map(|item| self.reserve(item, saga)))).await?;
-        saga.send(CreateOrder { order, item, status: Status::Paid }).await
+        let reserved = try_join_all(items.iter().map(|item| self.reserve(item, saga)));
+        try_join(charged, reserved).await?;
+
+        saga.send(CreateOrder { order, item: total, status: Status::Paid }).await
     }
 }
 
 impl Baskets {
-    /// Has a bug on purpose, for `--paused`: if a basket has an article twice, two steps get the same name.
+    /// Reserves one article, in a step that is named after the article.
+    ///
+    /// This has a bug on purpose, for `--paused`. If a basket has an article twice, two steps get the same name, and
+    /// the saga is paused.
     async fn reserve(&self, item: &Item, saga: &Saga) -> Answer<(), ShopError> {
         let name = ("reserve", &item.sku);
         let reservation = saga.id(&name);

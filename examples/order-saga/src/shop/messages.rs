@@ -42,6 +42,7 @@ fn check_basket(cmd: &PlaceBasket, faults: &mut FieldFaults) {
     faults.require((1..=20).contains(&cmd.items.len()), "items", "must have 1 to 20 items");
     for item in cmd.items.iter().take(20) {
         check_item(item, faults);
+        // With at most 20 items of this size, the sums of `Item::total` fit into a `u32`.
         faults.require(item.pieces.max(item.cents) <= 100_000_000, "items", "are too large");
     }
 }
@@ -80,11 +81,13 @@ fn check_name(name: &str, field: &'static str, faults: &mut FieldFaults) {
     faults.require(name.len() <= 64, field, "must have at most 64 bytes");
 }
 
+/// Creates the order. It is a step of the sagas, and has no route.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "order.create", reply = Order, error = ShopError)]
 pub(crate) struct CreateOrder {
     pub(crate) order: u64,
     pub(crate) item: Item,
+    /// `Paid` for an order by card, and `Unpaid` for an order on account.
     pub(crate) status: Status,
 }
 
@@ -95,6 +98,7 @@ pub(crate) struct PayOrder {
     pub(crate) order: u64,
 }
 
+/// Cancels an unpaid order. The saga of an order on account sends it at the end of the term, and as a compensation.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "order.cancel", error = ShopError)]
 pub(crate) struct CancelOrder {
@@ -121,6 +125,7 @@ pub(crate) struct GetOrder {
 #[query(name = "shop.sales", reply = Sales)]
 pub(crate) struct GetSales {}
 
+/// The reasons for which the shop rejects a command or a query.
 #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum ShopError {
     #[error("the bank has declined the card")]

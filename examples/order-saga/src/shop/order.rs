@@ -1,4 +1,4 @@
-//! An order: its events, its state and the read model.
+//! The events of an order, the aggregate `Order` that they add up to, and the projection of the sales.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ pub(crate) struct Item {
 }
 
 impl Item {
-    /// Combines the items of a basket.
+    /// Combines the items of a basket into one item, with a SKU such as `cup+plate`.
     pub(crate) fn total(items: &[Self]) -> Self {
         Self {
             sku: items.iter().map(|item| &*item.sku).collect::<Vec<_>>().join("+"),
@@ -33,6 +33,7 @@ pub(crate) enum Status {
     Cancelled,
 }
 
+/// An order was created, after its stock was reserved. An order by card is already paid.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "order.created", stream = Order, key = order)]
 pub(crate) struct Created {
@@ -41,16 +42,19 @@ pub(crate) struct Created {
     pub(crate) status: Status,
 }
 
+/// An order on account was paid.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "order.paid", stream = Order, key = order)]
 pub(crate) struct Paid {
     pub(crate) order: u64,
 }
 
+/// An order on account was cancelled before it was paid.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "order.cancelled", stream = Order, key = order)]
 pub(crate) struct Cancelled {
     pub(crate) order: u64,
+    /// The reason from `CallOffOrder`, or `None` if the saga has cancelled the order.
     #[serde(default)]
     pub(crate) reason: Option<String>,
 }
@@ -81,10 +85,12 @@ impl Order {
     }
 }
 
-/// The sales. A paid order cannot be cancelled, so only its sums stay in memory.
+/// The projection of the sales. It is in memory, so it keeps single orders only while they can still be cancelled.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct OrderBook {
+    /// The sums of the paid orders, which cannot be cancelled.
     paid: Sales,
+    /// The item of each unpaid order, by the number of the order.
     unpaid: BTreeMap<u64, Item>,
 }
 
@@ -92,7 +98,9 @@ pub(crate) struct OrderBook {
 impl OrderBook {
     fn created(&mut self, event: &Created) {
         match event.status {
-            Status::Unpaid => drop(self.unpaid.insert(event.order, event.item.clone())),
+            Status::Unpaid => {
+                self.unpaid.insert(event.order, event.item.clone());
+            }
             Status::Paid => self.paid = self.paid.with(&event.item),
             Status::Cancelled => {}
         }
@@ -110,6 +118,7 @@ impl OrderBook {
 }
 
 impl OrderBook {
+    /// Returns the sums of all orders that are not cancelled, whether paid or unpaid.
     pub(crate) fn sales(&self) -> Sales {
         self.unpaid.values().fold(self.paid, Sales::with)
     }
@@ -123,6 +132,7 @@ pub(crate) struct Sales {
 }
 
 impl Sales {
+    /// Returns these sums with one more order, for `item`.
     pub(crate) fn with(self, item: &Item) -> Self {
         Self {
             orders: self.orders + 1,

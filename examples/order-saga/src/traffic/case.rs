@@ -1,4 +1,4 @@
-//! What a customer does with an order.
+//! The kinds of orders that the simulated customers place, and the requests that each kind takes.
 
 use std::time::{Duration, Instant};
 
@@ -13,9 +13,20 @@ use crate::shop::mail::CLOSED_DOMAIN;
 use crate::shop::messages::{CallOffOrder, PayOrder, PlaceBasket, PlaceOnAccount, PlaceOrder};
 use crate::shop::order::Item;
 
-/// The articles in the warehouse, each with the cents of one piece.
-pub(super) const ARTICLES: [(&str, u32); 4] =
-    [("cup", 450), ("plate", 790), ("tea", 320), ("spoon", 180)];
+/// An article that the warehouse has in stock.
+#[derive(Clone, Copy)]
+pub(super) struct Article {
+    pub(super) sku: &'static str,
+    /// The price of one piece.
+    cents: u32,
+}
+
+pub(super) const ARTICLES: [Article; 4] = [
+    Article { sku: "cup", cents: 450 },
+    Article { sku: "plate", cents: 790 },
+    Article { sku: "tea", cents: 320 },
+    Article { sku: "spoon", cents: 180 },
+];
 
 /// The card whose refunds the bank stops.
 pub(super) const STOPPED_CARD: &str = "amex";
@@ -24,8 +35,10 @@ const CUSTOMERS: [&str; 5] = ["ann", "bo", "chen", "dora", "emeka"];
 
 /// How long a customer waits for an order on account to appear.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// The time between two attempts of a request.
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// A kind of order, with the way in which it ends.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Case {
     ByCard,
@@ -49,7 +62,8 @@ pub(super) enum Case {
 }
 
 impl Case {
-    /// The first orders. Only they wait for long or leave dead letters, so that neither piles up.
+    /// The first orders. Only this list has `Waiting` and `Bounced`, so that waiting sagas and dead letters do not pile
+    /// up.
     pub(super) const OPENING: [Self; 12] = [
         Self::ByCard,
         Self::Basket,
@@ -65,6 +79,7 @@ impl Case {
         Self::ByCard,
     ];
 
+    /// Chooses the case of a later order. Most of these orders succeed.
     pub(super) fn random() -> Self {
         match fastrand::u8(..20) {
             0..8 => Self::ByCard,
@@ -77,23 +92,24 @@ impl Case {
         }
     }
 
+    /// Places the order with the number `order`, and then pays or cancels it if the case says so.
     pub(super) async fn place(self, shop: &mut Client, order: u64) -> Result<()> {
         let domain = if self == Self::Bounced { CLOSED_DOMAIN } else { "@example.com" };
         let customer = format!("{}{domain}", CUSTOMERS[order as usize % CUSTOMERS.len()]);
         let call = self.first_call(order).keyed(format!("o-{order}")).header(CALLER, &customer);
         let call = call.header("x-correlation-id", format!("visit-{order}"));
-        if !matches!(
-            self,
-            Self::Paid | Self::CalledOff | Self::Expired | Self::Waiting | Self::Paused
-        ) {
+        if !self.outlasts_its_request() {
             return send(shop, call).await;
         }
-        // These sagas go on after the response.
-        let (call, since) = (call.header("prefer", "wait=0.1"), Instant::now());
+
+        // The saga will not end soon, so ask the shop to respond after a tenth of a second.
+        let call = call.header("prefer", "wait=0.1");
+        let since = Instant::now();
         while shop.send(&call).await?.is_retryable() && since.elapsed() < PATIENCE {
             sleep(PAUSE).await;
         }
-        let next = match self {
+
+        let follow_up = match self {
             Self::Paid => Call::post("/payments", &PayOrder { order }).header(CALLER, customer),
             Self::CalledOff => {
                 let reason = "the customer has ordered twice".to_owned();
@@ -102,16 +118,23 @@ impl Case {
             }
             _ => return Ok(()),
         };
+        // The saga may not have created the order yet.
         let get = Call::get(format!("/orders/{order}"));
         while shop.send(&get).await?.status == 404 && since.elapsed() < PATIENCE {
             sleep(PAUSE).await;
         }
-        send(shop, next.keyed(format!("n-{order}"))).await
+        send(shop, follow_up.keyed(format!("n-{order}"))).await
     }
 
+    /// Returns true if the saga of this case waits or is paused, and so goes on after the response.
+    fn outlasts_its_request(self) -> bool {
+        matches!(self, Self::Paid | Self::CalledOff | Self::Expired | Self::Waiting | Self::Paused)
+    }
+
+    /// Returns the request that begins the saga.
     fn first_call(self, order: u64) -> Call {
         let item = |number: u64| {
-            let (sku, cents) = ARTICLES[(order + number) as usize % ARTICLES.len()];
+            let Article { sku, cents } = ARTICLES[(order + number) as usize % ARTICLES.len()];
             let pieces = fastrand::u32(1..=6);
             Item { sku: sku.into(), pieces, cents: pieces * cents }
         };
@@ -125,6 +148,7 @@ impl Case {
         let on_account = |term_seconds| {
             Call::post("/orders-on-account", &PlaceOnAccount { order, item: item(0), term_seconds })
         };
+        // The warehouse has no teapots.
         let teapot = Item { sku: "teapot".into(), pieces: 1, cents: 2900 };
         match self {
             Self::ByCard | Self::Bounced => by_card("visa", item(0)),

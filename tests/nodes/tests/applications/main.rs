@@ -1,22 +1,17 @@
-//! Applications that call each other, on simulated machines.
+//! Several applications on simulated machines: imports, exports, copied events, shards, and modules that move.
 
-mod causes;
-mod chains;
 mod copies;
-mod direct;
 mod fixture;
 mod golden;
-mod guards;
 mod hand_over;
-mod sends;
-mod several_nodes;
 mod shards;
 mod slips;
-mod slow_callees;
 mod split;
 mod start;
-mod steps;
-mod stored_turns;
 mod two_journals;
-mod waits;
-mod wire;
+
+// These folders are no programs, since each program compiles the generic code of a node again.
+#[path = "../calls/mod.rs"]
+mod calls;
+#[path = "../outside/mod.rs"]
+mod outside;

@@ -6,12 +6,7 @@
 
 mod dead_letters;
 mod jobs;
-mod leases;
-mod postponed;
-mod receipts;
 mod retention;
-mod send_options;
-mod series;
 mod tape;
 
 use std::fs;

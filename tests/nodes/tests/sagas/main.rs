@@ -1,5 +1,26 @@
-//! Work that the journal keeps for later, on whole nodes: sagas, sends, schedules and retention.
+//! Sagas on simulated machines: their steps, waits, compensations and releases.
 
-mod agenda;
-mod sagas;
+mod children;
+mod cluster;
+mod compensation;
+mod costs;
+mod events;
+mod golden;
+mod growth;
+mod id_salts;
+mod long_lives;
+mod pauses;
+mod random_functions;
+mod releases;
+mod retry_policy;
+mod rules;
+mod steps;
 mod wrapped_errors;
+
+// These folders are no programs, since each program compiles the generic code of a node again.
+#[path = "../maintenance/mod.rs"]
+mod maintenance;
+#[path = "../scheduler/mod.rs"]
+mod scheduler;
+#[path = "../sends/mod.rs"]
+mod sends;

@@ -1,16 +1,16 @@
-//! What reads the journal, on whole nodes: projections, tables, subscribers and bridges.
+//! Projections and tables on whole nodes, with their checkpoints, provenance and copies.
 
-mod bridges;
 mod checkpoints;
 mod incomplete_guards;
 mod large_views;
-mod node_subscribers;
 mod outside_writes;
 mod projections;
-mod subscriber_tx;
-mod subscribers;
+mod provenance;
 mod table_statements;
 mod tables;
 mod unknown_events;
 mod view_copies;
-mod wrapped_errors;
+
+// These folders are no programs, since each program compiles the generic code of a node again.
+#[path = "../subscribers/mod.rs"]
+mod subscribers;

@@ -52,7 +52,8 @@ async fn corrupt_history_of_a_follower_is_repaired_and_never_served() {
         assert!(output.contains(".history"), "{at}: {output}");
         servers.spawn().expect("the nodes start");
         servers.wait_until_ready().await.expect("the nodes are ready");
-        let (follower, since) = (&servers.all()[1], Instant::now());
+        let follower = &servers.all()[1];
+        let since = Instant::now();
         while !follower.log_since_start().contains("repaired a history segment") {
             assert!(since.elapsed() < Duration::from_secs(30), "{}", follower.log_since_start());
             tokio::time::sleep(Duration::from_millis(10)).await;

@@ -35,9 +35,11 @@ impl Frames {
             let four = bytes.get(at..at + 4).unwrap_or(&[0; 4]);
             u32::from_le_bytes(four.try_into().expect("four bytes"))
         };
-        let (mut frames, mut at) = (Vec::new(), 64);
+        let mut frames = Vec::new();
+        let mut at = 64;
         while u32_at(at + 16) != 0 && u32_at(at + 20) as usize * 8 == at {
-            let (len, kind) = (u32_at(at + 4) as usize, u32_at(at + 16));
+            let len = u32_at(at + 4) as usize;
+            let kind = u32_at(at + 16);
             frames.push(Frame { at, kind, len });
             at = (at + 24 + len).next_multiple_of(8);
         }

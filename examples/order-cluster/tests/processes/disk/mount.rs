@@ -30,7 +30,9 @@ impl Mount {
         bytes: u64,
         at: &Path,
     ) -> Result<Self, String> {
-        File::create(image).and_then(|file| file.set_len(bytes)).map_err(|it| it.to_string())?;
+        File::create(image)
+            .and_then(|file| file.set_len(bytes))
+            .map_err(|error| error.to_string())?;
         run(Command::new(tools.join(format!("mkfs.{kind}"))).arg("-q").arg(image))?;
         // A kernel may lack btrfs, and a container may lack loop devices.
         run(Command::new("mount").args(["-t", kind, "-o", "loop"]).args([image, at]))

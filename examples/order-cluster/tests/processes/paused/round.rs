@@ -87,13 +87,15 @@ enum Expected {
 impl<'a> Round<'a> {
     pub(crate) async fn new(servers: &'a mut Servers, number: usize, rng: Rng) -> Self {
         let (leader, term) = servers.leader().await.expect("a leader");
-        let (is_long, customer) = (number % 2 == 1, format!("round{number}"));
+        let is_long = number % 2 == 1;
+        let customer = format!("round{number}");
         Self { servers, rng, leader, term, is_long, customer }
     }
 
     pub(crate) async fn run(mut self) -> Outcomes {
         let addresses = self.servers.addresses();
-        let (paused, other) = (addresses[self.leader], addresses[(self.leader + 1) % 3]);
+        let paused = addresses[self.leader];
+        let other = addresses[(self.leader + 1) % 3];
         let mut elsewhere = Client::new(vec![other]);
         let old = order_in(&send_until_answered(&mut elsewhere, &self.create("old")).await, 201);
 
@@ -141,12 +143,15 @@ impl<'a> Round<'a> {
     fn keep_ordering(&self, at: SocketAddr, stop: &Arc<AtomicBool>) -> JoinSet<Vec<Sent>> {
         let mut clients = JoinSet::new();
         for client in 0..PENDING {
-            let (stop, customer) = (Arc::clone(stop), self.customer.clone());
+            let stop = Arc::clone(stop);
+            let customer = self.customer.clone();
             clients.spawn(async move {
-                let (mut http, mut sent) = (Client::new(vec![at]).timeout(TIMEOUT), Vec::new());
+                let mut http = Client::new(vec![at]).timeout(TIMEOUT);
+                let mut sent = Vec::new();
                 while !stop.load(Ordering::Relaxed) {
                     let key = format!("pending{client}-{}", sent.len());
-                    let (call, since) = (create(&customer, &key), Instant::now());
+                    let call = create(&customer, &key);
+                    let since = Instant::now();
                     // Half of the commands have a timeout that is shorter than a long pause.
                     let wait = if client % 2 == 0 { "wait=1" } else { "wait=30" };
                     let response = http.send(&call.clone().header("prefer", wait)).await;

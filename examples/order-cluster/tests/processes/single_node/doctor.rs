@@ -97,7 +97,9 @@ fn a_member_needs_a_secret_and_must_be_reachable() {
     expect(doctor.env("HOME", "/dev/null"), 1, "ERROR    secret");
     expect(doctor.env("CLUSTER_SECRET", "0123456789abcdef"), 0, "0 errors");
     // Not every machine has IPv6.
-    let Ok(free) = TcpListener::bind("[::1]:0").and_then(|it| it.local_addr()) else { return };
+    let Ok(free) = TcpListener::bind("[::1]:0").and_then(|listener| listener.local_addr()) else {
+        return;
+    };
     expect(doctor.env("CLUSTER_MEMBERS", format!("http://{free}")), 0, "0 errors");
     expect(doctor.env("BIND", "127.0.0.1"), 1, "set BIND to ::1");
 }
@@ -151,8 +153,10 @@ fn the_directory_of_each_local_node_is_checked() {
 #[test]
 fn advice_about_data_fits_the_command() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (data, backups) = (dir.path().join("data"), dir.path().join("backups"));
-    let (of_data, of_backups) = (data.to_string_lossy(), backups.to_string_lossy());
+    let data = dir.path().join("data");
+    let backups = dir.path().join("backups");
+    let of_data = data.to_string_lossy();
+    let of_backups = backups.to_string_lossy();
     let program =
         Program::start_with(&SINGLE, &[("DATA_DIR", &*of_data), ("BACKUP_DIR", &*of_backups)]);
     assert_eq!(get(program.port, "/livez", &[]).status, 200);

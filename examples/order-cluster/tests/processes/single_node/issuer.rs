@@ -24,7 +24,8 @@ fn tokens_of_a_real_issuer_identify_the_customers() {
     let path = format!("/orders/{}", order["orderId"].as_str().expect("an id"));
     assert_eq!([status(&path, &ann), status(&path, &bob)], [200, 404]);
 
-    let [(claims, _), (_, signature)] = [&ann, &bob].map(|it| it.rsplit_once('.').expect("a JWT"));
+    let [(claims, _), (_, signature)] =
+        [&ann, &bob].map(|token| token.rsplit_once('.').expect("a JWT"));
     for wrong in
         [bearer("ann", Some("billing")), bearer("ann", None), format!("{claims}.{signature}")]
     {

@@ -51,7 +51,8 @@ fn a_file_adds_tokens_cors_a_rate_limit_and_traces() {
         collector.local_addr().expect("an address")
     ));
     let program = Program::start_with(&SINGLE, &[naming(&file)]);
-    let (ann, new) = (bearer("ann"), json!({"productId": "PROD-001", "quantity": 1}));
+    let ann = bearer("ann");
+    let new = json!({"productId": "PROD-001", "quantity": 1});
     assert_eq!(post(program.port, "/orders", &[], &new).status, 401);
     let headers = [("Authorization", &*ann), ("Origin", "https://shop.example")];
     let placed = post(program.port, "/orders", &headers, &new);
@@ -80,11 +81,15 @@ fn a_file_adds_tokens_cors_a_rate_limit_and_traces() {
 fn a_caller_reaches_only_its_own_orders() {
     let file = file_with(&format!("[http]\n{}", tokens()));
     let program = Program::start_with(&SINGLE, &[naming(&file)]);
-    let (port, ann, bob) = (program.port, bearer("ann"), bearer("bob"));
-    let (ann, bob) = ([("Authorization", &*ann)], [("Authorization", &*bob)]);
+    let port = program.port;
+    let ann = bearer("ann");
+    let bob = bearer("bob");
+    let ann = [("Authorization", &*ann)];
+    let bob = [("Authorization", &*bob)];
     let placed = post(port, "/orders", &ann, &json!({"productId": "PROD-001", "quantity": 1}));
     let path = placed.header("location").expect("it is created");
-    let (cancel, reason) = (format!("{path}/cancel"), json!({"reason": "ordered twice"}));
+    let cancel = format!("{path}/cancel");
+    let reason = json!({"reason": "ordered twice"});
 
     let for_ann = json!({"productId": "PROD-001", "quantity": 1, "customerId": "ann"});
     assert_eq!(post(port, "/orders", &bob, &for_ann).status, 400);

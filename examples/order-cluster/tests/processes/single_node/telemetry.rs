@@ -34,7 +34,7 @@ fn a_slow_order_is_logged_as_json_and_its_spans_are_sent_before_the_exit() {
     let slow = lines.rfind(|line| line["message"] == "slow command").expect("a slow command");
     assert!(lines.count() > 0 && !log.contains("private-ann"), "{log}");
     let stages = slow["stages"].as_str().expect("stages");
-    assert!(["handler:", "sync:", "apply:"].iter().all(|it| stages.contains(it)), "{stages}");
+    assert!(["handler:", "sync:", "apply:"].iter().all(|stage| stages.contains(stage)), "{stages}");
     let trace = u128::from_str_radix(slow["trace_id"].as_str().expect("an id"), 16).expect("hex");
     let request = collecting.join().expect("a request");
     let has = |part: &[u8]| request.windows(part.len()).any(|window| window == part);

@@ -11,7 +11,8 @@ fn a_link_works_at_each_node_until_it_is_revoked_and_no_log_contains_it() {
     let (runner, output) = Program::start_all(&dir);
     let at = format!("http://localhost:{}", runner.port);
     assert!(!output.contains("pass="), "{output}");
-    let advice = output.split('`').find(|it| it.contains(" dashboard --at ")).expect("a command");
+    let advice =
+        output.split('`').find(|part| part.contains(" dashboard --at ")).expect("a command");
     let advised = command("sh", &["-c", advice], &[], None).output().expect("it runs");
     let link = format!("{at}/cluster/dashboard/#pass=");
     assert!(advised.stdout.starts_with(link.as_bytes()), "{advice}: {advised:?}");
@@ -23,7 +24,8 @@ fn a_link_works_at_each_node_until_it_is_revoked_and_no_log_contains_it() {
     };
     let pass = operate("dashboard --name anna --for 2d --url https://ops.example/eu/shop/ -o json");
     let pass: Value = serde_json::from_str(&pass).expect("JSON");
-    let [id, secret, link] = ["id", "pass", "link"].map(|it| pass[it].as_str().expect("a text"));
+    let [id, secret, link] =
+        ["id", "pass", "link"].map(|field| pass[field].as_str().expect("a text"));
     assert_eq!(link, format!("https://ops.example/eu/shop/cluster/dashboard/#pass={secret}"));
     let header = [("Catga-Pass", secret)];
     assert_eq!(get(runner.port_of(3), "/cluster/whoami", &header).body["program"], "order-cluster");

@@ -13,7 +13,8 @@ use crate::program::{Program, WAIT};
 #[test]
 fn all_nodes_read_the_file_and_their_leader_is_shown() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (file, keys) = (dir.path().join("catga.toml"), dir.path().join("keys.toml"));
+    let file = dir.path().join("catga.toml");
+    let keys = dir.path().join("keys.toml");
     let key = ApiKeys::add(&keys, &Principal::new("ann")).expect("it is added");
     fs::write(&file, format!("http.api_keys.file = '{}'", keys.display())).expect("written");
     let variables = [

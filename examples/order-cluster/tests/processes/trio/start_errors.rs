@@ -13,7 +13,8 @@ fn errors_name_a_port_in_use() {
     for part in ["node2", &taken.to_string(), "--port", "DATA_DIR"] {
         assert!(output.contains(part), "no {part}: {output}");
     }
-    let (first, taken) = (first.to_string(), taken.to_string());
+    let first = first.to_string();
+    let taken = taken.to_string();
     let node = dir.path().join("alone");
     let (code, output) = run(&["--port", &first], &[("PORT", &taken)], &node);
     assert_eq!(code, 1, "{output}");
@@ -107,7 +108,8 @@ fn a_single_node_rejects_options_for_clusters() {
 #[test]
 fn invalid_variables_are_reported_before_data_is_opened() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (node, file) = (dir.path().join("node"), dir.path().join("file"));
+    let node = dir.path().join("node");
+    let file = dir.path().join("file");
     fs::write(&file, "no directory").expect("written");
     let below = file.join("backups");
     for backups in [&file, &below] {

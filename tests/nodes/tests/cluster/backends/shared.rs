@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga_testkit::VirtualHost;
+use catga_tests::altered::{Alteration::FormerRelease, Altered};
 use catga_tests::shop::{Runs, add, api, worker};
 use catga_tests::{NAMES, TestCluster};
-
-use crate::backends::altered::{Alteration::FormerRelease, Altered};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 

@@ -1,0 +1,13 @@
+//! Steps, sends, commands and queries that another application runs, on simulated machines.
+
+mod causes;
+mod chains;
+mod direct;
+mod guards;
+mod sends;
+mod several_nodes;
+mod slow_callees;
+mod steps;
+mod stored_turns;
+mod waits;
+mod wire;

@@ -1,0 +1,192 @@
+//! Readers that hold nothing up, and get to events after these are forgotten.
+
+use catga_host::Host;
+use catga_tests::office::*;
+use catga_tests::purses::Op::*;
+use catga_tests::purses::*;
+
+/// The samples of the counter, without its name.
+fn misses(node: &Node) -> Vec<String> {
+    let text = node.metrics_text();
+    let samples = text.lines().filter_map(|line| line.strip_prefix("catga_forgotten_misses_total"));
+    let mut samples: Vec<_> = samples.map(str::to_owned).collect();
+    samples.sort();
+    samples
+}
+
+#[test]
+fn a_live_reader_is_counted_only_if_it_has_missed_one_of_its_events() {
+    run(1, async |host| {
+        let app = app(&host).await;
+        let node = app.node();
+        change(node, 1, &[Create]).await.expect("created");
+        let late = node.events().after(node.position());
+        change(node, 1, &[Fill(2), End]).await.expect("ended");
+        change(node, 2, &[Create]).await.expect("created");
+        app.pass(3 * MINUTE).await;
+        let first = async |events: catga::Events| {
+            events.live().next().await.expect("an event").expect("readable").meta.version
+        };
+        assert_eq!(first(node.events().stream::<Purse>(&1_u32)).await, 4);
+        assert_eq!(first(late.clone().of::<Lost>()).await, 4);
+        assert_eq!(first(late.clone().stream::<Purse>(&2_u32)).await, 1);
+        assert_eq!(misses(node), [""; 0]);
+        assert_eq!(first(late.clone().stream::<Purse>(&1_u32)).await, 4);
+        assert_eq!(first(late).await, 4);
+        assert_eq!(misses(node), [r#"{kind="live",name=""} 2"#]);
+    });
+}
+
+#[test]
+fn a_saga_that_begins_to_wait_after_its_event_is_forgotten_is_counted() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| {
+            saga.sleep(HOUR).await;
+            saga.next::<Filled>(&1_u32).await?;
+            ok("got")
+        });
+        let app = TestApp::start_with(&host, function, with_ledger).await;
+        app.begin().await;
+        change(app.node(), 1, &[Create, Fill(1), BeginAgain]).await.expect("filled");
+        app.pass(2 * HOUR).await;
+        let misses = misses(app.node());
+        assert!(matches!(&misses[..], [one] if one.starts_with(r#"{kind="saga""#)), "{misses:?}");
+        app.assert_warns("may have missed").await;
+    });
+}
+
+#[test]
+fn a_subscriber_that_a_release_has_left_out_keeps_its_events_until_it_is_removed() {
+    fn with_auditors(builder: catga::Builder) -> catga::Builder {
+        with_ledger(builder).service(|_| Auditors::default())
+    }
+    async fn restart(app: &mut TestApp, configure: fn(catga::Builder) -> catga::Builder) {
+        app.node().shutdown().await;
+        app.configure = configure;
+        app.restart().await;
+    }
+    run(1, async |host| {
+        let mut app = app_on_disk(&host).await;
+        restart(&mut app, with_auditors).await;
+        change(app.node(), 1, &[Create, Fill(1)]).await.expect("filled");
+        app.pass(3 * MINUTE).await;
+        restart(&mut app, with_ledger).await;
+        change(app.node(), 1, &[Fill(1), End]).await.expect("ended");
+        app.pass(3 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [1, 2, 3, 4]);
+        app.node().remove_subscriber("audit").await.expect("removed");
+        app.pass(3 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [4]);
+
+        // The cursor of `each = "node"` holds nothing up.
+        restart(&mut app, with_auditors).await;
+        app.pass(MINUTE).await;
+        assert_eq!(misses(app.node()), [r#"{kind="subscriber",name="display"} 1"#]);
+        let reasons = app.node().health().degraded.concat();
+        assert!(reasons.contains("subscriber `display` has missed"), "{reasons}");
+    });
+}
+
+#[test]
+fn a_restored_saga_keeps_its_event_while_it_is_held() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| {
+            saga.sleep(5 * SECOND).await;
+            saga.next::<Filled>(&1_u32).await?;
+            ok("got")
+        });
+        let mut app = app_on_disk(&host).await;
+        app.release(function).await;
+        app.begin().await;
+        change(app.node(), 1, &[Create, Fill(1), End]).await.expect("ended");
+        app.node().backup("/backups").await.expect("a backup");
+        app.restore().await;
+        app.pass(5 * MINUTE).await;
+        app.restart().await;
+        app.pass(MINUTE).await;
+        app.node().resume_restored().await.expect("resumed");
+        assert_eq!(app.answer().await, ok("got"));
+        app.pass(3 * MINUTE).await;
+        assert_eq!(versions(app.node(), 1).await, [3]);
+    });
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Pages(u64);
+
+#[projection(name = "pages")]
+impl Pages {
+    fn noted(&mut self, _event: &Noted) {
+        self.0 += 1;
+    }
+}
+
+#[test]
+fn a_projection_is_not_counted_for_compacted_events_of_other_categories() {
+    run(1, async |host| {
+        let mut app = app(&host).await;
+        app.power_cut().await;
+        let start = async || {
+            let data = small_segments();
+            let builder = app.builder().limits(compacting_often()).data_dir(data).service(|n| {
+                n.projection::<Pages>();
+                Auditors::default()
+            });
+            builder.start().await.expect("it starts")
+        };
+        let node = start().await;
+        node.send(note("first")).await.expect("noted");
+        node.shutdown().await;
+        host.power_cut().await;
+        let node = start().await;
+        change(&node, 1, &[Create, Fill(100), Fill(100), Fill(100), End]).await.expect("ended");
+        change(&node, 2, &[Create, Fill(100), Fill(100)]).await.expect("filled");
+        host.sleep(10 * MINUTE).await;
+        assert!(has_compacted_segment(&host));
+        host.power_cut().await;
+        let counted = misses(&start().await).concat();
+        assert!(!counted.contains("projection"), "{counted}");
+    });
+}
+
+#[test]
+fn compacted_events_are_a_finding_only_for_a_subscriber_that_was_left_out() {
+    struct Display;
+
+    #[service]
+    impl Display {
+        #[subscriber(name = "display", each = "node", from = "now")]
+        async fn display(&self, _event: &Carried) -> Result<(), String> {
+            Ok(())
+        }
+    }
+
+    for is_left_out in [false, true] {
+        run(1, async move |host| {
+            let mut app = app(&host).await;
+            app.power_cut().await;
+            let start = async |has_display: bool| {
+                let builder = app.builder().limits(compacting_often()).data_dir(small_segments());
+                let builder = if has_display { builder.service(|_| Display) } else { builder };
+                builder.start().await.expect("it starts")
+            };
+            let node = start(true).await;
+            change(&node, 2, &[Create]).await.expect("created");
+            host.sleep(MINUTE).await;
+            host.power_cut().await;
+            let node = start(!is_left_out).await;
+            change(&node, 1, &[Create, Fill(100), Fill(100), Fill(100), End]).await.expect("ended");
+            change(&node, 2, &[Fill(100), Fill(100)]).await.expect("filled");
+            host.sleep(10 * MINUTE).await;
+            assert!(has_compacted_segment(&host));
+            host.power_cut().await;
+            let node = start(true).await;
+            host.sleep(SECOND).await;
+            let findings = node.health().findings;
+            assert_eq!(
+                findings.iter().any(|it| it.code == "subscriber-missed-events"),
+                is_left_out
+            );
+        });
+    }
+}

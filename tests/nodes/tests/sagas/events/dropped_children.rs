@@ -1,0 +1,168 @@
+//! A child that waits for an event which a dropped child has got is a finding.
+
+use std::pin::pin;
+
+use catga_tests::office::*;
+
+const X: u64 = 1;
+const Y: u64 = 2;
+const BOTH: u64 = 3;
+const NESTED: u64 = 4;
+const OF_CHILDREN: u64 = 5;
+const WITH_DEADLINE: u64 = 6;
+const COMPENSATED: u64 = 7;
+const REMINDING: u64 = 8;
+const USED: u64 = 9;
+const NAMED: u64 = 10;
+const SLEEPING: u64 = 11;
+
+async fn send(saga: &Saga, number: u64) -> Reply {
+    saga.send(Flow { number }).await
+}
+
+/// Most children get the event of `x`, and then wait in vain for one of `y`.
+async fn child(saga: &Saga, number: u64) -> Reply {
+    let x = || saga.next::<Noted>("x");
+    match number {
+        X => return Ok(x().await?.text),
+        BOTH => _ = x().await,
+        NESTED => _ = send(saga, BOTH).await,
+        OF_CHILDREN => _ = send(saga, X).await,
+        WITH_DEADLINE => {
+            saga.deadline(MINUTE / 2);
+            x().await?;
+        }
+        COMPENSATED => _ = saga.send(note(&x().await?.text)).compensate(note("undo")).await,
+        REMINDING => {
+            let remind = async {
+                saga.sleep(MINUTE / 2).await;
+                saga.send(tell("reminder")).await
+            };
+            _ = join(x(), remind).await;
+        }
+        USED => _ = saga.send(note(&x().await?.text)).await,
+        NAMED => _ = x().named("first").await,
+        SLEEPING => {
+            saga.sleep(SECOND).await;
+            return ok("");
+        }
+        _ => {}
+    }
+    Ok(saga.next::<Noted>("y").await?.text)
+}
+
+/// Whether there is the finding if a parent runs `$first`, and then sends the child `$later`.
+macro_rules! is_reported {
+    (|$saga:ident| $first:expr, $later:expr) => {
+        finds(function!(|$saga, _, number| {
+            if number > 0 {
+                return child($saga, number).await;
+            }
+            _ = $first;
+            send($saga, $later).await
+        }))
+    };
+}
+
+fn finds(function: Function) -> bool {
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.publish("x", "a").await;
+        app.pass(SECOND).await;
+        app.restart().await;
+        app.pass(2 * MINUTE).await;
+        app.finds("saga-event-dropped")
+    })
+}
+
+async fn for_a_minute(saga: &Saga, numbers: &[u64]) {
+    let children = join_all(numbers.iter().map(|number| saga.send(Flow { number: *number })));
+    select(pin!(children), saga.sleep(MINUTE)).await;
+}
+
+#[test]
+fn the_event_of_a_dropped_child_is_a_finding() {
+    let found = [
+        is_reported!(|saga| for_a_minute(saga, &[BOTH]).await, BOTH),
+        is_reported!(|saga| saga.send(Flow { number: BOTH }).within(MINUTE).await, X),
+        is_reported!(|saga| send(saga, WITH_DEADLINE).await, X),
+        is_reported!(|saga| for_a_minute(saga, &[NESTED]).await, NESTED),
+        is_reported!(|saga| for_a_minute(saga, &[OF_CHILDREN]).await, X),
+        is_reported!(|saga| for_a_minute(saga, &[COMPENSATED]).await, X),
+        is_reported!(|saga| for_a_minute(saga, &[REMINDING]).await, X),
+        is_reported!(|saga| for_a_minute(saga, &[X, Y]).await, X),
+        is_reported!(
+            |saga| {
+                let held = select(saga.send(Flow { number: X }), saga.sleep(SECOND / 2)).await;
+                saga.sleep(MINUTE).await;
+                drop(held);
+            },
+            X
+        ),
+    ];
+    assert_eq!(found, [true; 9]);
+}
+
+#[test]
+fn an_event_that_is_answered_used_named_or_not_awaited_again_is_no_finding() {
+    let found = [
+        is_reported!(|saga| for_a_minute(saga, &[X]).await, X),
+        is_reported!(|saga| for_a_minute(saga, &[USED]).await, X),
+        is_reported!(|saga| for_a_minute(saga, &[NAMED]).await, X),
+        is_reported!(|saga| for_a_minute(saga, &[BOTH]).await, Y),
+        is_reported!(|saga| for_a_minute(saga, &[SLEEPING, Y]).await, SLEEPING),
+        is_reported!(|saga| for_a_minute(saga, &[X, WITH_DEADLINE]).await, X),
+    ];
+    assert_eq!(found, [false; 6]);
+}
+
+#[test]
+fn later_children_do_not_each_replay_all_dropped_ones() {
+    const CHILDREN: usize = 40;
+    let function = function!(|saga, partner, number| {
+        if number > 0 {
+            partner.call("replay").await?;
+            _ = join(saga.next::<Noted>("x"), saga.send(tell("hello"))).await;
+            return child(saga, Y).await;
+        }
+        for _ in 0..2 {
+            for_a_minute(saga, &[X; CHILDREN]).await;
+            saga.sleep(5 * SECOND).await;
+        }
+        ok("")
+    });
+    run(1, async |host| {
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.publish("x", "a").await;
+        app.pass(70 * SECOND).await;
+        let replays = app.partner.calls().iter().filter(|it| *it == "replay").count();
+        assert!(replays < 10 * CHILDREN, "{replays}");
+        assert!(app.finds("saga-event-dropped"));
+    });
+}
+
+#[test]
+fn a_long_loop_of_children_is_no_finding_until_its_join_loses() {
+    let function = function!(|saga, _, number| {
+        if number > 0 {
+            return child(saga, number).await;
+        }
+        loop {
+            for_a_minute(saga, &[X, Y]).await;
+        }
+    });
+    run(1, async |host| {
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        for book in ["x", "y"].repeat(100) {
+            app.publish(book, "a").await;
+            app.pass(SECOND / 20).await;
+        }
+        assert!(!app.finds("saga-events-unchecked") && !app.finds("saga-event-dropped"));
+        app.publish("x", "a").await;
+        app.pass(2 * MINUTE).await;
+        assert!(app.finds("saga-event-dropped"));
+    });
+}

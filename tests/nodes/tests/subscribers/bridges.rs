@@ -1,0 +1,14 @@
+//! Outboxes and inboxes on simulated machines, with a broker in memory.
+
+mod failover;
+mod golden;
+mod identity;
+mod inbox;
+mod outbox;
+mod privacy;
+mod real_logs;
+mod renames;
+mod repeated_messages;
+mod stops;
+mod unacknowledged;
+mod wrong_brokers;

@@ -1,0 +1,18 @@
+//! Subscribers of each node and of the cluster, with their dead letters and renames. Inboxes and outboxes are tested in
+//! [`bridges`].
+
+mod bridges;
+mod changed_events;
+mod cluster_subscribers;
+mod concurrency;
+mod delivery;
+mod golden;
+mod keys;
+mod mirror;
+mod node_handovers;
+mod node_subscribers;
+mod renames;
+mod rollbacks;
+mod several_events;
+mod transactions;
+mod wrapped_errors;
