@@ -1,10 +1,21 @@
-//! The imports and the exports of a node. It owns their declarations, their checks and their tasks.
+//! Connects this application with other applications, each of which has a journal and nodes of its own.
 //!
-//! An [`Import`] gives each of its messages a [dispatch](import_dispatch), and is [watched](import_watch). The
-//! [`server`] takes the requests for all [`Export`]s, and passes each to its [`audience`]. That runs [messages](exported),
-//! and [settles](callee_job) jobs.
-
-#![warn(clippy::too_many_lines)]
+//! An application *exports* commands, queries and events to the callers that it names, and *imports* those of other
+//! applications. For example, `orders` imports the command `Charge` and the event `PaymentMade` from `payments`. A saga
+//! of `orders` can then send `Charge` as a step, and a view of `orders` can fold `PaymentMade`.
+//!
+//! [`calls`](crate::calls) defines the requests and the answers, and sends the requests. `docs/reference/calls.md` has
+//! the rules that programs can rely on.
+//!
+//! # Modules
+//!
+//! - [`imports`] is the calling side. It makes direct calls, and watches each imported application.
+//! - [`exports`] is the called side. It answers direct calls, and runs or withdraws the jobs of other applications.
+//! - [`copies`] copies events from an export into the journal of an importer.
+//! - [`shards`] runs one program as several applications that import each other.
+//! - [`module_move`] moves a module with its data into an application of its own.
+//! - [`metrics`] publishes the counts of calls and the lag of copies.
+//! - [`part`] stops the exports when the node shuts down.
 
 pub(crate) mod copies;
 pub(crate) mod exports;
@@ -24,42 +35,50 @@ pub use self::exports::export::Export;
 pub use self::exports::handle::{APPLICATION_PREFIX, Exports};
 use self::exports::server::ExportServer;
 pub(crate) use self::imports::dispatch::{Callee, ImportDispatch, is_command, pass_level};
-pub use self::imports::handle::{ImportHandle, Lost};
+pub use self::imports::handle::ImportHandle;
 pub(crate) use self::imports::import::{CheckedImport, ImportOptions, bad_import};
 pub use self::imports::import::{Import, NoMessages};
+pub use self::imports::resume::Lost;
 pub(crate) use self::metrics::ApplicationMetrics;
 use self::shards::OwnShard;
 use crate::calls::Links;
 use crate::node::NodeInner;
 
-/// [`start_tasks`]. Only a program with an import or an export has such a pointer, and so that code.
+/// A pointer to [`start_tasks`]. The builder creates one only for an import or an export, so a program that has neither
+/// does not link the code of these tasks.
 type Start = fn(&Arc<NodeInner>) -> BoxFuture<'_, Vec<Task>>;
 
 /// What a node imports and exports.
 #[derive(Default)]
 pub(crate) struct Applications {
+    /// One for each imported application. A group of shards has one for each shard.
     pub(crate) imports: Vec<Arc<CheckedImport>>,
     /// The types of the imported commands and queries.
     pub(crate) imported: HashSet<TypeId>,
-    /// The messages that are imported from shards, each with the name of those.
+    /// The name of each message that is imported from shards, with the name of that group of shards.
     pub(crate) sharded: Vec<(&'static str, String)>,
+    /// Set if this node belongs to a shard.
     pub(crate) shard: Option<Arc<OwnShard>>,
+    /// None if the node has no export.
     pub(crate) server: Option<Arc<ExportServer>>,
+    /// None if the node has neither an import nor an export.
     pub(crate) start: Option<Start>,
 }
 
 impl Applications {
+    /// The link to each imported application.
     pub(crate) fn links(&self) -> Links {
-        Links(self.imports.iter().map(|it| it.link.clone()).collect())
+        Links(self.imports.iter().map(|import| import.link.clone()).collect())
     }
 
+    /// Creates the server for `exports`, unless there are none. [`shard`](Self::shard) must be set before.
     pub(crate) fn set_exports(&mut self, exports: Vec<Export>) {
         self.server = (!exports.is_empty())
             .then(|| Arc::new(ExportServer::new(exports, self.shard.as_ref())));
     }
 }
 
-/// Starts the tasks of the imports, and serves the exports. It waits for one attempt at each transport of an export.
+/// Calls [`start_tasks`] if the node has an import or an export.
 pub(crate) async fn start(node: &Arc<NodeInner>) -> Vec<Task> {
     match node.applications.start {
         Some(start) => start(node).await,
@@ -67,19 +86,20 @@ pub(crate) async fn start(node: &Arc<NodeInner>) -> Vec<Task> {
     }
 }
 
+/// Starts the tasks of the imports, and serves the exports. Before it returns, it waits briefly for the first attempt
+/// to serve each transport.
 pub(crate) fn start_tasks(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<Task>> {
     Box::pin(async move {
         let host = &node.context.host;
         let mut tasks = Vec::new();
         for import in &node.applications.imports {
-            tasks.push(host.spawn(
-                "import",
-                Box::pin(imports::watch::run(import.clone(), node.jobs.calls.clone())),
-            ));
-            if let Some(copy) = import.copy.clone() {
-                tasks.push(host.spawn("copy", Box::pin(copy.run(node.jobs.calls.clone()))));
+            let watch = imports::watch::run(import.clone(), node.jobs.calls.clone());
+            tasks.push(host.spawn("import", Box::pin(watch)));
+            if let Some(copier) = import.copy.clone() {
+                tasks.push(host.spawn("copy", Box::pin(copier.run(node.jobs.calls.clone()))));
             }
         }
+
         if let Some(server) = &node.applications.server {
             tasks.push(server.serve(node).await);
         }

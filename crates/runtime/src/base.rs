@@ -1,7 +1,24 @@
-//! What all other layers use: the context of a node, its limits, the types of its status, and the supervisor.
+//! The foundation that all other modules of the runtime use: the shared state of a node, its health, and the
+//! supervision of its background work.
+//!
+//! Begin with [`context`], which every part of a node holds, and then [`supervisor`].
+//!
+//! | subject | modules |
+//! |---|---|
+//! | the state that all parts share | [`context`], [`peers`], [`limits`] |
+//! | start and shutdown | [`start_error`], [`late`], [`lifecycle`], [`part`] |
+//! | running background work | [`supervisor`], [`race`] |
+//! | the error of an attempt, and its retry | [`work_error`], [`job_error`], [`retry_hints`], [`dead_letter`] |
+//! | the texts of errors | [`error_texts`], [`error_cause`], [`stored_texts`] |
+//! | health and measurements | [`findings`], [`status`], [`metrics`], [`telemetry`] |
+//! | reading the history | [`history_cursor`], [`followers`], [`misses`], [`search_text`] |
+//! | checks of names, tags and stored data | [`message_type`], [`guarded_tags`], [`stamp`] |
+//! | streams of other applications and shards | [`copied_streams`], [`placement`] |
+//! | encodings and files | [`payload_json`], [`typed_json`], [`hex`], [`named_files`] |
 
 pub(crate) mod context;
 pub(crate) mod copied_streams;
+pub(crate) mod dead_letter;
 pub(crate) mod error_cause;
 pub(crate) mod error_texts;
 pub(crate) mod findings;

@@ -1,9 +1,17 @@
-//! Calls to other applications. It owns the link to each import, and the format of requests and answers.
+//! Carries calls from this application (the caller) to another one (the callee), such as from `orders` to `payments`.
 //!
-//! A direct call, a job or a read goes in; it is repeated until it has an answer or its time is over.
-//! `docs/internals/calls.md` has the rules.
-
-#![warn(clippy::too_many_lines)]
+//! A call is a direct command or query of the program, an attempt of a send or a step (a job), or one of Catga's own
+//! queries. It is repeated until it has an answer or its time is over. The feature `applications` declares imports and
+//! serves exports on top of this one, and `docs/internals/calls.md` has the design.
+//!
+//! - [`request`] and [`answer`] are the format of a call, for both sides. [`description`] and [`decryption`] are the
+//!   formats of two of Catga's own queries.
+//! - A [`link`] sends the calls to one callee. [`permits`] limit its open calls, and [`hedging`] its extra attempts.
+//!   [`seen_position`], [`shard_link`] and [`counts`] are further parts of its state.
+//! - [`job`] makes one attempt of a job, and [`saga_polls`] sends a direct command that may begin a slow saga.
+//! - [`import_record`] is what the journal remembers of a callee, and [`origin`] checks before the first call that the
+//!   two journals fit together.
+//! - [`span`] traces a call.
 
 pub(crate) mod answer;
 mod counts;
@@ -71,21 +79,22 @@ pub(crate) struct Links(pub(crate) Vec<Arc<Link>>);
 impl Links {
     /// The names of the events that the program reads, and that no import copies.
     pub(crate) fn uncopied_events(&self, commands: &Commands) -> Vec<&'static str> {
-        let mut names =
-            commands.releases.name_collisions.get().map(|it| it.names()).unwrap_or_default();
-        let copied = || self.0.iter().flat_map(|link| &link.copied);
-        names.retain(|name| !copied().any(|it| it.contains(name)));
+        let declared = commands.releases.name_collisions.get();
+        let mut names = declared.map(|declared| declared.names()).unwrap_or_default();
+        let copied_types = || self.0.iter().flat_map(|link| &link.copied);
+        names.retain(|name| !copied_types().any(|names_of_type| names_of_type.contains(name)));
         names
     }
 
+    /// The link to `application`, or the text of an error if this release has no such import.
     pub(crate) fn get(&self, application: &str) -> Result<&Arc<Link>, String> {
         let link = self.0.iter().find(|link| link.application == application);
         link.ok_or_else(|| format!("this release does not import the application `{application}`"))
     }
 }
 
-/// Fails while the journal is a restored one that no operator has resumed. It may be a copy for tests, so it neither
-/// makes nor serves calls.
+/// Fails while the journal was restored from a backup and no operator has run `resume`. Such a journal may be a copy for
+/// tests, which must neither make nor serve calls.
 pub(crate) async fn check_resumed(scheduler: &Scheduler) -> Result<(), Fault> {
     if !scheduler.awaits_resume().await? {
         return Ok(());

@@ -1,17 +1,32 @@
-//! The path of a command with a `Tx`. A message goes in; its recorded answer comes out.
+//! The path of a command whose handler takes a `Tx`, from the call to the recorded answer.
 //!
-//! Read it in this order:
+//! This module is the kernel of the runtime: only it turns a `Tx` into an effect. `docs/internals/command.md` has a
+//! diagram of the path. Read it in this order:
 //!
 //! 1. [`durable`] takes the call, and runs the handler again after each conflict.
-//! 2. [`admission`] gives it an id and a deadline, or sheds it.
-//! 3. `durable/routing.rs` chooses the node, and has the [`Forwarder`] send it there. A leader skips this.
-//! 4. `durable/attempt.rs` runs the handler once, and makes an effect of its transaction.
-//! 5. [`commit`] proposes the effect, and waits for its verdict.
+//! 2. [`admission`] gives the command an id and a deadline, or sheds it under overload. It also recognizes retries.
+//! 3. `durable/routing.rs` chooses the node, and [`forward`] sends the command there. A leader skips this step.
+//! 4. `durable/attempt.rs` runs the handler once. The handler loads aggregates through [`streams`], and reads the
+//!    [`views`] of its service.
+//! 5. [`effect`] turns the transaction into events, records and conditions. It lists the rules for every transaction.
+//! 6. [`commit`] proposes the effect, and waits for the verdict of the engine.
 //!
-//! Two fields of the admitted command select the rare branches. `joined` is set if a send or a saga runs the command,
-//! and `orderer` while the handler runs on a balanced follower. Skip both at first.
-
-#![warn(clippy::too_many_lines)]
+//! Two fields of the admitted command select the rare branches, which a first reading can skip. `joined` is set if a
+//! job runs the command, and `orderer` is set while the handler runs on a balanced follower.
+//!
+//! The other children serve these steps:
+//!
+//! | subject | modules |
+//! |---|---|
+//! | ids, hashes and errors | [`ids`], [`secrets`], [`saga_salt`], [`payload_order`], [`faults`] |
+//! | what a transaction may use | [`sends`], [`people`], [`indexes`], [`leases`] |
+//! | effects without a handler | [`publish`], [`direct_append`] |
+//! | commands that jobs run | [`catalog`], [`stored`], [`pause_gate`], [`command_tables`] |
+//! | clusters | [`balance`], [`peer_effects`], [`clock_check`] |
+//! | other releases, moved modules and restores | [`releases`], [`schemas`], [`handled`], [`lineage`] |
+//! | health and shutdown | [`part`] |
+//!
+//! This file has [`Commands`], which owns the state of all these parts on one node.
 
 pub(crate) mod admission;
 pub(crate) mod balance;
@@ -70,10 +85,12 @@ use self::sends::{SendCount, SendOrigin, StageSends};
 use self::streams::Streams;
 use crate::base::context::NodeContext;
 
-/// The owners of the parts of the path. Each uses only those before it.
+/// The parts of the path of a command on one node. A part refers only to parts that are listed above it, so they form
+/// no cycle.
 #[derive(Debug)]
 pub(crate) struct Commands {
     pub(crate) node: Arc<NodeContext>,
+    /// The number of waiting sends, which `limits.sends` limits.
     pub(crate) sends: Arc<SendCount>,
     pub(crate) clock: ClockCheck,
     pub(crate) balancer: Arc<Balancer>,
@@ -86,26 +103,33 @@ pub(crate) struct Commands {
     pub(crate) committer: Arc<Committer>,
     pub(crate) indexes: Arc<Indexes>,
     pub(crate) streams: Arc<Streams>,
+    /// Holds back the events that a node of an older release could not read.
     pub(crate) gate: Arc<ReleaseGate>,
     pub(crate) saga_salt: SagaSalt,
     pub(crate) pauses: PauseGate,
     pub(crate) command_tables: CommandTables,
     /// Set once the handlers are registered.
     pub(crate) catalog: OnceLock<Weak<Catalog>>,
+    /// Builds the records of sends. It is a function pointer, since this module must not depend on the feature that
+    /// runs sends.
     stage_sends: StageSends,
 }
 
-/// A node, as the layers below its type see it. A strong reference keeps the node running.
+/// A running node, for the modules that must not depend on the type `Node`. A strong reference keeps the node running.
 pub(crate) trait Running: Send + Sync {
     fn commands(&self) -> &Commands;
 }
 
 impl Commands {
-    /// Opens this node's session in the journal. A balanced node has an announcement.
+    /// Creates the parts, and opens this node's session in the journal.
+    ///
+    /// `announcement` is set only on a balanced node, and `cipher` only if the program has root keys for personal data.
     pub(crate) async fn open(
         node: Arc<NodeContext>,
-        (announcement, release): (Option<Announcement>, Release),
-        (cipher, person_ids_are_global): (Option<Arc<dyn PersonCipher>>, bool),
+        announcement: Option<Announcement>,
+        release: Release,
+        cipher: Option<Arc<dyn PersonCipher>>,
+        person_ids_are_global: bool,
         indexes: &[IndexName],
         stage_sends: StageSends,
     ) -> Result<Arc<Self>, Fault> {
@@ -123,8 +147,9 @@ impl Commands {
             releases.clone(),
             cipher.is_some(),
         ));
-        people::unknown_reads::count_here();
-        let cipher = cipher.map(|it| ComparingCipher::around(it, &node));
+
+        people::unknown_reads::count_in_current_runtime();
+        let cipher = cipher.map(|cipher| ComparingCipher::around(cipher, &node));
         let people = Arc::new(PersonKeys {
             node: node.clone(),
             cipher,
@@ -132,10 +157,12 @@ impl Commands {
             id_types: IdTypes::default(),
             id_tenants: (!person_ids_are_global).then(IdTenants::default),
         });
+
         let indexes = Arc::new(Indexes::open(node.clone(), indexes).await?);
         let streams = Streams::new(node.clone(), people.clone(), releases.clone(), indexes.clone());
         let pauses = PauseGate::default();
         pauses.refresh(&node).await?;
+
         Ok(Arc::new(Self {
             clock: ClockCheck::new(node.clone()),
             streams: Arc::new(streams),
@@ -165,7 +192,7 @@ impl Commands {
         }))
     }
 
-    /// The records for the sends of a transaction.
+    /// Builds the writes that add and remove the `sends` of a transaction.
     pub(crate) fn send_writes(
         &self,
         sends: &[StagedSend],
@@ -174,7 +201,8 @@ impl Commands {
         (self.stage_sends)(self, sends, sender)
     }
 
-    /// Reports a command that is about to be stored, if this node has a handler of another type for its name.
+    /// Raises a finding if `command`, which is about to be stored, has the name of a handler for an unrelated Rust
+    /// type.
     pub(crate) fn check_type(&self, command: &EncodedCommand) {
         if let Some(catalog) = self.catalog.get().and_then(Weak::upgrade)
             && let Ok(entry) = catalog.get(&command.name)
@@ -183,18 +211,25 @@ impl Commands {
         }
     }
 
+    /// How full the bounded tables and queues of the path are.
     pub(crate) fn held(&self) -> Vec<FillLevel> {
         let NodeContext { journal, limits, peers, .. } = &*self.node;
         let mut held = Vec::from(self.admission.held());
         held.extend([
             FillLevel::within_others("streams in use", self.streams.queues.len()),
-            // Commands in flight may exceed the limit, since each was checked before the others were recorded.
+            // The keys may exceed `limits.keys` by the commands in flight, since each of those was checked before the
+            // others were recorded.
             FillLevel::new("keys", journal.keys().count, limits.keys + limits.in_flight),
             FillLevel::within_others("requests gathered", self.forwarder.gathered()),
         ]);
+
         let sends = self.sends.get();
-        held.extend((sends > 0).then(|| FillLevel::new("sends", sends, limits.sends)));
-        held.extend(peers.iter().flat_map(|peers| peers.held()));
+        if sends > 0 {
+            held.push(FillLevel::new("sends", sends, limits.sends));
+        }
+        if let Some(peers) = peers {
+            held.extend(peers.held());
+        }
         held
     }
 }

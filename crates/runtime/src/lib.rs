@@ -32,6 +32,7 @@ pub use applications::{
     APPLICATION_PREFIX, Export, Exports, Import, ImportHandle, Lost, NoMessages,
 };
 #[doc(hidden)]
+pub use base::dead_letter::DeadLetter;
 pub use base::findings::{FindingCode, FindingStore};
 pub use base::history_cursor::{HistoryCursor, ParseCursorError};
 pub use base::payload_json::{payload_json, payload_json_in};
@@ -115,7 +116,7 @@ pub use scheduler::listing::Listing;
 pub use sends::schedules::{Missed, Schedule, ScheduleStatus};
 pub use sends::{SendStatus, Sends};
 pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
-pub use subscribers::{CursorStore, DeadLetter, OwnerlessSubscriber};
+pub use subscribers::{CursorStore, OwnerlessSubscriber};
 #[doc(hidden)]
 pub use subscribers::{Delivered, EventReader};
 pub use views::projections::view_store::ViewStore;

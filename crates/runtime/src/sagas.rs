@@ -1,8 +1,33 @@
-//! Runs sagas. `docs/internals/scheduler.md` describes the records and the order of their effects.
+//! Runs sagas: async functions of the program whose steps are recorded, so that they survive a crash or a release.
 //!
-//! From the bottom up: an [`instance`] is a stored saga, with its [`run_history`] and its [`record`]. [`function`] replays
-//! the function over the history. The [`machine`] decides what to record and to run next, without I/O. The [`worker`]
-//! executes its decisions. [`dispatch`] begins a saga for a caller, and [`handle`] serves operators.
+//! Suppose the saga of `PlaceOrder` reserves goods, waits for `Paid`, and then ships. The node records the plan of each
+//! **step** before the step begins, and its result afterwards. While the saga waits for the payment, it needs no
+//! worker. When `Paid` wakes it, a worker **replays** the function: it runs the function from the top, and answers each
+//! recorded step from the journal. If the saga fails or is cancelled, its steps are compensated in reverse order.
+//!
+//! A saga has the name `COMMAND/KEY[/PRINCIPAL]`, which the code calls its `job`. Its events are in a stream, and an
+//! open saga also has a record. A **run** is one execution of the function, and `saga.again` begins the next run.
+//! `docs/internals/scheduler.md` describes the records and the order of their effects.
+//!
+//! Read it in this order:
+//!
+//! 1. [`records`] defines what is stored, and loads a saga from the journal.
+//! 2. [`replay`] runs the function over the recorded steps.
+//! 3. The [`machine`] decides what to record and to run next. It reads the journal and polls the attempts at steps, but
+//!    leaves its writes for the worker to commit.
+//! 4. The [`worker`] drives one machine until the saga waits or ends. [`resting`] keeps waiting sagas with many steps
+//!    in memory.
+//! 5. [`waits`] decides which events a saga gets, and wakes the saga for them.
+//! 6. [`start`] begins a saga for a caller, and waits for its answer.
+//! 7. [`operators`] finds, shows, repairs and cancels sagas.
+//!
+//! These modules connect sagas with the rest of the node:
+//!
+//! - [`runtime`] has the state that all sagas of a node share.
+//! - [`job`] tells the scheduler how to run and count sagas.
+//! - [`send_port`] is what sagas need from sends and schedules.
+//! - [`module_move`] changes the open sagas when their module moves to another application.
+//! - [`hook`] lets a test inject faults.
 
 pub(crate) mod hook;
 mod job;
@@ -23,9 +48,10 @@ pub use self::operators::causation::OpenSaga;
 pub(crate) use self::operators::causation::result_in;
 pub use self::operators::decoding::{DecodedSagaEvent, PlannedStep};
 pub use self::operators::filter::{SagaFilter, SagaScope};
+pub use self::operators::groups::{SagaCount, SagaGroup, SagaGroups};
 pub use self::operators::handle::{SagaHandle, Sagas};
 pub(crate) use self::operators::run_export::replay_run;
-pub use self::operators::search::{FoundSaga, FoundSagas, SagaCount, SagaGroup, SagaGroups};
+pub use self::operators::search::{FoundSaga, FoundSagas};
 pub use self::operators::seen::SagasSeen;
 pub use self::operators::status::{SagaAnswer, SagaStatus};
 pub use self::operators::step_status::{StepState, StepStatus};
@@ -39,7 +65,7 @@ pub use self::records::run_details::{Callee, FailedAttempts, SagaRepair};
 pub use self::records::run_history::CompensationState;
 pub(crate) use self::runtime::SagaRuntime;
 pub(crate) use self::start::dispatch::{SagaDispatch, call_saga};
-pub(crate) use self::start::of_job::SagaOfJob;
+pub(crate) use self::start::of_job::{JoinedSaga, SagaOfJob};
 pub use self::start::recorded_call::RecordedCall;
 pub(crate) use self::waits::event_waits::EventWaits;
 pub(crate) use self::waits::receipts::receipts_before;

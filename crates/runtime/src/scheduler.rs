@@ -1,15 +1,37 @@
-//! The scheduler: runs the jobs that are due now or later, such as sends and sagas. It names no kind of job.
+//! The scheduler runs jobs, such as sends and sagas, when they are due. Its code names no kind of job.
 //!
-//! Each job has one record with its state, and [pointers](pointer) that sort by time. Every effect of a job has the
-//! condition that its record is unchanged, so two owners never both proceed. The owner of a job is the leader, or a
-//! balanced node if the leader lacks the handler. `docs/internals/scheduler.md` describes the records.
+//! A job has one record in the journal, with its state. While it has pending work, it also has a *pointer*: a second
+//! record, whose key says when the job is due. The scheduler reads the pointers in the order of their times, and starts
+//! a *worker* task for each job that is due.
 //!
-//! Read it in this order:
+//! The node that runs a job is its *owner*. This is the leader, or, with balanced execution, another node if the leader
+//! lacks the handler. Each effect of a job has the condition that the job's record is unchanged, so of two nodes that
+//! both believe they own a job, only one proceeds. `docs/internals/scheduler.md` describes the records.
 //!
-//! 1. [`job`] has the trait that each kind of job implements.
-//! 2. [`owner`] runs the tasks of all kinds while this node owns jobs.
-//! 3. A [`scanner`] reads the due pointers, and has the [`runner`] of their kind start a worker for each job.
-//! 4. [`job_counts`] reports the open jobs, and [`drain`] stops the scheduler.
+//! The path of a job, in reading order:
+//!
+//! - [`job`] has the trait that each kind of job implements.
+//! - [`time`] has the due times and their three clocks, and [`pointer`](mod@pointer) has the format of pointers.
+//! - [`owner`] runs the tasks of all kinds of job while this node owns jobs.
+//! - A [`scanner`] reads the due pointers, and has the [`runner`] of their kind start a worker for each job.
+//! - [`workers`] keeps track of the running workers, and [`slots`] limits their number.
+//! - [`backlogs`] remembers the due jobs that have found no slot, and [`limiter`] gets those with a limit by key.
+//! - [`supervision`] repeats a task of the scheduler after a fault.
+//! - [`job_counts`] counts the open jobs, and reports their problems.
+//! - [`drain`] stops the scheduler.
+//!
+//! Times in which jobs cannot run:
+//!
+//! - [`downtime`] brings timers forward by the time in which no node ran.
+//! - [`restore`] holds the jobs of a restored backup, and [`held_time`] records how long jobs were held.
+//!
+//! Tools for the kinds of job, and for other features:
+//!
+//! - [`failures`] records the failed attempts of a job, and decides when to retry.
+//! - [`stored_command`] checks a command before a job stores it.
+//! - [`listing`] reads all records below a prefix.
+//! - [`conflicts`] limits how often the request of an operator is repeated.
+//! - [`inspection`] protects the checks of jobs against crash loops.
 
 mod backlogs;
 pub(crate) mod conflicts;
@@ -57,23 +79,26 @@ use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handlers, JoinedHandlers};
 use crate::command::commit::Writes;
 
-/// The value of a watermark that serves as a signal.
+/// A watermark that serves as a one-time signal is advanced to this value when the signal is given.
 pub(crate) const SIGNALLED: Offset = Offset(1);
 
-/// Futures that run side by side. They are boxed, since each further type compiles the whole set again.
+/// Futures that run concurrently within one task. They are boxed, since the code of `FuturesUnordered` would be
+/// compiled again for each type of future.
 pub(crate) type Tasks<'a> = FuturesUnordered<BoxFuture<'a, Result<(), Fault>>>;
 
-/// What all kinds of job share on one node.
+/// The state that all kinds of job share on one node. It lives as long as the node, whichever node owns the jobs.
 pub(crate) struct Scheduler {
     pub(crate) node: Arc<NodeContext>,
     pub(crate) commands: Arc<Commands>,
     pub(crate) catalog: Arc<Catalog>,
+    /// The handlers that take a `Tx`. They commit the writes of a job in the same effect as their own events.
     pub(crate) joined_handlers: Arc<JoinedHandlers>,
-    /// True while a stream is scheduled to be forgotten.
+    /// Set by retention while a stream is scheduled to be forgotten. The owner then records the time at shutdown.
     pub(crate) waits_to_forget: AtomicBool,
-    /// The reading of the clocks before this process, until its first owner has counted the downtime.
+    /// The last reading of the clocks that was recorded before this process started. The first owner in this process
+    /// takes the reading, and computes the [downtime] from it.
     pub(crate) last_reading: Mutex<Option<LastReading>>,
-    /// True if this node leads, has counted the jobs, and has found none that is held.
+    /// True if this node leads, has counted the jobs, and has found no job that is [held](restore).
     holds_no_jobs: AtomicBool,
     /// The time from when a timer was due until its worker started.
     lateness: Histogram,
@@ -112,16 +137,17 @@ impl Scheduler {
         &*self.node.journal
     }
 
+    /// Reads the journal time and the wall clock.
     pub(crate) fn now(&self) -> Now {
         Now::of(&self.commands)
     }
 
-    /// Commits `writes` as the owner of jobs. Returns the offset; none if a condition does not hold.
+    /// Commits `writes` as the owner of jobs. Returns the offset of the effect, or `None` if a condition does not hold.
     pub(crate) fn commit(&self, writes: Writes) -> BoxFuture<'_, Result<Option<Offset>, Fault>> {
         Box::pin(self.commands.committer.commit_writes(writes, &NO_CONTEXT))
     }
 
-    /// The handlers, for others that run commands by their names.
+    /// Bundles the handlers of this node, for other features that run commands by their names.
     pub(crate) fn handlers(&self) -> Arc<Handlers> {
         let catalog = self.catalog.clone();
         let joined = self.joined_handlers.clone();
@@ -129,4 +155,4 @@ impl Scheduler {
     }
 }
 
-catga_core::debug_struct!(Scheduler, |it| node: it.node.name);
+catga_core::debug_struct!(Scheduler, |scheduler| node: scheduler.node.name);

@@ -1,7 +1,41 @@
-//! Sends: commands that a transaction records, and that the leader runs when they are due.
+//! Sends: commands that a transaction records with `tx.send`, and that the [scheduler](crate::scheduler) runs when they
+//! are due.
 //!
-//! This module owns the record of each send and its failures. Due pointers go in; a handler's effect, a retry or a dead
-//! letter comes out.
+//! The state of a send is its record in the journal. An attempt that is running is not recorded.
+//!
+//! | state | what happens | next state |
+//! |---|---|---|
+//! | no record | a transaction, a schedule or a saga makes the send | waiting |
+//! | waiting | its time comes, or an operator runs it now | due |
+//! | due | the handler replies or rejects, or the command's saga begins | no record |
+//! | due | the attempt is postponed, or fails within `limits.retry_period` | waiting |
+//! | due | the attempt fails permanently, or fails after that period | dead letter |
+//! | dead letter | an operator retries it | due |
+//! | any | a transaction makes another send with the same name | waiting, as the new send |
+//! | any | `tx.unsend` removes it, or an operator discards it | no record |
+//!
+//! A due send is not attempted while it is paused or held.
+//!
+//! The life of a send, in reading order:
+//!
+//! - [`record`] has the record of a send, and [`stored`] adds the failures that a large send stores separately.
+//! - [`staging`] turns the sends of a transaction into records.
+//! - [`job`] registers sends with the scheduler, and [`runtime`] has the state that they share on a node.
+//! - [`worker`] makes an attempt at a due send, and records the result.
+//! - [`saga_start`] begins the saga of a send, and [`remote`] passes a send to another application.
+//! - [`handle`] has [`Sends`], with which an operator lists, retries and discards sends.
+//!
+//! Features that are built on sends:
+//!
+//! - [`schedules`] makes a send at each time of a cron expression.
+//! - [`concurrency`] limits how many sends with the same key run at once.
+//!
+//! What other parts of the node need from sends:
+//!
+//! - [`for_sagas`] implements the port through which sagas reach sends and schedules.
+//! - [`of_shard`] begins a saga for the send of another shard.
+//! - [`module_move`] changes a send when its module moves to another application.
+//! - [`part`] adds overdue schedules to the health of the node.
 
 pub(crate) mod concurrency;
 mod for_sagas;

@@ -65,9 +65,7 @@ pub(crate) use self::cursors::durable_offset::{
     oldest_dead_letter, ownerless_cursors, streams_with_dead_letters,
 };
 pub use self::cursors::reader::{Delivered, EventReader};
-pub use self::dead_letters::admin::DeadLetter;
-pub(crate) use self::dead_letters::admin::{CHECKS_MAX, Expected, SubscriberAdmin};
-pub(crate) use self::dead_letters::requests::{DeadLetterRequest, own_event};
+pub(crate) use self::dead_letters::admin::SubscriberAdmin;
 pub(crate) use self::delivery::ephemeral::TimeLimited;
 pub(crate) use self::delivery::interruption::apply_pauses;
 pub use self::each_node::cursor_store::CursorStore;

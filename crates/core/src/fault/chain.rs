@@ -35,7 +35,7 @@ enum Search {
 pub struct ErrorChain {
     /// The error and its causes, joined by colons.
     pub text: String,
-    /// The outermost fault in the chain.
+    /// The fault that the innermost cause is, or prints.
     pub fault: Option<Fault>,
 }
 
@@ -57,6 +57,9 @@ impl ErrorChain {
 
         let mut text = error.to_string();
         for cause in iter::successors(first_cause, |&cause| cause.source()).take(CAUSES_MAX) {
+            // A fault has no source, so only the last link can be one. An earlier link can only mention a fault, as
+            // "the fallback has failed too, after {first}" does, and that fault must not decide about a retry.
+            replace_search(Search::Running);
             let cause = cause.to_string();
             // Many errors, such as those of sqlx, print their source too.
             if !text.contains(&cause) {
@@ -98,5 +101,44 @@ struct SearchGuard {
 impl Drop for SearchGuard {
     fn drop(&mut self) {
         replace_search(std::mem::take(&mut self.outer));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::FaultCode;
+
+    #[derive(Debug)]
+    struct Fallback {
+        first: Fault,
+        last: Box<dyn Error>,
+    }
+
+    impl Display for Fallback {
+        fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            write!(f, "the fallback has failed too, after {}", self.first)
+        }
+    }
+
+    impl Error for Fallback {
+        fn source(&self) -> Option<&(dyn Error + 'static)> {
+            Some(&*self.last)
+        }
+    }
+
+    fn code_in(error: &dyn Error) -> Option<FaultCode> {
+        ErrorChain::of_error(error).fault.map(|fault| fault.code())
+    }
+
+    #[test]
+    fn a_fault_that_an_error_only_mentions_is_not_its_cause() {
+        let first = Fault::invalid("no such mailbox");
+        let busy = Fault::new(FaultCode::Overloaded, "too many mails");
+        let with_fault = Fallback { first: first.clone(), last: Box::new(busy) };
+        assert_eq!(code_in(&with_fault), Some(FaultCode::Overloaded));
+
+        let without_fault = Fallback { first, last: Box::new(std::fmt::Error) };
+        assert_eq!(code_in(&without_fault), None);
     }
 }

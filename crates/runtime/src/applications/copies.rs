@@ -1,7 +1,26 @@
-//! Copies events between applications. It owns the cursor of each import, and what a source knows of its importers.
+//! Copies events from the journal of one application, the *source*, into the journal of another, the *importer*.
 //!
-//! A [`source`] answers reads with [`page`]s of its history. The importer's [`copier`] makes one effect of each effect in
-//! them, and moves its [`cursor`]. After a loss at the source, [`resumption`] finds the place at which to go on.
+//! For example, `orders` imports the event `PaymentMade` of `payments`. The leader of `orders` asks `payments` for the
+//! events after its *cursor*, and the request waits at `payments` until there are some. Each effect of the source
+//! becomes one effect of the importer, which also moves the cursor. So each event is copied exactly once, and in order.
+//!
+//! # Modules
+//!
+//! Both sides use:
+//! - [`event_type`], a type of events that is exported or imported;
+//! - [`page`], the request for events and its reply.
+//!
+//! In the source:
+//! - [`source`] answers each request with a page of the history;
+//! - [`importers`](crate::maintenance::retention::importers) records how far each importer has copied, so that no event
+//!   is forgotten too early.
+//!
+//! In the importer:
+//! - [`copier`] is the task that copies one page after another;
+//! - [`reader`] fetches one page;
+//! - [`effects`] turns a page into local effects;
+//! - [`cursor`] stores how far the copy has come;
+//! - [`resumption`] finds where the copy goes on after the source has lost events.
 
 pub(crate) mod copier;
 pub(crate) mod cursor;
@@ -9,7 +28,6 @@ mod effects;
 pub(crate) mod event_type;
 #[cfg(test)]
 mod fuzz;
-pub(crate) mod importers;
 pub(crate) mod page;
 mod reader;
 pub(crate) mod resumption;

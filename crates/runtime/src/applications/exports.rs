@@ -1,11 +1,29 @@
-//! The exports.
+//! Serves the commands, queries and events that this application offers to other applications.
+//!
+//! For example, `payments` exports the command `Charge` to its caller `orders`. A request for `Charge` is one of two
+//! kinds. A *direct call* comes from code of `orders` that waits for the answer. A *job* is a send or a saga step of
+//! `orders`, which is repeated until `payments` has recorded an answer.
+//!
+//! # Modules
+//!
+//! - [`export`] is the declaration that the program passes to the builder.
+//! - [`server`] keeps the transports of all exports served, and stops them at a shutdown.
+//! - [`name_claim`] keeps two journals from serving under one application name.
+//! - [`medium`] admits each request that arrives on a transport or over HTTP, and spawns a task for the request.
+//! - [`audience`] is one export on a running node. It checks a request, and chooses the code that answers.
+//! - [`direct_call`] answers a direct call.
+//! - [`callee_job`] runs or withdraws a job.
+//! - [`running_jobs`] limits and supervises the handlers that run for jobs on this node.
+//! - [`exported`] decodes one type of message and runs its handler, for both direct calls and jobs.
+//! - [`handle`] is the API of `Node::exports`.
 
-pub(crate) mod audience;
-pub(crate) mod callee_job;
+mod audience;
+mod callee_job;
+mod direct_call;
 pub(crate) mod export;
 pub(crate) mod exported;
 pub(crate) mod handle;
-pub(crate) mod job_turns;
-pub(crate) mod name_claim;
-pub(crate) mod running_jobs;
+mod medium;
+mod name_claim;
+mod running_jobs;
 pub(crate) mod server;

@@ -1,4 +1,6 @@
-//! The metrics of imports and exports.
+//! Publishes the metrics of imports and exports, such as the calls for each application and the lag of each copy.
+//!
+//! The links and the exports keep their own counts. This module copies those counts each time the metrics are read.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -9,14 +11,22 @@ use prometheus_client::registry::Unit;
 
 use super::Applications;
 use crate::base::metrics::{Family, Metrics};
+use crate::calls::CallCounts;
 
-/// Copies what the links and the exports count, each time that the metrics are asked for.
+/// The families of metrics. Each has the label `application`, which names the callee or the caller.
 pub(crate) struct ApplicationMetrics {
     import_calls: Family<Counter>,
     import_down: Family<Gauge>,
     import_postponed: Family<Counter>,
     import_lag: Family<Gauge<f64, AtomicU64>>,
     export_calls: Family<Counter>,
+}
+
+/// The calls of one application so far, by their outcome.
+#[derive(Default)]
+struct CallTotals {
+    answered: u64,
+    faulted: u64,
 }
 
 impl ApplicationMetrics {
@@ -39,30 +49,45 @@ impl ApplicationMetrics {
         }
     }
 
+    /// Sets all metrics from the present counts of `applications`.
     pub(crate) fn update(&self, applications: &Applications) {
-        let set = |family: &Family<Counter>, name: &str, [answered, faulted]: [u64; 2]| {
-            family.raise_to(&[("application", name), ("outcome", "answered")], answered);
-            family.raise_to(&[("application", name), ("outcome", "faulted")], faulted);
-        };
         for import in &applications.imports {
             let link = &import.link;
-            let counts = &import.link.counts;
             let name = link.application.as_str();
             let label = [("application", name)];
-            set(&self.import_calls, name, [counts.answered.get(), counts.faulted.get()]);
+
+            let mut totals = CallTotals::default();
+            totals.add(&link.counts);
+            totals.publish(&self.import_calls, name);
             self.import_down.set(&label, link.is_down().into());
             self.import_postponed.raise_to(&label, link.postponed.get());
-            if let Some(copy) = &import.copy {
-                let lag_ms = copy.lag_ms.load(Ordering::Relaxed);
+            if let Some(copier) = &import.copy {
+                let lag_ms = copier.lag_ms.load(Ordering::Relaxed);
                 self.import_lag.get_or_create(&label).set(lag_ms as f64 / 1e3);
             }
         }
-        // A caller may use several exports.
-        let mut callers = VecMap::<&str, [u64; 2]>::new();
-        for (caller, counts) in applications.server.iter().flat_map(|server| server.counts()) {
-            let sum = callers.entry(caller).or_default();
-            *sum = [sum[0] + counts.answered.get(), sum[1] + counts.faulted.get()];
+
+        let Some(server) = &applications.server else { return };
+        // A caller may use several exports, so its counts are added up.
+        let mut by_caller = VecMap::<&str, CallTotals>::new();
+        for (caller, counts) in server.counts() {
+            by_caller.entry(caller).or_default().add(counts);
         }
-        callers.into_iter().for_each(|(caller, sum)| set(&self.export_calls, caller, sum));
+        for (caller, totals) in by_caller {
+            totals.publish(&self.export_calls, caller);
+        }
+    }
+}
+
+impl CallTotals {
+    fn add(&mut self, counts: &CallCounts) {
+        self.answered += counts.answered.get();
+        self.faulted += counts.faulted.get();
+    }
+
+    /// Raises the counters of `application` in `family` to these totals.
+    fn publish(&self, family: &Family<Counter>, application: &str) {
+        family.raise_to(&[("application", application), ("outcome", "answered")], self.answered);
+        family.raise_to(&[("application", application), ("outcome", "faulted")], self.faulted);
     }
 }

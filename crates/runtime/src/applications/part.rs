@@ -1,4 +1,7 @@
-//! Stops serving other applications when a node shuts down, and sends them the last responses.
+//! Stops the exports of a node when the node shuts down.
+//!
+//! The first phase of the shutdown refuses new requests of other applications, and waits for the running handlers. A
+//! later phase waits until the last responses have left the process.
 
 use catga_host::timeout;
 

@@ -1,9 +1,20 @@
-//! One program as several applications, among which the key of a message chooses.
+//! Runs one program as several applications, called *shards*. The key of each message chooses the shard that handles
+//! it.
 //!
-//! Each shard is an ordinary import of its callers and of the other shards. This module adds the [declaration] of the
-//! keys, the [dispatch] that chooses, the [identity] in the journal of a shard, and the query that [asks all](ask_all).
-
-#![warn(clippy::too_many_lines)]
+//! For example, the shards `accounts-0` to `accounts-3` each have a journal with a quarter of the accounts. Any shard
+//! accepts a command for any account, and *passes it on* if the account belongs to another shard. To its callers and to
+//! the other shards, each shard is an ordinary [import](super::imports).
+//!
+//! # Modules
+//!
+//! - [`declaration`] is [`Shards`], by which the program names the shards and the key of each message.
+//! - [`dispatch`] sends a direct call to the shard of its key.
+//! - [`passed_call`] keeps the idempotency key and the grants of a direct call that a shard passes on.
+//! - [`passed_job`] lets the sends and steps of other shards skip the edge layers.
+//! - [`identity`] ensures at the start that a journal stays the same shard.
+//! - [`ask_all`] sends one query to all shards.
+//! - [`saga_search`] finds a saga on whichever shard has it.
+//! - [`people`] fetches the key of a person from another shard, and erases a person on all shards.
 
 mod ask_all;
 mod declaration;
@@ -27,7 +38,9 @@ use crate::base::placement::ShardIdentity;
 /// The shard that this node belongs to.
 pub(crate) struct OwnShard {
     pub(crate) shards: Shards,
+    /// The index of this shard in the list of `shards`.
     pub(crate) number: usize,
+    /// Searches the other shards for a saga.
     pub(crate) search: saga_search::Search,
 }
 
@@ -36,28 +49,35 @@ impl OwnShard {
         self.shards.placement.identity(self.number)
     }
 
-    /// The applications of the other shards.
+    /// The application names of the other shards.
     pub(crate) fn others(&self) -> impl Iterator<Item = &String> {
         let all = self.shards.applications().iter().enumerate();
         all.filter_map(|(number, application)| (number != self.number).then_some(application))
     }
 
-    /// True if another shard answers `message`: the one that is `asked`, or that of its key.
+    /// True if another shard must answer `message`. `asked` is the shard that the caller has chosen, if any. Otherwise
+    /// the key of the message chooses the shard.
     pub(crate) fn passes_on(&self, message: &dyn Any, asked: Option<u16>) -> bool {
         let owner = asked.map(usize::from).or_else(|| self.shards.owner_of(message));
-        owner.is_some_and(|it| it != self.number)
+        owner.is_some_and(|owner| owner != self.number)
     }
 
-    /// Fails if the caller of the query `name` would count this shard twice, or leave out a new one.
+    /// Fails if the caller of the query `name` has a wrong list of the shards.
+    ///
+    /// If the address of another shard leads here, a query to all shards would count this shard twice. If the list of
+    /// the caller is too short, such a query would leave out the newest shards.
     pub(crate) fn check_query(&self, name: &str, headers: &Headers) -> Result<(), Fault> {
         let Some(meant_for) = headers.get(header::SHARD) else { return Ok(()) };
         let all = self.shards.applications();
-        let known = headers.get(header::SHARDS);
+        let known_count = headers.get(header::SHARDS).and_then(|count| count.parse::<usize>().ok());
+        let knows_all = known_count.is_some_and(|count| count >= all.len());
+        // A query of the program that has no key can only have come from `ask_all`.
         let asks_all =
-            || !name.starts_with("catga.") && self.shards.keyed().all(|it| it.name != name);
+            || !name.starts_with("catga.") && self.shards.keyed().all(|keyed| keyed.name != name);
+
         let why = if meant_for != all[self.number] {
             format!("the address of `{meant_for}` leads to `{}`", all[self.number])
-        } else if known.and_then(|it| it.parse().ok()) < Some(all.len()) && asks_all() {
+        } else if !knows_all && asks_all() {
             format!("the list of the caller lacks some of the {} shards", all.len())
         } else {
             return Ok(());
@@ -65,11 +85,11 @@ impl OwnShard {
         Err(Fault::new(FaultCode::WrongShard, why))
     }
 
-    /// Fails if `stream` is of a [declared category](Shards::streams), and has the key of another shard.
+    /// Fails if `stream` has a [declared category](Shards::streams), and its key does not belong to this shard.
     pub(crate) fn check_stream(&self, stream: &StreamName) -> Result<(), Fault> {
         let placement = &self.shards.placement;
         let category = stream.category();
-        if self.shards.categories.iter().all(|it| it != category) {
+        if self.shards.categories.iter().all(|declared| declared != category) {
             return Ok(());
         }
         match placement.number_of(&stream.key()) {
@@ -83,10 +103,14 @@ impl OwnShard {
     }
 }
 
-/// The level of a read on a shard whose journal has `incarnation`. The position of a client may be of any shard, and
-/// says nothing about the commands that a shard has passed on.
+/// Returns the level for a read that this shard answers itself. `incarnation` is that of this shard's journal.
+///
+/// If the position in `envelope` cannot be relied on, it is removed, and the read becomes linearizable. That holds for
+/// a position of another journal, and for every position of a client. A client may have its position from any shard,
+/// and the position does not cover the commands that its shard has passed on.
 pub(crate) fn read_level(envelope: &mut Envelope, level: ReadLevel, incarnation: u64) -> ReadLevel {
-    let is_of_client = envelope.shard.is_none();
-    let seen = envelope.context.after.take_if(|it| is_of_client || it.incarnation != incarnation);
-    seen.map_or(level, |_| ReadLevel::Linearizable)
+    let is_from_client = envelope.shard.is_none();
+    let position = &mut envelope.context.after;
+    let removed = position.take_if(|seen| is_from_client || seen.incarnation != incarnation);
+    if removed.is_some() { ReadLevel::Linearizable } else { level }
 }

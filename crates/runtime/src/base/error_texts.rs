@@ -1,11 +1,14 @@
 //! Encrypts the error texts of background work before they are stored or logged, and decrypts them for operators.
 //!
-//! The text of an error is the program's own. It may have the data of any person in any form, so no search finds it.
-//! A node with root keys therefore encrypts the whole text, and shows it only until the next erasure of any person.
-//! The key is stored beside the text and is never rotated: like the key of an erased person, it ends with its root key.
+//! The program writes these texts, so they may contain the data of any person in any form, and no search could find
+//! that data for an erasure. A node with root keys therefore encrypts the whole text, together with the offset at which
+//! the attempt began. Once any person is erased after that offset, the node withholds the text.
 //!
-//! The stored form is a text too, `[encrypted KEY.TEXT]` in base64. So it may be part of a longer one, and a node of an
-//! earlier build passes it on.
+//! The key of a text is encrypted with a root key, and stored beside the text. It is never encrypted again with a newer
+//! root key. So it becomes useless when its root key is removed, just like the key of an erased person.
+//!
+//! The stored form is a text too: `[encrypted KEY.TEXT]`, with both parts in base64. So it can be part of a longer
+//! text, and a node of an earlier build passes it on unchanged.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -22,69 +25,107 @@ use parking_lot::Mutex;
 
 use super::stored_texts;
 
-/// The person to whom all error texts belong. Each erasure writes its record. No program has this id, since its `%`
-/// would be escaped.
+/// The id of the pseudo-person to whom all error texts belong. Every erasure also writes the record of this id, so the
+/// offset of that record is the offset of the last erasure. No real person has this id, since a `%` in a program's id
+/// is escaped.
 pub(crate) const ANY_PERSON: &str = "%any";
 
 /// The most characters of an error that a record keeps.
 const ERROR_CHARS_MAX: usize = 500;
 
-/// The most bytes of those characters once they are encrypted, with their key.
+/// The longest `KEY.TEXT` that an error of [`ERROR_CHARS_MAX`] characters can have. A longer text between the marks is
+/// not taken for an encrypted error.
 const ENCRYPTED_BYTES_MAX: usize = 3900;
 
-/// How long running code is assumed to keep what it has decrypted.
+/// How long the program's running code is assumed to keep personal data that it has decrypted.
 const DECRYPTED_KEPT: Duration = Duration::from_hours(1);
 
+/// Begins an encrypted error.
 const MARK: &str = "[encrypted ";
+
+/// What an operator sees in place of an error that a later erasure has hidden.
 const ERASED: &str = "[withheld, since a person was erased afterwards]";
+
+/// What stands in place of an error that cannot be encrypted or decrypted.
 const UNREADABLE: &str = "[withheld, since its key cannot be used]";
 
-/// The error texts of one node.
+/// The value of [`Decrypted::since`] if the text has no decrypted error. It is later than any real offset.
+const NOTHING_DECRYPTED: Offset = Offset(u64::MAX);
+
+/// Encrypts and decrypts the error texts of one node.
 #[derive(Debug)]
 pub(crate) struct ErrorTexts {
     journal: Arc<dyn Journal>,
-    /// Without a cipher, all texts stay as they are.
+    /// None if the program has no root keys. All texts then stay as they are.
     cipher: Option<Arc<dyn PersonCipher>>,
-    /// The key of this process, encrypted with a root key.
+    /// The key with which this process encrypts, itself encrypted with a root key. It is created for the first error.
     key: OnceLock<Bytes>,
-    /// The last erasure that [`watch_ongoing`](Self::watch_ongoing) has seen, and until when it counts as recent.
-    erasure: Mutex<(Option<Offset>, Duration)>,
+    seen_erasure: Mutex<SeenErasure>,
 }
 
-/// The offset that was applied when an attempt began. It could decrypt the data of people who are erased later.
+/// The last erasure that [`ErrorTexts::watch_ongoing`] has seen.
+#[derive(Debug, Default)]
+struct SeenErasure {
+    /// None if the offset is not known, or the node has no cipher.
+    offset: Option<Offset>,
+    /// Until this time on the host's clock, running code may still hold data of the erased person.
+    recent_until: Duration,
+}
+
+/// The offset that the node had applied when an attempt began.
+///
+/// The attempt could still decrypt the data of every person who is erased after this offset. So such an erasure hides
+/// the error of the attempt, even if the attempt fails only after the erasure.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ErrorWatch(pub(crate) Offset);
 
+/// A text in which the encrypted errors are decrypted.
+struct Decrypted {
+    text: String,
+    /// The lowest [`ErrorWatch`] of those errors, or [`NOTHING_DECRYPTED`]. An erasure after this offset hides the
+    /// text.
+    since: Offset,
+}
+
 impl ErrorTexts {
     pub(crate) fn new(journal: Arc<dyn Journal>, cipher: Option<Arc<dyn PersonCipher>>) -> Self {
-        let mut this = Self { journal, cipher, key: OnceLock::new(), erasure: Mutex::default() };
-        let before_start = this.cipher.as_ref().and_then(|_| this.last_erasure());
-        this.erasure.get_mut().0 = before_start;
-        this
+        let mut texts =
+            Self { journal, cipher, key: OnceLock::new(), seen_erasure: Mutex::default() };
+        // An erasure before the start is not recent, since this process has never had the data of that person.
+        texts.seen_erasure.get_mut().offset = texts.last_erasure_if_encrypted();
+        texts
     }
 
     pub(crate) fn are_encrypted(&self) -> bool {
         self.cipher.is_some()
     }
 
-    /// What logs and spans show of the faults of calls.
+    /// Whether logs and spans show the messages of the faults that calls return.
     pub(crate) fn in_logs(&self) -> FaultTexts {
         if self.cipher.is_some() { FaultTexts::Withheld } else { FaultTexts::Shown }
     }
 
-    /// Call this before the program's code runs.
+    /// Notes the offset at which an attempt begins. Call this before the program's code runs, and pass the result to
+    /// [`clean`](Self::clean) with the error of the attempt.
     pub(crate) fn watch(&self) -> ErrorWatch {
-        ErrorWatch(self.cipher.as_ref().map_or(Offset::ZERO, |_| self.journal.applied().get()))
+        let applied =
+            if self.are_encrypted() { self.journal.applied().get() } else { Offset::ZERO };
+        ErrorWatch(applied)
     }
 
-    /// As [`watch`](Self::watch), within code that may have decrypted data some time before `now`.
+    /// Like [`watch`](Self::watch), for a call from within the program's running code, which may have decrypted data
+    /// some time before `now`.
+    ///
+    /// For [`DECRYPTED_KEPT`] after this function has first seen an erasure, it returns the offset zero. That erasure
+    /// then also hides the new errors.
     pub(crate) fn watch_ongoing(&self, now: Duration) -> ErrorWatch {
-        let (watch, mut erasure) = (self.watch(), self.erasure.lock());
-        let last = self.cipher.as_ref().and_then(|_| self.last_erasure());
-        if last != erasure.0 {
-            *erasure = (last, now + DECRYPTED_KEPT);
+        let watch = self.watch();
+        let mut seen = self.seen_erasure.lock();
+        let last = self.last_erasure_if_encrypted();
+        if last != seen.offset {
+            *seen = SeenErasure { offset: last, recent_until: now + DECRYPTED_KEPT };
         }
-        if now < erasure.1 { ErrorWatch(Offset::ZERO) } else { watch }
+        if now < seen.recent_until { ErrorWatch(Offset::ZERO) } else { watch }
     }
 
     /// True if a person may have been erased after `since`.
@@ -92,133 +133,173 @@ impl ErrorTexts {
         self.cipher.is_some() && self.last_erasure().is_none_or(|erased| since.0 < erased)
     }
 
-    /// Returns `error` as it may be stored and logged. The code of a fault and its wait stay readable.
+    /// Returns the text of `error` as it may be stored and logged: encrypted if the node has root keys. If the error is
+    /// a fault, its code and its time to wait stay readable.
     pub(crate) fn clean(&self, since: ErrorWatch, error: impl fmt::Display) -> String {
         self.clean_text(since, error.to_string())
     }
 
+    /// The part of [`clean`](Self::clean) that is compiled once for all types of errors.
     fn clean_text(&self, since: ErrorWatch, error: String) -> String {
-        let cipher = self.cipher.as_ref().filter(|_| !Failpoint::ErrorTextInClear.is_active());
-        let Some(cipher) = cipher else { return error };
-        // An error may quote earlier ones, and must not outlive them.
-        let (error, oldest) = self.decrypt_all(&error);
+        let Some(cipher) = &self.cipher else { return error };
+        if Failpoint::ErrorTextInClear.is_active() {
+            return error;
+        }
+
+        // The error may quote earlier errors, which are encrypted already. They are decrypted, and the whole text gets
+        // the lowest offset among them. So an erasure that hides a quoted error also hides this one.
+        let Decrypted { text: error, since: quoted_since } = self.decrypt_all(&error);
         tracing::trace!(target: "catga_runtime::error_texts", error, "encrypting an error");
         stored_texts::keeping_code_and_wait(&error, |text| {
-            self.encrypt(&**cipher, since.0.min(oldest), text)
+            self.encrypt(&**cipher, since.0.min(quoted_since), text)
                 .unwrap_or_else(|| UNREADABLE.to_owned())
         })
     }
 
-    /// As [`clean`](Self::clean), for the message of a fault.
+    /// Like [`clean`](Self::clean), for the message of a fault. The fault keeps its code, outcome, wait and reason.
     pub(crate) fn clean_fault(&self, since: ErrorWatch, fault: Fault) -> Fault {
-        match self.clean(since, fault.message()) {
-            message if message == fault.message() => fault,
-            message => {
-                let mut cleaned = Fault::new(fault.code(), message).with_outcome(fault.outcome());
-                if let Some(wait) = fault.retry_after() {
-                    cleaned = cleaned.with_retry_after(wait);
-                }
-                if let Some(reason) = fault.reason() {
-                    cleaned = cleaned.with_reason(reason);
-                }
-                cleaned
-            }
+        let message = self.clean(since, fault.message());
+        if message == fault.message() {
+            return fault;
         }
+
+        let mut cleaned = Fault::new(fault.code(), message).with_outcome(fault.outcome());
+        if let Some(wait) = fault.retry_after() {
+            cleaned = cleaned.with_retry_after(wait);
+        }
+        if let Some(reason) = fault.reason() {
+            cleaned = cleaned.with_reason(reason);
+        }
+        cleaned
     }
 
-    /// The first `bytes` of a stored error. They are encrypted if it was, and the same erasures withhold them.
+    /// Cuts a stored error down to the first `bytes` of its plain text, without its time to wait. If the error was
+    /// encrypted, the result is encrypted again, and the same erasures hide it.
     pub(crate) fn abridged(&self, text: &str, bytes: usize) -> String {
-        let (text, oldest) = self.decrypt_all(&stored_texts::without_wait(text));
+        let Decrypted { text, since } = self.decrypt_all(&stored_texts::without_wait(text));
         let start = &text[..text.floor_char_boundary(bytes)];
-        match oldest {
-            Offset(u64::MAX) => start.to_owned(),
-            oldest => self.clean(ErrorWatch(oldest), start),
+        if since == NOTHING_DECRYPTED {
+            start.to_owned()
+        } else {
+            self.clean(ErrorWatch(since), start)
         }
     }
 
     /// Decrypts the errors in `text` for an operator. The result must not be stored or logged.
     pub(crate) fn show(&self, text: &mut String) {
-        *text = self.decrypt_all(text).0;
+        *text = self.decrypt_all(text).text;
     }
 
+    /// Shortens `text`, and encrypts it together with `since`. Returns the stored form; none if the cipher fails.
     fn encrypt(&self, cipher: &dyn PersonCipher, since: Offset, text: &str) -> Option<String> {
         if self.key.get().is_none() {
+            // If another thread sets its key first, that key is used.
             let _ = self.key.set(cipher.create_key(ANY_PERSON).ok()?);
         }
         let key = self.key.get()?;
+
         let mut plain = since.0.to_be_bytes().to_vec();
         plain.extend_from_slice(without_middle(text, ERROR_CHARS_MAX).as_bytes());
         let encrypted = cipher.encrypt(ANY_PERSON, key, &plain).ok()?;
-        // The cipher of the test kit hides nothing, so that a failed test shows the text.
-        Some(match encrypted == plain {
-            true => text.to_owned(),
-            false => format!("{MARK}{}.{}]", BASE64.encode(key), BASE64.encode(encrypted)),
-        })
-    }
-
-    /// Also returns the offset at which the oldest of the decrypted errors began.
-    fn decrypt_all(&self, mut text: &str) -> (String, Offset) {
-        let mut shown = String::new();
-        let mut oldest = Offset(u64::MAX);
-        while let Some((before, encrypted, after)) = split_at_encrypted(text) {
-            shown.push_str(before);
-            match self.decrypt(encrypted).zip(self.last_erasure()) {
-                Some(((since, _), erased)) if since < erased => shown.push_str(ERASED),
-                Some(((since, error), _)) => {
-                    oldest = oldest.min(since);
-                    shown.push_str(&error);
-                }
-                None => shown.push_str(UNREADABLE),
-            }
-            text = after;
+        if encrypted == plain {
+            // This is the cipher of the test kit, which hides nothing. The text stays readable for a failed test.
+            return Some(text.to_owned());
         }
-        (shown + text, oldest)
+        Some(format!("{MARK}{}.{}]", BASE64.encode(key), BASE64.encode(encrypted)))
     }
 
-    fn decrypt(&self, encrypted: &str) -> Option<(Offset, String)> {
+    /// Replaces each encrypted error in `text` by its plain text, or by the reason why it is withheld.
+    fn decrypt_all(&self, mut text: &str) -> Decrypted {
+        let mut shown = String::new();
+        let mut since = NOTHING_DECRYPTED;
+        while let Some(found) = find_encrypted(text) {
+            shown.push_str(found.before);
+            match (self.decrypt(found.encrypted), self.last_erasure()) {
+                (Some(error), Some(erased)) if error.since < erased => shown.push_str(ERASED),
+                (Some(error), Some(_)) => {
+                    since = since.min(error.since);
+                    shown.push_str(&error.text);
+                }
+                // The key is unusable, or it is not known whether a person was erased.
+                _ => shown.push_str(UNREADABLE),
+            }
+            text = found.after;
+        }
+        Decrypted { text: shown + text, since }
+    }
+
+    /// Decrypts one `KEY.TEXT`, regardless of erasures.
+    fn decrypt(&self, encrypted: &str) -> Option<Decrypted> {
         let (key, text) = encrypted.split_once('.')?;
         let key = BASE64.decode(key).ok()?;
         let text = BASE64.decode(text).ok()?;
         let plain = self.cipher.as_ref()?.decrypt(ANY_PERSON, &key, &text).ok()?;
+
         let (since, text) = plain.split_first_chunk()?;
-        Some((Offset(u64::from_be_bytes(*since)), String::from_utf8_lossy(text).into_owned()))
+        let since = Offset(u64::from_be_bytes(*since));
+        Some(Decrypted { text: String::from_utf8_lossy(text).into_owned(), since })
     }
 
-    /// None if it is not known. A check of the health cannot wait, and a replica reads a record at once.
+    /// Like [`last_erasure`](Self::last_erasure), but a node without a cipher reads nothing and returns none.
+    fn last_erasure_if_encrypted(&self) -> Option<Offset> {
+        if self.are_encrypted() { self.last_erasure() } else { None }
+    }
+
+    /// The offset of the last erasure of any person: zero if there was none, and none if the journal cannot say at
+    /// once.
+    ///
+    /// The read is polled only once, since a check of the health must not wait. That is enough for a journal with a
+    /// local replica.
     fn last_erasure(&self) -> Option<Offset> {
         let record = self.journal.record(&person_record(ANY_PERSON)).now_or_never()?.ok()?;
         Some(record.map_or(Offset::ZERO, |record| record.offset))
     }
 }
 
-/// The first encrypted error in `text`, without its brackets, and what is before and after it.
-fn split_at_encrypted(text: &str) -> Option<(&str, &str, &str)> {
+/// An encrypted error within a longer text.
+struct EncryptedInText<'t> {
+    before: &'t str,
+    /// `KEY.TEXT`, without the mark and the closing bracket.
+    encrypted: &'t str,
+    after: &'t str,
+}
+
+/// Finds the first encrypted error in `text`. A mark that is not followed by a well-formed `KEY.TEXT]` is skipped.
+fn find_encrypted(text: &str) -> Option<EncryptedInText<'_>> {
     text.match_indices(MARK).find_map(|(at, _)| {
         let rest = &text[at + MARK.len()..];
-        let end = rest.find(|it: char| !it.is_ascii_alphanumeric() && !"+/.".contains(it))?;
+        let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && !"+/.".contains(c))?;
         let encrypted = &rest[..end];
         let after = rest[end..].strip_prefix(']')?;
         let is_encrypted = end <= ENCRYPTED_BYTES_MAX && encrypted.contains('.');
-        is_encrypted.then_some((&text[..at], encrypted, after))
+        is_encrypted.then_some(EncryptedInText { before: &text[..at], encrypted, after })
     })
 }
 
-/// An error as a record keeps it. An encrypted error within it does not count.
+/// Shortens an error to what a record keeps: [`ERROR_CHARS_MAX`] characters, and the time to wait.
+///
+/// The first encrypted error within `text` does not count towards the limit. Such a text loses its end and not its
+/// middle, since an encrypted error that is cut cannot be decrypted.
 pub(crate) fn shortened(text: &str) -> String {
-    let encrypted = split_at_encrypted(text).map(|(_, it, _)| MARK.len() + it.len() + 1);
-    stored_texts::keeping_wait(text, |text| match encrypted {
-        Some(encrypted) => text.chars().take(ERROR_CHARS_MAX + encrypted).collect(),
+    let encrypted_len =
+        find_encrypted(text).map(|found| MARK.len() + found.encrypted.len() + "]".len());
+    stored_texts::keeping_wait(text, |text| match encrypted_len {
+        Some(encrypted_len) => text.chars().take(ERROR_CHARS_MAX + encrypted_len).collect(),
         None => without_middle(text, ERROR_CHARS_MAX),
     })
 }
 
-/// At most `chars_max` characters of `error`. A chain of errors ends with its root cause, so the end is kept too.
+/// Shortens `error` to `chars_max` characters, by replacing its middle with `…`. The end is kept too, since a chain of
+/// errors ends with its root cause.
 pub(crate) fn without_middle(error: &str, chars_max: usize) -> String {
     let chars = error.chars().count();
-    let end = chars_max * 2 / 5;
     if chars <= chars_max {
         return error.to_owned();
     }
+
+    let tail_chars = chars_max * 2 / 5;
+    // The ellipsis takes one character.
+    let head_chars = chars_max - tail_chars - 1;
     let byte_of = |index| error.char_indices().nth(index).map_or(error.len(), |(at, _)| at);
-    format!("{}…{}", &error[..byte_of(chars_max - end - 1)], &error[byte_of(chars - end)..])
+    format!("{}…{}", &error[..byte_of(head_chars)], &error[byte_of(chars - tail_chars)..])
 }

@@ -1,4 +1,8 @@
-//! The error of a send or a step, from its attempt to its record: a [`WorkError`], and whether the attempt counts.
+//! [`JobError`], the error of an attempt at a send or at a saga's step.
+//!
+//! It adds two facts to the [`WorkError`] that all background work has: whether the attempt counts as a failure and may
+//! be repeated, and whether the runtime itself has raised the error. The owner of the job decides from these what it
+//! records.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,33 +19,34 @@ use super::work_error::WorkError;
 #[derive(Debug)]
 pub(crate) struct JobError {
     pub(crate) kind: JobErrorKind,
-    /// None for each error of the program, whatever its text says.
+    /// Set only by the runtime. An error of the program never has it, even if its text reads like one of the runtime.
     pub(crate) own: Option<OwnError>,
-    /// Boxed, so that the result of an attempt is no larger for its error.
+    /// Boxed, so that an error does not make the `Result` of every attempt larger.
     error: Box<WorkError>,
 }
 
-/// The variants of [`AttemptError`].
+/// Whether and when the attempt is repeated. These are the variants of [`AttemptError`], without their texts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JobErrorKind {
     /// Another attempt may succeed.
     Transient,
-    /// The attempt does not count, and is repeated after this time.
+    /// The attempt does not count as a failure, and is repeated after this time.
     Postponed(Duration),
     /// Every attempt of this build would end in the same way.
     Permanent,
 }
 
-/// The errors of the runtime itself that change more of a job's record than its next attempt.
+/// The errors of the runtime that need special handling, beyond scheduling the next attempt. For example, the record of
+/// a send notes that the send has failed by crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OwnError {
     /// The attempt has reached its time limit.
     TimedOut,
-    /// The last attempts have ended the process.
+    /// The process has crashed during each of the last attempts.
     Crashed,
-    /// An earlier send has begun the saga of this send.
+    /// The send would start a saga that an earlier send has already started.
     SagaExists,
-    /// The send has the key of a saga, and its command is no saga.
+    /// The send has a key for the saga that it starts, but its command is not a saga.
     NoSaga,
 }
 
@@ -51,17 +56,17 @@ impl JobError {
         Self { kind, own: None, error: Box::new(error) }
     }
 
-    /// The failure of an attempt with a fault, or with a rejection that is not recorded.
+    /// An error after which the attempt is repeated, such as a fault, or a rejection that is not recorded.
     pub(crate) fn transient(error: impl Into<WorkError>) -> Self {
         Self::new(JobErrorKind::Transient, error.into())
     }
 
-    /// A failure in the runtime's own words that another attempt, or another release, may not have.
+    /// An error that the runtime describes as `why`, and that a later attempt or a later release may not have.
     pub(crate) fn transient_because(why: String) -> Self {
         Self::new(JobErrorKind::Transient, WorkError::plain(why))
     }
 
-    /// A failure in the runtime's own words that no attempt of this build can change.
+    /// An error that the runtime describes as `why`, and that every attempt of this build would have.
     pub(crate) fn permanent_because(why: String) -> Self {
         Self::new(JobErrorKind::Permanent, WorkError::plain(why))
     }
@@ -74,9 +79,10 @@ impl JobError {
         self.error.hints
     }
 
-    /// The error as it may be stored and logged.
+    /// Encrypts the text if the node has root keys, so that the error may be stored and logged.
     pub(crate) fn cleaned(mut self, texts: &ErrorTexts, since: ErrorWatch) -> Self {
-        // A timeout quotes nothing of the program, and an earlier build finds it in the record only by its text.
+        // A timeout stays readable. Its text has no data of the program, and an earlier build recognizes a timeout in a
+        // record only by that text.
         if self.own != Some(OwnError::TimedOut) {
             *self.error = self.error.cleaned(texts, since);
         }
@@ -108,14 +114,14 @@ impl From<Interrupted> for JobError {
     }
 }
 
-/// The [hook](crate::SagaHook) of a test returns errors that are only a text.
+/// For the [hook](crate::SagaHook) of a test, which returns errors as plain texts.
 impl From<AttemptError> for JobError {
     fn from(error: AttemptError) -> Self {
         FailedAttempt { error, fault: None }.into()
     }
 }
 
-/// The hook of a test gets errors that are only a text.
+/// For the [hook](crate::SagaHook) of a test, which receives errors as plain texts.
 impl From<JobError> for AttemptError {
     fn from(failed: JobError) -> Self {
         let error = failed.error.text;

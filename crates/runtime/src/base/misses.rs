@@ -47,7 +47,7 @@ impl Misses {
     }
 
     /// Creates the check for one reader. `kind` and `name` label the reader in the metric and in the log.
-    pub(crate) fn check_of(&self, kind: &'static str, name: &'static str) -> MissCheck {
+    pub(crate) fn check_for_reader(&self, kind: &'static str, name: &'static str) -> MissCheck {
         MissCheck { misses: self.clone(), kind, name, expects_all: None }
     }
 

@@ -53,13 +53,13 @@ pub(crate) enum ReadError {
 
 impl ReadError {
     /// True if the error may be temporary: the operating system has failed to read the file, which may be intact.
-    pub(crate) fn may_pass(&self) -> bool {
-        matches!(self, Self::File(error) if may_pass(error))
+    pub(crate) fn may_be_temporary(&self) -> bool {
+        matches!(self, Self::File(error) if may_be_temporary(error))
     }
 }
 
 /// True if `error` may be temporary: the operating system has failed to read a file, which may be intact.
-pub(crate) fn may_pass(error: &SegmentError) -> bool {
+pub(crate) fn may_be_temporary(error: &SegmentError) -> bool {
     let SegmentError::Io { source, .. } = error else { return false };
     // A file that is missing or too short stays so, however often it is read.
     !matches!(source.kind(), NotFound | NotADirectory | UnexpectedEof)

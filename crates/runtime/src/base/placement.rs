@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 /// A placement function of the program. It returns the number of the shard that owns a key, if any does.
-pub(crate) type PlaceKey = dyn Fn(&str) -> Option<usize> + Send + Sync;
+pub(crate) type PlacementFunction = dyn Fn(&str) -> Option<usize> + Send + Sync;
 
 /// The shards of one program, and the rule that distributes keys among them.
 pub(crate) struct Placement {
@@ -21,7 +21,7 @@ pub(crate) struct Placement {
     /// The application name of each shard. The index is the number of the shard.
     pub(crate) applications: Vec<String>,
     /// The program's placement function. None if keys are placed by their hash.
-    pub(crate) function: Option<Box<PlaceKey>>,
+    pub(crate) function: Option<Box<PlacementFunction>>,
 }
 
 /// Says which shard of which group an application is.

@@ -66,14 +66,16 @@ impl RetryHints {
             _ => None,
         };
 
-        // `internal` is how a program returns a string, as in `Fault::internal(format!("billing: {fault}"))`.
-        let is_only_text =
-            code == FaultCode::Internal && reason.is_none() && fault.retry_after().is_none();
-        if is_only_text {
-            return Self { code: Some(code), ..Self::from_text(fault.message()) };
-        }
-        Self { code: Some(code), reason, wait_ms: 0 }
-            .with_wait(fault.retry_after().unwrap_or_default())
+        // A program may print one fault into the message of another, as in `Fault::internal(format!("billing: {fault}"))`.
+        // The message then has the wait and the reason that the outer fault lacks.
+        let printed = Self::from_text(fault.message());
+        let printed_reason = match printed.reason {
+            // Other codes say more than the words of the operating system: `unreadable` stays that, whatever it quotes.
+            Some(Reason::Io) if code != FaultCode::Internal => None,
+            other => other,
+        };
+        let hints = Self { code: Some(code), reason: reason.or(printed_reason), wait_ms: 0 };
+        hints.with_wait(fault.retry_after().unwrap_or(printed.wait()))
     }
 
     /// The hints of an error of the runtime that is no fault.
@@ -110,7 +112,7 @@ impl RetryHints {
     }
 
     /// True if no item is given up for this error, however long it lasts.
-    pub(crate) fn is_awaited(self) -> bool {
+    pub(crate) fn is_node_outage(self) -> bool {
         self.outage() == Some(Outage::Unavailable)
     }
 }

@@ -1,7 +1,8 @@
-//! The parts of stored and sent texts that are a format, with the functions that write and parse them.
+//! Writes and parses the fixed parts of error texts that are stored in records or sent to other nodes.
 //!
-//! Records and the nodes of earlier builds have these texts, so never change a constant here. All other parts of a text
-//! may be reworded. Retries are not decided here, but by [`retry_hints`](super::retry_hints).
+//! Most words of an error are only for people, and may be changed. A few parts are parsed again, and so are a stored
+//! format. Existing records contain them, and nodes of earlier builds look for them, so never change a constant here.
+//! Retries are not decided from these texts, but by [`retry_hints`](super::retry_hints).
 //!
 //! | text | format | needed to |
 //! |---|---|---|
@@ -20,17 +21,21 @@ mod tests;
 use catga_core::FaultCode;
 pub(crate) use catga_core::saga::QUOTE;
 
-/// The error of an inbox's message with the id of another one. In every build it begins with [`FOREIGN_ID`].
+/// The error of an inbox's message that has the same id as an earlier, different message.
 pub(crate) const OTHER_CONTENT: &str =
     "an earlier message had its id and another body, type or key, or other headers";
-/// In the reason of a blocked saga, precedes the name of a compensation.
+
+/// Precedes the name of a compensation in the reason why a saga is blocked.
 pub(crate) const COMPENSATION: &str = "compensation ";
 
+/// The words with which [`OTHER_CONTENT`] begins in every build.
 const FOREIGN_ID: &str = "an earlier message had its id";
-/// The `Display` of a fault writes this before its wait.
+
+/// Begins the *wait* in the text of a fault, which is the time until a retry: ` (retry after 2000 ms)`. The `Display`
+/// of [`Fault`](catga_core::Fault) writes it.
 const WAIT: &str = " (retry after ";
 
-/// The last wait in the text of an error, with the text around it.
+/// The text of an error, split at its last wait.
 pub(super) struct WaitInText<'t> {
     before: &'t str,
     pub(super) ms: u64,
@@ -38,12 +43,14 @@ pub(super) struct WaitInText<'t> {
 }
 
 impl WaitInText<'_> {
+    /// The text without the wait.
     fn text_around(&self) -> String {
         [self.before, self.after].concat()
     }
 }
 
-/// Encrypts `error` by `change`, and keeps its code and its wait.
+/// Applies `change`, such as an encryption, to the message in `error`. The code of a fault at the start and the wait
+/// stay as they are.
 pub(crate) fn keeping_code_and_wait(error: &str, change: impl Fn(&str) -> String) -> String {
     match split_code(error) {
         Some((code, text)) => format!("{}: {}", code.as_str(), keeping_wait(text, change)),
@@ -51,7 +58,7 @@ pub(crate) fn keeping_code_and_wait(error: &str, change: impl Fn(&str) -> String
     }
 }
 
-/// Shortens `error` by `change`, and keeps its wait.
+/// Applies `change`, such as a shortening, to `error` without its wait, and appends the wait to the result.
 pub(crate) fn keeping_wait(error: &str, change: impl FnOnce(&str) -> String) -> String {
     match split_wait(error) {
         Some(wait) => format!("{}{WAIT}{} ms)", change(&wait.text_around()), wait.ms),
@@ -59,36 +66,50 @@ pub(crate) fn keeping_wait(error: &str, change: impl FnOnce(&str) -> String) -> 
     }
 }
 
+/// Removes the last wait from `error`.
 pub(crate) fn without_wait(error: &str) -> String {
     split_wait(error).map_or_else(|| error.to_owned(), |wait| wait.text_around())
 }
 
-/// The code with which `error` begins, and the rest of the text.
+/// Splits `error` into the code of a fault and the message; none if it does not begin with a known code.
 pub(super) fn split_code(error: &str) -> Option<(FaultCode, &str)> {
     let (code, text) = error.split_once(": ")?;
     Some((FaultCode::parse(code)?, text))
 }
 
+/// Finds the last wait in `error`.
 pub(super) fn split_wait(error: &str) -> Option<WaitInText<'_>> {
     let (before, rest) = error.rsplit_once(WAIT)?;
     let (ms, after) = rest.split_once(" ms)")?;
     Some(WaitInText { before, ms: ms.parse().ok()?, after })
 }
 
-/// Splits the reason of a blocked saga into Catga's own words and what they quote.
+/// Splits the reason why a saga is blocked into Catga's own words, and the text of the program that they quote.
 pub(crate) fn split_quote(reason: &str) -> Option<(&str, &str)> {
     reason.split_once(QUOTE)
 }
 
-/// Finds the first name among Catga's own words in the reason of a blocked saga. Returns the text before the name, the
-/// name and the text after it, and whether it is the name of a compensation.
-pub(crate) fn split_name(reason: &str) -> Option<([&str; 3], bool)> {
-    let (before, rest) = reason.split_once('`').filter(|(before, _)| !before.contains(QUOTE))?;
-    let (name, after) = rest.split_once('`')?;
-    Some(([before, name, after], before.ends_with(COMPENSATION)))
+/// The reason why a saga is blocked, split at a name in backticks.
+pub(crate) struct NameInReason<'a> {
+    pub(crate) before: &'a str,
+    pub(crate) name: &'a str,
+    pub(crate) after: &'a str,
+    /// True if the name is that of a compensation.
+    pub(crate) is_compensation: bool,
 }
 
-/// Ends a callee's `message` about an open saga with the `state` of that saga.
+/// Finds the first name in backticks in the reason why a saga is blocked. A name within the quoted text of the program
+/// does not count.
+pub(crate) fn split_name(reason: &str) -> Option<NameInReason<'_>> {
+    let (before, rest) = reason.split_once('`')?;
+    if before.contains(QUOTE) {
+        return None;
+    }
+    let (name, after) = rest.split_once('`')?;
+    Some(NameInReason { before, name, after, is_compensation: before.ends_with(COMPENSATION) })
+}
+
+/// Appends the `state` of a saga to the `message` by which an application tells its caller that the saga has not ended.
 pub(crate) fn with_saga_state(message: &str, state: &str) -> String {
     format!("{message} {state}")
 }
@@ -98,18 +119,21 @@ pub(crate) fn is_saga_blocked(message: &str) -> bool {
     message.ends_with("stuck") || message.ends_with("paused")
 }
 
-/// True if the message of an inbox has failed because it has the id of another one.
+/// True if `error` says that an inbox's message has the same id as an earlier, different message.
 pub(crate) fn has_foreign_id(error: &str) -> bool {
     error.contains(FOREIGN_ID)
 }
 
-/// Names the message of a topic. If it has no key, the ids of its sends derive from this name.
+/// The name of a topic's message in its errors. If the message has no key, the ids of its sends also derive from this
+/// name.
 pub(crate) fn name_of_message(partition: &str, offset: u64) -> String {
     format!("message `{partition}@{offset}`")
 }
 
-/// The name of a topic's message, with which its `error` begins, and the partition in that name.
+/// Parses an `error` that begins with a [`name_of_message`]. Returns that name, and the partition within it.
 pub(crate) fn split_message_name(error: &str) -> Option<(&str, &str)> {
     let name = &error[..=error.find("`: ")?];
-    Some((name, name.split_once('`')?.1.rsplit_once('@')?.0))
+    let (_, position) = name.split_once('`')?;
+    let (partition, _offset) = position.rsplit_once('@')?;
+    Some((name, partition))
 }

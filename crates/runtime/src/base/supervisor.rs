@@ -1,15 +1,28 @@
 //! Watches all background work of a node: subscribers, inboxes, outboxes, tables, projections, sends, schedules and
 //! sagas.
 //!
-//! Each of them holds a [`Work`]. It runs the program's code through that handle, and reports whether work is due,
-//! whether it advances, and what it cannot reach. Out come the time limit of an attempt, the backoff, the detection of
-//! crash loops, the findings of `/health` and the metrics. What an item that fails becomes, such as a dead letter, is
-//! decided by the work's owner.
+//! The owner of each piece of work, such as one subscriber, holds a [`Work`]. Through that handle it runs the program's
+//! code, and reports whether work is due, whether the work advances, and what it cannot reach. The supervisor enforces
+//! the time limit of an attempt, computes the backoff, detects crash loops, and provides findings for `/health` and
+//! metrics.
+//!
+//! An *item* is one unit of a piece of work, such as an event for a subscriber. The supervisor does not decide what
+//! becomes of an item that fails. The owner does that, for example by recording a dead letter.
+//!
+//! - [`work`] has the handle, and [`kind`] lists the kinds of work.
+//! - [`attempt`] runs one attempt at an item.
+//! - [`progress`] measures how long work has been due without advancing, and [`ages`] finds its oldest attempt.
+//! - [`suspects`] finds an item that crashes the process after every start.
+//! - [`streaks`] finds a send or a step that never succeeds.
+//! - [`hold`] lets an operator start a node without its jobs.
+//! - [`metrics`] exports the waits and the findings.
 
 mod ages;
 mod attempt;
 mod hold;
+mod kind;
 mod metrics;
+mod progress;
 mod streaks;
 mod suspects;
 #[cfg(test)]
@@ -26,12 +39,13 @@ use parking_lot::Mutex;
 
 pub(crate) use self::attempt::{Attempt, Interrupted};
 pub(crate) use self::hold::is_hold_requested;
+pub(crate) use self::kind::WorkKind;
 pub(crate) use self::metrics::WorkMetrics;
 use self::streaks::Streaks;
 pub(crate) use self::streaks::{Setback, Subject};
 use self::suspects::Suspects;
+pub(crate) use self::work::Work;
 use self::work::WorkState;
-pub(crate) use self::work::{Work, WorkKind};
 use crate::Finding;
 use crate::base::telemetry::Profiler;
 
@@ -45,14 +59,19 @@ pub(crate) struct Supervisor {
     pub(crate) streaks: Streaks,
     pub(crate) profiler: Arc<Profiler>,
     host: Arc<dyn Host>,
+    /// `limits.stall_wait`: work has stalled once it has been due for this long without advancing.
     stall_wait: Duration,
+    /// True if an operator has started the node with its jobs on [`hold`].
     is_held: bool,
     suspects: Suspects,
+    /// Each piece of work by its kind and name. The references are weak, so that work which its owner drops, as when it
+    /// moves to another node, is not reported as stalled.
     works: Mutex<VecMap<(WorkKind, String), Weak<WorkState>>>,
 }
 
 impl Supervisor {
-    /// Creates the supervisor of a node that has locked `data_dir`. Without a directory it cannot detect crash loops.
+    /// Creates the supervisor of a node. The node must have locked `data_dir`, since this writes a file there. Without
+    /// a directory, the supervisor cannot detect crash loops.
     pub(crate) fn start(
         host: Arc<dyn Host>,
         data_dir: Option<&Path>,
@@ -61,11 +80,19 @@ impl Supervisor {
         profiler: Arc<Profiler>,
     ) -> Arc<Self> {
         let suspects = Suspects::open(host.files(), data_dir);
-        let (streaks, works) = Default::default();
-        Arc::new(Self { streaks, profiler, host, stall_wait, is_held, suspects, works })
+        Arc::new(Self {
+            streaks: Streaks::default(),
+            profiler,
+            host,
+            stall_wait,
+            is_held,
+            suspects,
+            works: Mutex::default(),
+        })
     }
 
-    /// Returns the handle of a piece of work. It is watched until the last clone is dropped.
+    /// Returns the handle of a piece of work. All handles with the same kind and name share one state, which is watched
+    /// until the last of them is dropped.
     pub(crate) fn work(self: &Arc<Self>, kind: WorkKind, name: &str) -> Work {
         let mut works = self.works.lock();
         let known = works.entry((kind, name.to_owned())).or_default();
@@ -74,24 +101,30 @@ impl Supervisor {
         Work(state)
     }
 
-    /// True if no job begins an attempt in this process.
+    /// True if the jobs are on hold, so that none of them begins an attempt in this process.
     pub(crate) fn is_held(&self) -> bool {
         self.is_held
     }
 
-    /// The work that fails or stalls.
+    /// The findings about a hold, and about work that fails or has stalled.
     pub(crate) fn findings(&self) -> Vec<Finding> {
-        let mut found = Vec::from_iter(self.is_held.then(hold::finding));
-        self.all().iter().for_each(|work| found.extend(work.finding()));
+        let mut found = Vec::new();
+        if self.is_held {
+            found.push(hold::finding());
+        }
+        for work in &self.all() {
+            found.extend(work.finding());
+        }
         found.extend(self.streaks.findings(self.host.now()));
         found
     }
 
-    /// Notes that the node stops in order, so that the next start suspects no attempt.
+    /// Notes that the node shuts down in an orderly way, so that the next start suspects no attempt of a crash.
     pub(crate) fn stop(&self) {
         self.suspects.close();
     }
 
+    /// The work that still has an owner. Removes the entries of all other work.
     fn all(&self) -> Vec<Work> {
         let mut works = self.works.lock();
         works.retain(|_, state| state.strong_count() > 0);

@@ -1,4 +1,7 @@
-//! Writes the answer of a call as a response, and reads it back. An error is a problem document, as on routes.
+//! Writes the answer of a callee as a response, and reads the response back at the caller.
+//!
+//! A reply is the body of a response with the status 200. A rejection or a fault is a problem document in JSON, as on
+//! HTTP routes. Headers say whether the answer is recorded, and what else the caller must know for a retry.
 
 use std::time::Duration;
 
@@ -16,8 +19,11 @@ use super::request::OWN_FORMAT;
 use super::{decryption, description};
 use crate::command::sends::GotEvents;
 
+/// The prefixes of the `type` of a problem document.
 const REJECTION: &str = "urn:catga:refusal:";
 const FAULT: &str = "urn:catga:fault:";
+
+/// The codes of the two answers that are written as faults, and have no `FaultCode`.
 const WITHDRAWN: &str = "withdrawn";
 const NOT_REPEATED: &str = "not-repeated";
 
@@ -29,7 +35,7 @@ pub(crate) enum Said {
     Fault(Fault),
     /// The job has not run, and never will.
     Withdrawn,
-    /// The call is a repetition, and its handler would run twice, since it takes no `Tx`.
+    /// The callee refuses a repeated call, because its handler takes no `Tx` and so might run twice.
     NotRepeated,
 }
 
@@ -37,28 +43,30 @@ pub(crate) enum Said {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct CallAnswer {
     pub(crate) said: Said,
-    /// The effect that has recorded it under its key; none if a repetition may get another answer.
+    /// The effect that has recorded the answer under the key of the call. None if a repetition may get another answer.
     pub(crate) recorded_at: Option<Position>,
-    /// True if its handler takes no `Tx`, and may have had an effect although it has no reply.
+    /// True if the handler takes no `Tx`. Such a handler may have changed something even if it has failed.
     pub(crate) is_external: bool,
-    /// True if it is no reply, although a side effect has preceded it.
+    /// True if the handler has failed or rejected the call after it had a side effect.
     pub(crate) has_side_effects: bool,
-    /// The events that its saga has got.
+    /// The events that the saga of this call has got, if the call has begun one.
     pub(crate) got: GotEvents,
-    /// Set if its handler has failed. Zero if that counts as an attempt.
+    /// Set if the handler has run and failed. A time above zero postpones the job without using up an attempt, and zero
+    /// means that the attempt counts.
     pub(crate) postponed: Option<Duration>,
 }
 
-/// What only the type of a rejection tells.
+/// The parts of a rejection that need its Rust type, which only the callee's handler knows.
 pub(crate) struct Rejected {
     pub(crate) code: &'static str,
     pub(crate) text: String,
     pub(crate) status: u16,
     pub(crate) is_transient: bool,
-    /// For a caller that wants JSON.
+    /// The rejection as JSON, for a caller that wants JSON.
     pub(crate) value: Option<Value>,
 }
 
+/// A problem document. `encoded` is a rejection in the format of its message, in Base64.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Problem {
@@ -117,7 +125,7 @@ impl CallAnswer {
         if let Said::Fault(fault) = &self.said { Some(fault) } else { None }
     }
 
-    /// The response. `rejected` describes a rejection, and is none for any other answer.
+    /// Writes the response. `rejected` describes a rejection, and is none for any other answer.
     pub(crate) fn into_response(self, is_json: bool, rejected: Option<Rejected>) -> CallResponse {
         let mut headers = Headers::default();
         if let Some(position) = self.recorded_at {
@@ -127,32 +135,34 @@ impl CallAnswer {
         if self.is_external {
             headers.set(header::EXTERNAL, true);
         }
-        self.postponed.iter().for_each(|it| headers.set(header::POSTPONED, it.as_millis()));
+        if let Some(wait) = self.postponed {
+            headers.set(header::POSTPONED, wait.as_millis());
+        }
         if !self.got.is_empty() {
             headers.set(header::GOT, BASE64_STANDARD.encode(self.got.encode_to_vec()));
         }
+
         let mut problem = match (self.said, rejected) {
             (Said::Reply(body), _) => {
-                // A proxy would otherwise guess one.
+                // Without a content type, a proxy would guess one.
                 let media = if is_json { "application/json" } else { OWN_FORMAT };
                 headers.set(header::CONTENT_TYPE, media);
                 return CallResponse { status: 200, headers, body };
             }
-            (Said::Rejection(encoded), Some(it)) => Problem {
-                retryable: it.is_transient,
+            (Said::Rejection(encoded), Some(rejected)) => Problem {
+                retryable: rejected.is_transient,
                 encoded: (!is_json).then(|| BASE64_STANDARD.encode(encoded.payload)),
-                value: it.value,
-                ..Problem::new(REJECTION, it.code, it.status, it.text)
+                value: rejected.value,
+                ..Problem::new(REJECTION, rejected.code, rejected.status, rejected.text)
             },
             (Said::Rejection(_), None) => {
                 let fault = Fault::new(FaultCode::Unreadable, "cannot decode the rejection");
                 Problem::of(&fault.with_outcome(Outcome::Unknown))
             }
             (Said::Fault(fault), _) => {
-                fault
-                    .retry_after()
-                    .iter()
-                    .for_each(|it| headers.set("Retry-After", it.as_secs() + 1));
+                if let Some(wait) = fault.retry_after() {
+                    headers.set("Retry-After", wait.as_secs() + 1);
+                }
                 Problem::of(&fault)
             }
             (Said::Withdrawn, _) => Problem::new(
@@ -166,13 +176,15 @@ impl CallAnswer {
                 Problem::new(FAULT, NOT_REPEATED, 409, detail.to_owned())
             }
         };
+
         if self.has_side_effects {
             headers.set(header::SIDE_EFFECTS, true);
         }
-        // A node reads the header, so that a fault such as `denied` keeps its status there.
+        // Only a caller that wants JSON gets the side effects as an unknown outcome. A node reads the header above
+        // instead, so that a fault such as `denied` keeps its status at that node.
         if self.has_side_effects && is_json {
-            (problem.outcome, problem.retryable) =
-                ("unknown".to_owned(), problem.retryable && !self.is_external);
+            problem.outcome = "unknown".to_owned();
+            problem.retryable = problem.retryable && !self.is_external;
         }
         if (self.is_external || self.has_side_effects) && problem.status == 503 {
             // A proxy takes 503 for a request that has not run, and would run the handler again.
@@ -190,40 +202,52 @@ impl CallAnswer {
     pub(crate) fn read(name: &str, response: CallResponse) -> Result<Self, String> {
         let CallResponse { status, headers, body } = response;
         let is_set = |name| headers.get(name) == Some("true");
-        let position = headers.get(header::POSITION).and_then(|it| it.parse().ok());
-        let is_page = match headers.get(header::CONTENT_TYPE) {
-            // An empty body would say that a person is erased.
-            media if name == decryption::NAME && body.is_empty() => {
-                media != Some(OWN_FORMAT) && headers.get(header::STATUS).is_none()
-            }
-            Some(media) => !is_of_reply(name, media),
-            None => false,
+
+        let said = if status == 200 && !is_foreign_page(name, &headers, &body) {
+            Said::Reply(body)
+        } else {
+            let seconds = headers.get("Retry-After").and_then(|text| text.parse().ok());
+            let wait = seconds.map(Duration::from_secs);
+            let problem = serde_json::from_slice::<Problem>(&body).ok();
+            let said = problem.and_then(|problem| problem.into_said(wait));
+            said.ok_or_else(|| {
+                format!("a response with the status {status} is not that of an export")
+            })?
         };
-        let said = match status {
-            200 if !is_page => Said::Reply(body),
-            _ => {
-                let wait = headers.get("Retry-After").and_then(|it| it.parse().ok());
-                let problem = serde_json::from_slice::<Problem>(&body).ok();
-                let said = problem.and_then(|it| it.into_said(wait.map(Duration::from_secs)));
-                said.ok_or_else(|| {
-                    format!("a response with the status {status} is not that of an export")
-                })?
-            }
+
+        let mut recorded_at = None;
+        if is_set(header::RECORDED) {
+            recorded_at = headers.get(header::POSITION).and_then(|text| text.parse().ok());
+        }
+        let postponed_ms = headers.get(header::POSTPONED).and_then(|text| text.parse().ok());
+        let got = match headers.get(header::GOT) {
+            Some(text) => decode_got(text).unwrap_or_else(GotEvents::unknown),
+            None => GotEvents::default(),
         };
-        let got = headers
-            .get(header::GOT)
-            .map(|it| GotEvents::decode(Bytes::from(BASE64_STANDARD.decode(it).ok()?)).ok());
-        let postponed = headers.get(header::POSTPONED).and_then(|it| it.parse().ok());
-        let recorded_at = position.filter(|_| is_set(header::RECORDED));
         Ok(Self {
             said,
             recorded_at,
             is_external: is_set(header::EXTERNAL),
             has_side_effects: is_set(header::SIDE_EFFECTS),
-            postponed: postponed.map(|ms: u32| Duration::from_millis(ms.into())),
-            got: got.map_or_else(GotEvents::default, |it| it.unwrap_or_else(GotEvents::unknown)),
+            postponed: postponed_ms.map(|ms: u32| Duration::from_millis(ms.into())),
+            got,
         })
     }
+}
+
+fn decode_got(text: &str) -> Option<GotEvents> {
+    let bytes = BASE64_STANDARD.decode(text).ok()?;
+    GotEvents::decode(Bytes::from(bytes)).ok()
+}
+
+/// True if a response with the status 200 does not come from a node, as the login page of a proxy does not.
+fn is_foreign_page(name: &str, headers: &Headers, body: &Bytes) -> bool {
+    let media = headers.get(header::CONTENT_TYPE);
+    // An empty reply to `catga.decrypt` says that a person is erased, so it needs a header that only a node sets.
+    if name == decryption::NAME && body.is_empty() {
+        return media != Some(OWN_FORMAT) && headers.get(header::STATUS).is_none();
+    }
+    media.is_some_and(|media| !is_of_reply(name, media))
 }
 
 impl Problem {
@@ -242,12 +266,15 @@ impl Problem {
         if fault.outcome() == Outcome::Unknown {
             "unknown".clone_into(&mut problem.outcome);
         }
-        let field =
-            |it: &FieldFault| InvalidField { field: it.field.clone(), detail: it.what.clone() };
-        let errors = fault.fields().iter().map(field).collect();
+        let to_invalid = |fault: &FieldFault| InvalidField {
+            field: fault.field.clone(),
+            detail: fault.what.clone(),
+        };
+        let errors = fault.fields().iter().map(to_invalid).collect();
         Self { retryable: fault.is_retryable(), errors, ..problem }
     }
 
+    /// Reads the document at the caller. None if its `type` is not one of Catga's.
     fn into_said(self, wait: Option<Duration>) -> Option<Said> {
         if let Some(encoded) = self.encoded {
             let payload = BASE64_STANDARD.decode(encoded).ok()?.into();
@@ -259,18 +286,21 @@ impl Problem {
         let code = match self.r#type.strip_prefix(FAULT)? {
             WITHDRAWN => return Some(Said::Withdrawn),
             NOT_REPEATED => return Some(Said::NotRepeated),
-            // The codes of an HTTP server, or of a newer release.
+            // An unknown code comes from the HTTP server or from a newer release, so the status must decide.
             code => FaultCode::parse(code).unwrap_or(match self.status {
                 401 => FaultCode::Denied,
-                // The body has stalled, so another attempt may succeed.
+                // The body of the request has stalled, so another attempt may succeed.
                 408 => FaultCode::InDoubt,
                 429 | 503 => FaultCode::DependencyUnavailable,
                 _ => FaultCode::Internal,
             }),
         };
-        let is_sure = self.outcome == "not-executed";
-        let fields =
-            self.errors.into_iter().map(|it| FieldFault { field: it.field, what: it.detail });
+        let outcome =
+            if self.outcome == "not-executed" { Outcome::NotExecuted } else { Outcome::Unknown };
+        let fields = self
+            .errors
+            .into_iter()
+            .map(|error| FieldFault { field: error.field, what: error.detail });
         let detail = match self.status {
             401 => format!(
                 "the callee does not accept the credential of this application: {}",
@@ -278,17 +308,19 @@ impl Problem {
             ),
             _ => self.detail,
         };
-        let fault = Fault::new(code, detail)
-            .with_outcome(if is_sure { Outcome::NotExecuted } else { Outcome::Unknown })
-            .with_fields(fields.collect());
-        Some(Said::Fault(wait.into_iter().fold(fault, Fault::with_retry_after)))
+        let mut fault =
+            Fault::new(code, detail).with_outcome(outcome).with_fields(fields.collect());
+        if let Some(wait) = wait {
+            fault = fault.with_retry_after(wait);
+        }
+        Some(Said::Fault(fault))
     }
 }
 
-/// True if a node answers the message `name` with this content type. Earlier builds sent none, which a proxy may label
-/// as bytes.
+/// True if a node answers the message `name` with this content type. Earlier builds sent no content type, and a proxy
+/// may then add `application/octet-stream`.
 fn is_of_reply(name: &str, media: &str) -> bool {
     let own = if name == description::NAME { "application/json" } else { OWN_FORMAT };
     let media = media.split(';').next().unwrap_or_default().trim();
-    [own, "application/octet-stream"].iter().any(|it| media.eq_ignore_ascii_case(it))
+    [own, "application/octet-stream"].iter().any(|known| media.eq_ignore_ascii_case(known))
 }

@@ -1,3 +1,5 @@
+//! Counts the calls between two applications that were answered and that have failed, for the metrics.
+
 use prometheus_client::metrics::counter::Counter;
 
 use super::answer::Said;

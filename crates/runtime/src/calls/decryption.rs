@@ -1,4 +1,7 @@
-//! The query `catga.decrypt` and its reply. Both are Protocol Buffers.
+//! The format of the query `catga.decrypt`, by which a caller has a callee decrypt one personal value.
+//!
+//! A copied event keeps its personal data encrypted, and only its source has the keys of people. The query and its
+//! reply are Protocol Buffers.
 
 use bytes::Bytes;
 use catga_core::Fault;
@@ -27,6 +30,7 @@ pub(crate) fn encode_request(person: &str, encrypted: &Bytes) -> Bytes {
     Decrypt { person: person.to_owned(), encrypted: encrypted.clone() }.encode_to_vec().into()
 }
 
+/// Returns the id of the person and the encrypted value.
 pub(crate) fn decode_request(body: Bytes) -> Result<(String, Bytes), Fault> {
     let request = Decrypt::decode(body)
         .map_err(|error| Fault::invalid(format!("malformed request: {error}")))?;
@@ -37,6 +41,7 @@ pub(crate) fn encode_reply(text: Option<Vec<u8>>) -> Bytes {
     Decrypted { text: text.map(Bytes::from) }.encode_to_vec().into()
 }
 
+/// Returns the decrypted value; none if the person was erased.
 pub(crate) fn decode_reply(body: Bytes) -> Result<Option<Bytes>, DecodeError> {
     Decrypted::decode(body).map(|reply| reply.text)
 }

@@ -1,4 +1,7 @@
-//! The reply to the query `catga.contract`: what an application exports to its caller. It is always JSON.
+//! The reply to the query `catga.contract`, in which a callee describes its exports and the origin of its journal.
+//!
+//! A caller compares the description with its import, and so finds a missing message or a restored callee before a call
+//! fails. The reply is always JSON.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,9 +11,11 @@ use crate::base::placement::ShardIdentity;
 /// The name of the query.
 pub(crate) const NAME: &str = catga_calls::Roster::CONTRACT;
 
-/// A higher version may be a date, whose past schemas no search finds.
+/// The highest version for which each lower one is tried for a past schema. A version above this is probably a date
+/// such as 20260101, and trying all numbers below that would take too long.
 const VERSIONS_SEARCHED: u32 = 1024;
 
+/// What a callee says about itself to one caller.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Description {
@@ -24,22 +29,25 @@ pub(crate) struct Description {
     pub(crate) durable: bool,
     /// For each restore, oldest first, the position of its backup.
     pub(crate) restored_from: Vec<catga_core::Position>,
-    /// No later event is forgotten.
+    /// The callee has forgotten no event after this offset.
     pub(crate) forgotten_upto: u64,
-    /// For each module that it has handed over, the position that the backup exceeds. None from an earlier build.
+    /// For each module that has moved out of the callee, the position at which the jobs of the module were marked. The
+    /// backup of that move has a later position. None if the callee runs an earlier build.
     pub(crate) handed_over: Option<Vec<catga_core::Position>>,
-    /// Its `limits.deadline`; zero from an earlier build.
+    /// The callee's `limits.deadline`; zero if it runs an earlier build.
     #[serde(default)]
     pub(crate) deadline_ms: u64,
-    /// The incarnation whose hand-over was undone in this journal.
+    /// Set if the move of a module was undone in the callee's journal: the incarnation that began the move.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) taken_back: Option<u64>,
-    /// Set if this application and its caller were one: the incarnation that it knows of the caller, or zero.
+    /// Set if the callee and the caller were once one application: the caller's incarnation as the callee knows it, or
+    /// zero if the callee knows none yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) parted_from: Option<u64>,
+    /// Which shard the callee is, if it is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) shard: Option<ShardIdentity>,
-    /// For another shard: its name, and the incarnation that this one knows of it.
+    /// Set if both are shards of one program: the caller's name, and the caller's incarnation as the callee knows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) journal_of_caller: Option<(String, u64)>,
 }
@@ -51,7 +59,7 @@ pub(crate) struct MessageDescription {
     /// `command` or `query`.
     pub(crate) kind: String,
     pub(crate) version: u32,
-    /// The lowest version that has a past schema, and can read the current reply.
+    /// The lowest version that a caller may have: the callee has its past schema, and it can read the current reply.
     pub(crate) oldest_version: u32,
     pub(crate) format: String,
 }
@@ -67,11 +75,11 @@ impl MessageDescription {
     pub(crate) fn of<M: catga_core::Request>() -> Self {
         use catga_core::{Format, Kind};
         let since = crate::command::schemas::reply_since::<M>().max(1);
-        let oldest_version = match M::VERSION {
-            ..=VERSIONS_SEARCHED => {
-                (since..M::VERSION).find(|it| M::past_command(*it).is_some()).unwrap_or(M::VERSION)
-            }
-            _ => since,
+        let oldest_version = if M::VERSION <= VERSIONS_SEARCHED {
+            let has_schema = |version: &u32| M::past_command(*version).is_some();
+            (since..M::VERSION).find(has_schema).unwrap_or(M::VERSION)
+        } else {
+            since
         };
         Self {
             name: M::NAME.to_owned(),
@@ -84,15 +92,15 @@ impl MessageDescription {
 }
 
 impl Description {
-    /// Why this export cannot answer a caller that has the message `own`.
+    /// Says why the callee cannot answer a caller whose message is `own`; none if it can.
     pub(crate) fn mismatch(&self, own: &MessageDescription) -> Option<String> {
         let MessageDescription { name, version, .. } = own;
-        let Some(other) = self.messages.iter().find(|it| it.name == *name) else {
+        let Some(other) = self.messages.iter().find(|message| message.name == *name) else {
             return Some(format!("it does not export `{name}` to this application"));
         };
         let oldest = other.oldest_version;
         let newest = other.version;
-        if (&other.kind, &other.format) != (&own.kind, &own.format) {
+        if other.kind != own.kind || other.format != own.format {
             return Some(format!("its `{name}` is a {} in {}", other.kind, other.format));
         }
         (!(oldest..=newest).contains(version)).then(|| {
@@ -100,9 +108,9 @@ impl Description {
         })
     }
 
-    /// How this application differs from the shard that `link` is meant for.
+    /// Says how the callee differs from the shard that `link` is meant for, as after two addresses were swapped.
     pub(crate) fn shard_mismatch(&self, link: &Link) -> Option<String> {
-        let expected = link.shard.as_ref().map(|it| it.placement.identity(it.number))?;
+        let expected = link.shard.as_ref().map(|shard| shard.placement.identity(shard.number))?;
         let found = match &self.shard {
             Some(found) if *found == expected => return None,
             Some(found) => found.to_string(),
@@ -111,11 +119,15 @@ impl Description {
         Some(format!("`{}` is {found}, and this release takes it for {expected}", link.application))
     }
 
-    /// The last offset that this journal has in common with its former `incarnation`.
+    /// The last offset up to which the callee's journal still equals its former `incarnation`.
+    ///
+    /// Each restore has cut the history at its backup. After restores to the offsets 900 and then 700, that is 700.
     pub(crate) fn common_offset(&self, incarnation: u64) -> u64 {
-        let first = self.restored_from.iter().position(|it| it.incarnation == incarnation);
-        // Otherwise the last backup is of an ancestor of both, or the journal is a new one.
-        let since = first.unwrap_or(self.restored_from.len().saturating_sub(1));
-        self.restored_from[since..].iter().map(|it| it.offset.0).min().unwrap_or_default()
+        let restores = &self.restored_from;
+        let first = restores.iter().position(|backup| backup.incarnation == incarnation);
+        // If no backup was of `incarnation`, the last one is of an ancestor of both journals. A new journal has no
+        // restores, and so nothing in common.
+        let since = first.unwrap_or(restores.len().saturating_sub(1));
+        restores[since..].iter().map(|backup| backup.offset.0).min().unwrap_or_default()
     }
 }

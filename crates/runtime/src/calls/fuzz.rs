@@ -1,3 +1,5 @@
+//! Fuzz targets and tests of the formats of requests and answers.
+
 use bytes::Bytes;
 use catga_calls::header;
 use catga_core::{Context, EncodedRejection, Fault, FaultCode, Offset, Outcome, Position};
@@ -24,7 +26,7 @@ fn the_user_of_a_call_crosses_unchanged_and_a_malformed_header_is_named() {
         context.principal = choices.flip().then(|| choices.text(20).into());
         context.tenant = choices.flip().then(|| choices.text(20).into());
         context.correlation = choices.flip().then(|| format!("<{}>", choices.text(20)).into());
-        let mut headers = request::new(("a.b", 3), Bytes::new(), &context).headers;
+        let mut headers = request::new("a.b", 3, Bytes::new(), &context).headers;
         let read = CallHeaders::read(&headers).expect("it is well-formed");
         assert_eq!((read.context, read.version, read.is_json), (context, 3, false));
         headers.set(*choices.one_of(&NAMES), choices.text(20));

@@ -1,28 +1,32 @@
-//! Limits the attempts that begin beside a silent one. They make up for lost messages, but would multiply the load of
-//! a callee or a connection that is only slow.
+//! Limits hedged attempts: those that begin while an earlier attempt of the same call still has no response.
+//!
+//! A hedged attempt makes up for a lost message. But if the callee is only slow, hedging every call would multiply its
+//! load. So each hedged attempt adds to a debt, which answered calls pay back.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-/// So many answered calls pay for one useless attempt.
+/// The debt of one hedged attempt. Each response pays back 1, so ten responses pay for one useless attempt.
 const COST: u32 = 10;
 
-/// The most that may be owed.
+/// The highest debt, which allows a burst of ten hedged attempts.
 const DEBT_MAX: u32 = 10 * COST;
 
-/// The repetition of a larger command is never free, since small ones may overtake it on other connections.
+/// The largest command that [`Hedging::is_free`] takes for lost. A larger one may still be on its way while small ones
+/// overtake it on other connections.
 const FREE_BYTES_MAX: usize = 16 << 10;
 
-/// The state of one link.
+/// The budgets of one link, and the order of its attempts.
 #[derive(Debug, Default)]
 pub(super) struct Hedging {
     pub(super) queries: Budget,
     pub(super) commands: Budget,
-    /// Numbers the attempts.
+    /// The number of the latest attempt.
     sent: AtomicU64,
     /// The highest number that has had a response.
     answered: AtomicU64,
 }
 
+/// The debt of the hedged attempts of one kind of call.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     debt: AtomicU32,
@@ -38,20 +42,22 @@ impl Hedging {
         self.answered.fetch_max(number, Ordering::Relaxed);
     }
 
-    /// True if a command of `bytes` may be repeated without a budget, since its attempt `number` is in no backlog: a
-    /// later one has had a response. The callee runs it only once.
+    /// True if the attempt `number` at a command of `bytes` may be hedged without a debt.
+    ///
+    /// If a later attempt has had a response, this one is probably lost and not in a backlog. Its key makes the callee
+    /// run the command only once in any case.
     pub(super) fn is_free(&self, number: u64, bytes: usize) -> bool {
         bytes <= FREE_BYTES_MAX && self.answered.load(Ordering::Relaxed) > number
     }
 }
 
 impl Budget {
-    /// True if another attempt may begin.
+    /// Adds the debt of one hedged attempt. Returns false if the debt would get too high.
     pub(super) fn take(&self) -> bool {
-        self.update(|debt| Some(debt + COST).filter(|it| *it <= DEBT_MAX))
+        self.update(|debt| Some(debt + COST).filter(|raised| *raised <= DEBT_MAX))
     }
 
-    /// Notes an answer, and how many attempts of its call were worth their cost.
+    /// Notes a response. The `useful` hedged attempts that have led to it cost nothing after all.
     pub(super) fn answered(&self, useful: u32) {
         self.update(|debt| (debt > 0).then(|| debt.saturating_sub(1 + useful * COST)));
     }

@@ -1,4 +1,7 @@
-//! What the journal of an importer remembers about one import.
+//! The record `catga.agenda/import/APPLICATION`, in which the journal of a caller remembers one callee.
+//!
+//! The record has the secret from which the keys of jobs derive. After the callee's first answer it also has the
+//! callee's incarnation, and is then called bound. From then on, jobs go only to that journal or to a restore of it.
 
 use std::time::Duration;
 
@@ -14,7 +17,7 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 const PREFIX: &str = "catga.agenda/import/";
 
-/// The pause of a direct command that waits for the first answer of its callee.
+/// The pause between two attempts of a direct command to bind the record.
 const BIND_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone, PartialEq, Message)]
@@ -28,13 +31,14 @@ pub(crate) struct ImportRecord {
     /// The names of each event type that any release has copied, separated by blanks.
     #[prost(string, repeated, tag = "3")]
     pub(crate) events: Vec<String>,
-    /// An operator has accepted that the copy lacks the forgotten events up to this offset of the source.
+    /// The callee has forgotten events up to this offset before they were copied, and an operator has accepted that.
     #[prost(uint64, tag = "4")]
     pub(crate) missed_upto: u64,
-    /// True if any release repeats the erasures of the source.
+    /// True if any release has copied the callee's erasures of people.
     #[prost(bool, tag = "5")]
     pub(crate) has_erasures: bool,
-    /// The offset up to which this journal and the callee's are the same one. The copy begins after it.
+    /// After the move of a module, the offset up to which both journals have the same history. The copy of events
+    /// begins after this offset.
     #[prost(uint64, tag = "6")]
     pub(crate) begins_after: u64,
     /// Set if the callee was a module of this application.
@@ -42,9 +46,10 @@ pub(crate) struct ImportRecord {
     pub(crate) hand_over: Option<HandOverRecord>,
 }
 
+/// The move of a module from this application into the callee, which `imports hand-over` has begun.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct HandOverRecord {
-    /// The position at which the jobs of the module were marked.
+    /// With `marked_at`, the position at which the open jobs of the module were marked as moving.
     #[prost(fixed64, tag = "1")]
     pub(crate) incarnation: u64,
     #[prost(uint64, tag = "2")]
@@ -52,8 +57,8 @@ pub(crate) struct HandOverRecord {
     /// The commands that stay in this application.
     #[prost(string, repeated, tag = "3")]
     pub(crate) commands_left: Vec<String>,
-    /// The number of the backup, once it is made. The marked jobs are ended then. Zero if the hand-over was interrupted,
-    /// and the new application has its backup.
+    /// The number of the backup for the new application, once it is made. The marked jobs are then ended here. Zero if
+    /// the move was interrupted before it recorded the number, and the new application has shown that it has the backup.
     #[prost(uint64, optional, tag = "4")]
     pub(crate) backup: Option<u64>,
     /// The commands that this application imports from the new one.
@@ -70,14 +75,15 @@ impl HandOverRecord {
 impl ImportRecord {
     /// The record of `application`, or an empty one.
     pub(crate) async fn read(journal: &dyn Journal, application: &str) -> Result<Self, Fault> {
-        Ok(read(journal, &Self::key(application)).await?.unwrap_or_default().1)
+        let (_, record) = read(journal, &Self::key(application)).await?.unwrap_or_default();
+        Ok(record)
     }
 
     pub(crate) fn key(application: &str) -> StreamName {
         StreamName::from_stored([PREFIX, application].concat())
     }
 
-    /// True if no job can have been sent to `application`, since each needs its incarnation.
+    /// True if the record of `application` is not bound. No job has been sent to it then.
     pub(crate) async fn has_never_answered(
         journal: &dyn Journal,
         application: &str,
@@ -85,20 +91,21 @@ impl ImportRecord {
         Ok(Self::read(journal, application).await?.incarnation.is_none())
     }
 
-    /// The application, the offset and the record of each import that any release has had.
-    pub(crate) async fn all(journal: &dyn Journal) -> Result<Vec<(String, Offset, Self)>, Fault> {
-        // The journal of another backend may have no scheduler, and then lists no records.
+    /// The record of each import that any release has had, under the name of the imported application.
+    pub(crate) async fn all(journal: &dyn Journal) -> Result<Vec<ScannedRecord<Self>>, Fault> {
+        // A journal that a program has implemented itself may have no clock for jobs. Such a journal lists no records.
         if journal.time_ms().is_none() {
             return Ok(Vec::new());
         }
         let mut scan = RecordScan::new(journal, PREFIX, "");
         let mut all = Vec::new();
-        while let Some(ScannedRecord { name, offset, record }) = scan.next().await? {
-            all.push((name, offset, record));
+        while let Some(import) = scan.next().await? {
+            all.push(import);
         }
         Ok(all)
     }
 
+    /// Deletes the record of `application`, on condition that it was last written at `offset`.
     pub(crate) fn removal(application: &str, offset: Offset) -> Writes {
         let mut writes = Writes::default();
         let key = Self::key(application);
@@ -107,7 +114,7 @@ impl ImportRecord {
         writes
     }
 
-    /// Reads the record and the offset of its last write. Creates it if it is missing.
+    /// Reads the offset of the last write, and the record. Creates the record with a new secret if it is missing.
     pub(crate) async fn of(link: &Link, commands: &Commands) -> Result<(Offset, Self), Fault> {
         loop {
             if let Some(found) =
@@ -115,40 +122,50 @@ impl ImportRecord {
             {
                 return Ok(found);
             }
+            // If another node creates the record first, the next round reads the secret of that node.
             let secret = (0..4).flat_map(|_| commands.node.host.random().to_le_bytes()).collect();
             Self { secret, ..Self::default() }.replace(link, None, commands).await?;
         }
     }
 
-    /// As [`of`](Self::of), once the record has an incarnation. It asks the callee for the first one.
+    /// As [`of`](Self::of), and binds the record if it is not bound yet. That needs an answer of the callee, and fails if
+    /// the two journals do not [fit together](origin::check).
     pub(crate) async fn bound(link: &Link, calls: &Calls) -> Result<(Offset, Self), Fault> {
         loop {
             let (offset, mut record) = Self::of(link, &calls.commands).await?;
             if record.incarnation.is_some() {
                 return Ok((offset, record));
             }
+
             let callee = link.describe(calls).await?;
             let mut writes = Writes::default();
-            for (application, offset, former) in Self::of_former_imports(calls).await? {
-                // The hand-over has named the application wrongly.
-                if let (None, Some(it)) = (&record.hand_over, former.awaited_hand_over())
-                    && origin::has_backup_after(&callee.restored_from, it.position())
+            for ScannedRecord { name: application, offset, record: former } in
+                Self::of_former_imports(calls).await?
+            {
+                // The operator has given the move another name than this release gives the import. The callee has the
+                // backup of that move, so this record takes the move over.
+                if record.hand_over.is_none()
+                    && let Some(hand_over) = former.awaited_hand_over()
+                    && origin::has_backup_after(&callee.restored_from, hand_over.position())
                 {
-                    record.hand_over = Some(it.clone());
+                    record.hand_over = Some(hand_over.clone());
                     writes = Self::removal(&application, offset);
                 }
             }
-            let common = origin::check((calls, link), record.hand_over.as_ref(), &callee).await?;
-            (record.begins_after, record.incarnation) =
-                (common.0, Some(callee.position.incarnation));
-            record.hand_over.iter_mut().for_each(|it| _ = it.backup.get_or_insert(0));
+
+            let common = origin::check(calls, link, record.hand_over.as_ref(), &callee).await?;
+            record.begins_after = common.0;
+            record.incarnation = Some(callee.position.incarnation);
+            if let Some(hand_over) = &mut record.hand_over {
+                hand_over.backup.get_or_insert(0);
+            }
             writes.append(record.writes(link, Some(offset)));
             commit(writes, &calls.commands).await?;
         }
     }
 
-    /// The incarnation of the callee for a direct command; none if this journal is in memory. It repeats
-    /// [`bound`](Self::bound) for up to `within`.
+    /// The incarnation of the callee, which a direct command names in its request. None if this journal is in memory,
+    /// and so remembers no callee. An unbound record is bound first, which may take up to `within`.
     pub(crate) async fn known_incarnation(
         link: &Link,
         calls: &Calls,
@@ -164,6 +181,7 @@ impl ImportRecord {
         if let known @ Some(_) = Self::read(&*node.journal, &link.application).await?.incarnation {
             return Ok(known);
         }
+
         let until = node.host.now().saturating_add(within);
         let mut refusal = None;
         let bound = async {
@@ -178,29 +196,33 @@ impl ImportRecord {
                 node.host.sleep(BIND_PAUSE).await;
             }
         };
-        let bound = node.deadlines.by(until, bound).await;
-        let bound =
-            bound.unwrap_or_else(|_| Err(refusal.unwrap_or_else(|| link.unanswered(None, false))));
+        let bound = match node.deadlines.by(until, bound).await {
+            Ok(bound) => bound,
+            Err(_) => Err(refusal.unwrap_or_else(|| link.unanswered(None, false))),
+        };
+        // The command itself has not been sent.
         bound.map_err(|fault| fault.with_outcome(Outcome::NotExecuted))
     }
 
     /// As [`all`](Self::all), without the imports of this release.
     pub(crate) async fn of_former_imports(
         calls: &Calls,
-    ) -> Result<Vec<(String, Offset, Self)>, Fault> {
+    ) -> Result<Vec<ScannedRecord<Self>>, Fault> {
         let mut all = Self::all(calls.journal()).await?;
-        all.retain(|(application, ..)| calls.links.get(application).is_err());
+        all.retain(|import| calls.links.get(&import.name).is_err());
         Ok(all)
     }
 
-    /// Identifies the copy to its source, without revealing the secret.
+    /// The id by which the callee recognizes this application's copy of its events. It does not reveal the secret.
     pub(crate) fn copy_id(&self) -> u64 {
         catga_core::payload_hash(&self.secret)
     }
 
-    /// The hand-over, from its backup until the new application has answered.
+    /// The move of a module whose backup is made, while the new application has not answered yet.
     pub(crate) fn awaited_hand_over(&self) -> Option<&HandOverRecord> {
-        self.hand_over.as_ref().filter(|it| it.backup.is_some() && self.incarnation.is_none())
+        let hand_over = self.hand_over.as_ref()?;
+        let is_awaited = hand_over.backup.is_some() && self.incarnation.is_none();
+        is_awaited.then_some(hand_over)
     }
 
     /// Writes the record, on condition that it was last written at `offset`.
@@ -208,7 +230,7 @@ impl ImportRecord {
         self.writes_of(&link.application, offset)
     }
 
-    /// The same for an import that this release may lack.
+    /// As [`writes`](Self::writes), for an import that this release may lack.
     pub(crate) fn writes_of(&self, application: &str, offset: Option<Offset>) -> Writes {
         let mut writes = Writes::default();
         let key = Self::key(application);
@@ -217,7 +239,7 @@ impl ImportRecord {
         writes
     }
 
-    /// Commits the [`writes`](Self::writes), or waits until this node has the write that came first.
+    /// Commits the [`writes`](Self::writes). It is no error if another write came first, so read the record again.
     pub(crate) async fn replace(
         &self,
         link: &Link,
@@ -228,6 +250,7 @@ impl ImportRecord {
     }
 }
 
+/// Commits `writes`, and waits until this node has applied them, or the write with which they have conflicted.
 async fn commit(writes: Writes, commands: &Commands) -> Result<(), Fault> {
     match commands.request_writes(writes).await {
         Err(fault) if fault.code() != FaultCode::Contention => Err(fault),

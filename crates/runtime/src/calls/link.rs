@@ -1,6 +1,17 @@
-//! The way to one imported application: it admits each call, and knows whether the callee is down.
+//! Sends the calls to one imported application, and keeps track of whether that callee is down.
+//!
+//! [`Link::call`] waits for a permit, has [`attempts`] repeat the request at the [`pace`] that the callee can bear, and
+//! then says whether a failed command may have run. [`first_copy`] has the checks that concern the copy of events.
+//!
+//! | state | becomes | when |
+//! |---|---|---|
+//! | up | down | a call gets no response at all, although it has waited for at least [`PATIENCE`] |
+//! | down | up | any call gets a response |
+//!
+//! While the callee is down, jobs give up early and are postponed. After [`RESTART_TIME`], queries fail early too.
 
 mod attempts;
+mod first_copy;
 mod pace;
 
 use std::sync::Arc;
@@ -9,10 +20,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_calls::{CallRequest, CallTransport, header};
-use catga_core::{CallSite, Fault, FaultCode, NO_CONTEXT, Offset, Outcome, Position, StreamName};
+use catga_core::{CallSite, Fault, FaultCode, NO_CONTEXT, Outcome, Position, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
-use catga_journal::{Filter, Journal};
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
@@ -24,41 +34,42 @@ use super::hedging::Hedging;
 use super::permits::{CallKind, OPEN_MAX, Permits};
 use super::seen_position::SeenPosition;
 use super::{CallCounts, CallSpan, Calls, ShardLink, check_resumed, request};
-use crate::base::context::{NodeContext, last_event};
-use crate::base::race::yield_now;
+use crate::base::context::NodeContext;
 
 /// How long a callee may be down before new queries stop waiting for it.
 const RESTART_TIME: Duration = Duration::from_secs(5);
 
-/// How long such a query waits for a sign that the callee is back.
+/// After [`RESTART_TIME`], how long a query still waits for a sign that the callee is back.
 const PROBE_TIME: Duration = Duration::from_millis(500);
 
-/// The number of requests that look for a node that can answer. A transport chooses the node of each.
+/// How many requests may fail before the callee seems down. The transport may send each to another node.
 const NODES_TRIED: u32 = 3;
 
-/// How long the first attempt may be silent before another one begins beside it. It doubles for each further one.
+/// How long the first attempt may be without a response before a second one begins beside it. The time doubles for each
+/// further attempt.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The most jobs that try a callee that seems down. The others are postponed, so that they leave their workers.
+/// The most jobs that keep trying a callee that seems down. All other jobs are postponed, which frees their workers.
 const PROBING_MAX: usize = 16;
 
-/// The way to one imported application.
+/// The connection of this node to one imported application, with its limits and its state.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) application: String,
     pub(crate) shard: Option<ShardLink>,
     transport: Arc<dyn CallTransport>,
-    /// The names of each copied type.
+    /// For each type of event that the import copies, its current and former names.
     pub(crate) copied: Vec<&'static [&'static str]>,
-    /// The stream of the cursor, if the copy begins at its first read.
+    /// The stream of the copy's cursor, if the import copies events `.from_now()`.
     first_read: Option<StreamName>,
-    /// By [`CallKind`].
+    /// One set for each [`CallKind`].
     permits: [Permits; 3],
-    /// Held by the direct command that asks for the callee's first answer, so that a burst asks and records it once.
+    /// Held by the direct command that binds the [record](super::import_record) of the import, so that a burst of first
+    /// commands binds it only once.
     pub(super) binding: Semaphore,
-    /// Held by each call that may wait for a saga, so that those leave room for the others.
+    /// Held by each job that waits for a saga of the callee. Such jobs get only half of the permits for open calls.
     pub(super) waiting: Semaphore,
-    /// The same for direct commands.
+    /// As `waiting`, for direct commands.
     pub(super) waiting_callers: Semaphore,
     /// Held by each job that goes on trying a callee that seems down.
     probing: Semaphore,
@@ -69,7 +80,7 @@ pub(crate) struct Link {
     seen: Mutex<SeenPosition>,
     /// Set from a call without any response until the next response.
     down_since: Mutex<Option<Duration>>,
-    /// Notified when the callee may have gone, come back or changed.
+    /// Wakes the watch of the import when the callee may have gone down, come back or been restored.
     pub(crate) changed: Notify,
     /// The calls of the program, without the queries of Catga itself.
     pub(crate) counts: CallCounts,
@@ -83,8 +94,17 @@ pub(crate) enum Repeat {
     /// A command, which its key makes safe to repeat.
     Command,
     Query,
-    /// The caller repeats it. It has no effect.
+    /// A request without an effect, such as a long poll, which the calling code repeats itself.
     Never,
+}
+
+/// How one call is sent.
+#[derive(Clone, Copy)]
+struct CallPlan {
+    kind: CallKind,
+    repeat: Repeat,
+    /// The time that the call has left.
+    within: Duration,
 }
 
 impl Link {
@@ -94,7 +114,6 @@ impl Link {
         copied: Vec<&'static [&'static str]>,
         first_read: Option<StreamName>,
     ) -> Self {
-        let (hedging, deadline_ms, seen, down_since, changed) = Default::default();
         Self {
             application,
             shard: None,
@@ -106,11 +125,11 @@ impl Link {
             waiting: Semaphore::new(OPEN_MAX / 2),
             permits: std::array::from_fn(|_| Permits::new()),
             binding: Semaphore::new(1),
-            hedging,
-            deadline_ms,
-            seen,
-            down_since,
-            changed,
+            hedging: Hedging::default(),
+            deadline_ms: AtomicU64::default(),
+            seen: Mutex::default(),
+            down_since: Mutex::default(),
+            changed: Notify::new(),
             counts: CallCounts::default(),
             postponed: Counter::default(),
         }
@@ -118,9 +137,10 @@ impl Link {
 
     /// The name of the import: that of the application, or of all shards together.
     pub(crate) fn import(&self) -> &String {
-        self.shard.as_ref().map_or(&self.application, |it| &it.placement.name)
+        self.shard.as_ref().map_or(&self.application, |shard| &shard.placement.name)
     }
 
+    /// The latest position in any recorded answer of the callee.
     pub(crate) fn seen(&self) -> Option<Position> {
         self.seen.lock().latest
     }
@@ -134,6 +154,7 @@ impl Link {
         self.down_since.lock().is_some()
     }
 
+    /// Changes the state. A callee that is down already keeps its earlier time.
     fn set_down(&self, since: Option<Duration>) {
         let mut known = self.down_since.lock();
         if known.is_some() != since.is_some() {
@@ -144,17 +165,19 @@ impl Link {
 
     /// Fails if the callee has been down for longer than a restart takes, and still is. Returns what is left of `within`.
     async fn check_up(&self, calls: &Calls, within: Duration) -> Result<Duration, Fault> {
-        let (host, since) = (&calls.node.host, *self.down_since.lock());
+        let host = &calls.node.host;
+        let since = *self.down_since.lock();
         if since.is_none_or(|since| host.now() < since + RESTART_TIME) {
             return Ok(within);
         }
         let began = host.now();
         let mut tried = 0;
-        let left = |of: Duration| of.saturating_sub(host.now() - began);
+        let left = |time: Duration| time.saturating_sub(host.now() - began);
         loop {
-            let request = request::new((description::NAME, 1), Bytes::new(), &NO_CONTEXT);
+            let request = request::new(description::NAME, 1, Bytes::new(), &NO_CONTEXT);
             let time = PROBE_TIME.min(within);
             match self.reply(calls, request, Repeat::Never, left(time)).await {
+                // The next request may reach another node.
                 Err(_) if self.is_down() && tried + 1 < NODES_TRIED => tried += 1,
                 Err(fault) if self.is_down() => return Err(fault),
                 _ => return Ok(left(within)),
@@ -162,70 +185,13 @@ impl Link {
         }
     }
 
-    /// The time of a direct call. While the callee is down, an attempt of a job fails early and is postponed.
+    /// Shortens the time of a direct call that a job or a subscriber makes while the callee is down. The attempt then
+    /// fails early, and is postponed.
     pub(crate) fn patience(&self, within: Duration) -> Duration {
-        match CallSite::current() == CallSite::Attempt && self.is_down() {
-            true => within.min(PATIENCE),
-            false => within,
-        }
-    }
-
-    /// Fails if a copy from the first event would repeat events, as after a module has moved without a hand-over.
-    pub(crate) async fn check_first_copy(&self, journal: &dyn Journal) -> Result<(), Fault> {
-        let Some(name) = self.first_own_event(journal).await? else { return Ok(()) };
-        let message = format!(
-            "this journal has events `{name}` from before the import, which the copy may repeat; move the module with \
-             `imports hand-over`; only if its data and jobs are to stay here, import them `.from_now()`"
-        );
-        Err(Fault::new(FaultCode::DependencyUnavailable, message))
-    }
-
-    /// The name of an event of this journal that a copy from the first event would repeat.
-    pub(super) async fn first_own_event(
-        &self,
-        journal: &dyn Journal,
-    ) -> Result<Option<Arc<str>>, Fault> {
-        if let Some(shard) = &self.shard
-            && shard.has_any_answered(journal).await?
-        {
-            return Ok(None);
-        }
-        for names in self.copied.iter().filter(|_| self.first_read.is_none()) {
-            let mut after = Offset::ZERO;
-            let end = journal.applied().get();
-            while after < end {
-                let page = journal.page(after, &Filter::Names(names), 1).await?;
-                if let Some(event) = page.events.first() {
-                    return Ok(Some(event.name.clone()));
-                }
-                after = page.upto;
-                yield_now().await;
-            }
-        }
-        Ok(None)
-    }
-
-    /// Ready once the copy would get the events of a job. A saga could miss the event of its own step otherwise.
-    pub(super) async fn wait_for_first_read(
-        &self,
-        node: &NodeContext,
-        within: Duration,
-    ) -> Result<(), Fault> {
-        let (Some(cursor), until) = (&self.first_read, node.host.now() + within) else {
-            return Ok(());
-        };
-        loop {
-            let applied = node.journal.applied().get();
-            if last_event(&*node.journal, cursor).await?.is_some() {
-                return Ok(());
-            }
-            if node.deadlines.by(until, node.journal.applied().reach(applied.next())).await
-                != Ok(true)
-            {
-                let message =
-                    format!("the copy of the events of `{}` has not begun", self.application);
-                return Err(Fault::new(FaultCode::DependencyUnavailable, message));
-            }
+        if CallSite::current() == CallSite::Attempt && self.is_down() {
+            within.min(PATIENCE)
+        } else {
+            within
         }
     }
 
@@ -235,7 +201,7 @@ impl Link {
         calls: &'a Calls,
     ) -> BoxFuture<'a, Result<Description, Fault>> {
         Box::pin(async move {
-            let request = request::new((description::NAME, 1), Bytes::new(), &NO_CONTEXT);
+            let request = request::new(description::NAME, 1, Bytes::new(), &NO_CONTEXT);
             let repeat = if self.is_down() { Repeat::Never } else { Repeat::Query };
             let body = self.reply(calls, request, repeat, PATIENCE * 2).await?;
             let described: Description =
@@ -267,8 +233,9 @@ impl Link {
         Fault::new(FaultCode::Unreadable, message)
     }
 
-    /// Sends `request` until it has an answer. The fault of a command says `NotExecuted` only if each attempt has
-    /// proved that.
+    /// Sends `request` until it has an answer, or the time `within` is over.
+    ///
+    /// The fault of a command says `NotExecuted` only if each of its attempts is known not to have run.
     pub(crate) async fn call(
         &self,
         calls: &Calls,
@@ -279,16 +246,20 @@ impl Link {
         if let Err(fault) = check_resumed(&calls.scheduler).await {
             return fault.into();
         }
-        // The key of a command shows a wrong address by itself.
-        if let Some(shard) = self.shard.as_ref().filter(|_| repeat != Repeat::Command) {
+        // Lets the callee refuse a query that has reached the wrong shard. A command needs no such header, since the
+        // callee computes the shard from the command's key.
+        if let Some(shard) = &self.shard
+            && repeat != Repeat::Command
+        {
             request.headers.set(header::SHARD, &self.application);
             request.headers.set(header::SHARDS, shard.placement.applications.len());
         }
+
         let node = &calls.node;
-        let kind = CallKind::of(&request);
+        let plan = CallPlan { kind: CallKind::of(&request), repeat, within };
         let mut attempts = Attempts::default();
         let is_counted = !request.name.starts_with("catga.");
-        let (_permit, within) = match self.admit(calls, &request, (kind, repeat, within)).await {
+        let (_permit, within) = match self.admit(calls, &request, plan).await {
             Ok(admitted) => admitted,
             Err(fault) => {
                 self.counts.faulted.inc_by(is_counted.into());
@@ -297,31 +268,43 @@ impl Link {
         };
         let began = node.host.now();
         let span = is_counted.then(|| CallSpan::of_caller(node, &self.application, &mut request));
-        let answer = attempts.make((self, node), request, (kind, repeat, within)).await;
+        let answer = attempts.make(self, node, request, CallPlan { within, ..plan }).await;
         if let Some((span, answer)) = span.flatten().zip(answer.as_ref()) {
             span.end(answer.fault());
         }
         if is_counted {
             self.counts.count(answer.as_ref().map(|answer| &answer.said));
         }
+
         match repeat {
             _ if attempts.has_response => self.set_down(None),
             // The short deadline of one caller says nothing about the callee.
             _ if within < PATIENCE => {}
-            // A long poll is silent on purpose.
+            // A long poll is silent on purpose while it waits, so the callee counts as down only from its end.
             Repeat::Never => self.set_down(Some(node.host.now())),
             _ => self.set_down(Some(began)),
         }
+        self.conclude(answer, attempts, repeat, node)
+    }
+
+    /// Makes the result of a call from its last `answer`, and from what its other `attempts` may have done.
+    fn conclude(
+        &self,
+        answer: Option<CallAnswer>,
+        attempts: Attempts,
+        repeat: Repeat,
+        node: &NodeContext,
+    ) -> CallAnswer {
         let is_in_doubt = attempts.is_in_doubt && repeat == Repeat::Command;
         match answer {
             Some(answer @ CallAnswer { recorded_at: Some(position), .. }) => {
-                self.seen.lock().note(position, &self.application, &calls.node);
+                self.seen.lock().note(position, &self.application, node);
                 answer
             }
             Some(CallAnswer { said: Said::Fault(fault), postponed, .. }) if is_in_doubt => {
                 CallAnswer { postponed, ..fault.with_outcome(Outcome::Unknown).into() }
             }
-            // It says nothing about the other attempts.
+            // An unrecorded rejection holds for its own attempt only. An earlier attempt may still run.
             Some(CallAnswer { said: Said::Rejection(_), .. })
                 if is_in_doubt && !Failpoint::UnrecordedRejectionEndsJob.is_active() =>
             {
@@ -341,9 +324,10 @@ impl Link {
         &self,
         calls: &Calls,
         request: &CallRequest,
-        (kind, repeat, mut within): (CallKind, Repeat, Duration),
+        plan: CallPlan,
     ) -> Result<(SemaphorePermit<'_>, Duration), Fault> {
-        if (kind, repeat) == (CallKind::Direct, Repeat::Query) {
+        let CallPlan { kind, repeat, mut within } = plan;
+        if kind == CallKind::Direct && repeat == Repeat::Query {
             within = self.check_up(calls, within).await?;
         }
         let permit = self.permits[kind as usize].acquire(&calls.node, request.body.len(), within);
@@ -354,6 +338,7 @@ impl Link {
         })
     }
 
+    /// The fault of a call whose time has ended without an answer.
     pub(super) fn unanswered(&self, last_error: Option<Fault>, is_in_doubt: bool) -> Fault {
         // A problem of the transport explains the silence better than the error of one attempt.
         let problem = self.transport.problem();

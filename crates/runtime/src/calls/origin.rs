@@ -1,6 +1,8 @@
-//! Decides whether two journals may call each other, by the backups from which they were restored.
+//! Checks before the first call that the journals of a caller and its callee fit together.
 //!
-//! After a move, a job runs on one side only if the new application has the backup of the hand-over.
+//! This matters when a module moves into an application of its own. `imports hand-over` marks the module's open jobs and
+//! makes a backup, from which the new application is restored. With any other backup, or with none, a job would run on
+//! both sides or on neither. The backups from which each journal was restored tell these cases apart.
 
 use catga_core::{Fault, FaultCode, Offset, Position, StreamName};
 use catga_journal::{Journal, Survives};
@@ -17,11 +19,13 @@ fn taken_back_key() -> StreamName {
     StreamName::from_stored("catga.agenda/taken-back")
 }
 
-/// The incarnation whose hand-over was undone in this journal, which has then run the jobs of both sides.
+/// If the move of a module was undone in this journal, returns the incarnation that began the move. This journal has then
+/// run the jobs of both sides.
 pub(crate) async fn taken_back(journal: &dyn Journal) -> Result<Option<u64>, Fault> {
     Ok(read(journal, &taken_back_key()).await?.map(|(_, incarnation)| incarnation))
 }
 
+/// Adds to `writes` that the move `hand_over` is undone.
 pub(crate) fn take_back(hand_over: &HandOverRecord, writes: &mut Writes) {
     writes.put(taken_back_key(), encode(&hand_over.incarnation));
 }
@@ -29,14 +33,13 @@ pub(crate) fn take_back(hand_over: &HandOverRecord, writes: &mut Writes) {
 /// The positions at which this journal has marked the jobs of a module.
 pub(crate) async fn handed_over(journal: &dyn Journal) -> Result<Vec<Position>, Fault> {
     let records = ImportRecord::all(journal).await?.into_iter();
-    Ok(records.filter_map(|(_, _, record)| Some(record.hand_over?.position())).collect())
+    Ok(records.filter_map(|import| Some(import.record.hand_over?.position())).collect())
 }
 
-/// The incarnation that this journal knows of `caller`, or zero; none unless it has the earlier events of `caller`.
+/// If `caller` was once part of this application, returns the caller's incarnation as this journal knows it, or zero.
 pub(crate) async fn parted_from(calls: &Calls, caller: &str) -> Result<Option<u64>, Fault> {
-    let (Ok(link), journal) = (calls.links.get(caller), calls.journal()) else {
-        return Ok(None);
-    };
+    let Ok(link) = calls.links.get(caller) else { return Ok(None) };
+    let journal = calls.journal();
     let record = ImportRecord::read(journal, caller).await?;
     let is_parted = record.begins_after > 0
         || (record.incarnation.is_none() && link.first_own_event(journal).await?.is_some());
@@ -45,13 +48,23 @@ pub(crate) async fn parted_from(calls: &Calls, caller: &str) -> Result<Option<u6
 
 /// True if one of `restores` had a backup that was made after the jobs were `marked`.
 pub(super) fn has_backup_after(restores: &[Position], marked: Position) -> bool {
-    restores.iter().any(|it| it.incarnation == marked.incarnation && it.offset > marked.offset)
+    restores
+        .iter()
+        .any(|backup| backup.incarnation == marked.incarnation && backup.offset > marked.offset)
 }
 
-/// Fails if a job could run on both sides or on none, or an event would be missed. It runs before the first call.
-/// Returns the offset up to which both journals are the same one.
+/// True if one of `restores` had a backup of `incarnation`.
+fn has_backup_of(restores: &[Position], incarnation: u64) -> bool {
+    restores.iter().any(|backup| backup.incarnation == incarnation)
+}
+
+/// Fails if a job could run on both sides or on neither, or if an event would be missed. Otherwise returns the offset up
+/// to which both journals have the same history, which is zero unless a module has moved.
+///
+/// `hand_over` is set if the module has moved from this application to the `callee`.
 pub(super) async fn check(
-    (calls, link): (&Calls, &Link),
+    calls: &Calls,
+    link: &Link,
     hand_over: Option<&HandOverRecord>,
     callee: &Description,
 ) -> Result<Offset, Fault> {
@@ -59,66 +72,93 @@ pub(super) async fn check(
     let application = &link.application;
     let own = journal.incarnation();
     let restores = Lineage::read(journal).await?.restores();
-    let backup = restores.iter().find(|it| it.incarnation == callee.position.incarnation);
-    let is_undone = |incarnation, taken_back| taken_back == Some(incarnation);
-    let has_backup_of_callee =
-        || callee.handed_over.iter().flatten().any(|it| has_backup_after(&restores, *it));
-    let is_known = |known| known == own || restores.iter().any(|it| it.incarnation == known);
-    let common = match (hand_over, backup) {
-        (Some(it), _) if !has_backup_after(&callee.restored_from, it.position()) => {
-            Err("was not restored from the backup that `imports hand-over` has made")
-        }
-        (Some(it), _) if is_undone(it.incarnation, callee.taken_back) => Err(
-            "has run as the whole program since its restore; restore the backup of the hand-over again",
-        ),
-        (Some(it), _) => Ok(Offset(it.marked_at)),
-        (None, _) if callee.restored_from.iter().any(|it| it.incarnation == own) => {
+    let backup_of_callee =
+        restores.iter().find(|backup| backup.incarnation == callee.position.incarnation);
+    let is_own_or_ancestor =
+        |incarnation| incarnation == own || has_backup_of(&restores, incarnation);
+
+    let common = match (hand_over, backup_of_callee) {
+        (Some(hand_over), _) => check_new_application(hand_over, callee),
+        (None, _) if has_backup_of(&callee.restored_from, own) => {
             Err("was restored from a backup of this application; use `imports hand-over`")
         }
+        // This is the new application, and it calls the one from which its module has moved.
         (None, Some(backup)) => {
-            let is_of_hand_over =
-                |all: &Vec<_>| all.iter().any(|it| has_backup_after(&[*backup], *it));
-            match callee.handed_over.as_ref().is_none_or(is_of_hand_over)
-                && !is_undone(backup.incarnation, taken_back(journal).await?)
-            {
-                true => Ok(backup.offset),
-                false => Err(
+            let is_of_move = callee.handed_over.as_ref().is_none_or(|moves| {
+                moves.iter().any(|marked| has_backup_after(&[*backup], *marked))
+            });
+            if is_of_move && taken_back(journal).await? != Some(backup.incarnation) {
+                Ok(backup.offset)
+            } else {
+                Err(
                     "has jobs that this application would repeat; restore this one from the backup that \
                      `imports hand-over` has made there, and resume it with the new program",
-                ),
+                )
             }
         }
-        (None, None)
-            if callee.parted_from.is_some_and(|it| !is_known(it)) && !has_backup_of_callee() =>
-        {
-            Err(
-                "has the earlier work of this application, which this journal would repeat; give this one its data \
-                 directory, or the backup of `imports hand-over`",
-            )
+        (None, None) => {
+            let knows_other_journal =
+                callee.parted_from.is_some_and(|known| !is_own_or_ancestor(known));
+            let mut moves = callee.handed_over.iter().flatten();
+            if knows_other_journal && !moves.any(|marked| has_backup_after(&restores, *marked)) {
+                Err(
+                    "has the earlier work of this application, which this journal would repeat; give this one its data \
+                     directory, or the backup of `imports hand-over`",
+                )
+            } else {
+                Ok(Offset::ZERO)
+            }
         }
-        (None, None) => Ok(Offset::ZERO),
     };
     let common = common.map_err(|why| refused(format!("`{application}` {why}")))?;
-    if common == Offset::ZERO {
-        // Before any job, so that a hand-over stays possible.
-        link.check_first_copy(journal).await?;
-        let is_kin = callee.restored_from.iter().any(|it| is_known(it.incarnation));
-        return match handled_here(calls, link).await?.first().filter(|_| !is_kin) {
-            None => Ok(common),
-            Some(command) => Err(refused(format!(
-                "`{command}` has run in this journal, and `{application}` lacks that data; stop it, and move the \
-                 module with `imports hand-over`. Only if it is to begin without that data, run `imports resume`"
-            ))),
-        };
+    if common != Offset::ZERO {
+        check_events_are_copied(calls, link, callee)?;
+        return Ok(common);
     }
-    // A type that is imported later would lack the events in between.
-    let is_exported =
-        |name: &&str| callee.events.iter().any(|it| it.names.iter().any(|it| it == name));
+
+    // No module has moved. If one should have, the operator must learn that now: the first job would rule a move out.
+    link.check_first_copy(journal).await?;
+    let has_common_ancestor =
+        callee.restored_from.iter().any(|backup| is_own_or_ancestor(backup.incarnation));
+    if let Some(command) = handled_here(calls, link).await?.first()
+        && !has_common_ancestor
+    {
+        return Err(refused(format!(
+            "`{command}` has run in this journal, and `{application}` lacks that data; stop it, and move the \
+             module with `imports hand-over`. Only if it is to begin without that data, run `imports resume`"
+        )));
+    }
+    Ok(common)
+}
+
+/// Checks that the `callee` continues from the backup of `hand_over`, and returns the end of the common history.
+fn check_new_application(
+    hand_over: &HandOverRecord,
+    callee: &Description,
+) -> Result<Offset, &'static str> {
+    if !has_backup_after(&callee.restored_from, hand_over.position()) {
+        return Err("was not restored from the backup that `imports hand-over` has made");
+    }
+    if callee.taken_back == Some(hand_over.incarnation) {
+        return Err(
+            "has run as the whole program since its restore; restore the backup of the hand-over again",
+        );
+    }
+    Ok(Offset(hand_over.marked_at))
+}
+
+/// After a move, fails if this program reads an event that the `callee` now records, and that the import does not copy.
+/// If a later release added that type, the events in between would be missing.
+fn check_events_are_copied(calls: &Calls, link: &Link, callee: &Description) -> Result<(), Fault> {
+    let application = &link.application;
+    let is_exported = |name: &&str| {
+        callee.events.iter().any(|event| event.names.iter().any(|exported| exported == name))
+    };
     match calls.links.uncopied_events(&calls.commands).into_iter().find(is_exported) {
         Some(event) => Err(refused(format!(
             "`{application}` exports `{event}`, which this application reads; add it to the events of the import"
         ))),
-        None => Ok(common),
+        None => Ok(()),
     }
 }
 
@@ -126,7 +166,7 @@ pub(super) async fn check(
 async fn handled_here(calls: &Calls, link: &Link) -> Result<Vec<&'static str>, Fault> {
     let mut found = Vec::new();
     for (name, handler) in calls.catalog.handlers() {
-        if matches!(handler, Handler::Imported(it) if it.application == *link.import())
+        if matches!(handler, Handler::Imported(imported) if imported.application == *link.import())
             && calls.node.journal.record(&handled::key(name)).await?.is_some()
         {
             found.push(name);
@@ -135,19 +175,22 @@ async fn handled_here(calls: &Calls, link: &Link) -> Result<Vec<&'static str>, F
     Ok(found)
 }
 
-/// Lets the first call go to a callee that lacks the effects of its commands in this journal.
+/// Forgets that the commands of `link` have run in this journal, for `imports resume`. The callee may then begin without
+/// the data of those commands.
 pub(crate) async fn abandon_handled(calls: &Calls, link: &Link) -> Result<(), Fault> {
     let mut writes = Writes::default();
-    handled_here(calls, link).await?.into_iter().for_each(|it| writes.delete(handled::key(it)));
+    for command in handled_here(calls, link).await? {
+        writes.delete(handled::key(command));
+    }
     if writes.records.is_empty() {
         return Ok(());
     }
-    // An operator decides that only about a callee that runs.
+    // The callee must be running, since the operator can only judge a callee whose data exists.
     link.describe(calls).await?;
     calls.commands.request_writes(writes).await
 }
 
-/// The application of an import whose module has run in this journal, and is not handed over yet.
+/// The name of an imported application whose commands have run in this journal, and whose module has not moved yet.
 pub(crate) async fn awaiting_hand_over(calls: &Calls) -> Result<Option<&str>, Fault> {
     for link in &calls.links.0 {
         let record = ImportRecord::read(calls.journal(), &link.application).await?;
@@ -161,12 +204,13 @@ pub(crate) async fn awaiting_hand_over(calls: &Calls) -> Result<Option<&str>, Fa
     Ok(None)
 }
 
-/// Fails if the callee's `journal` does not go on from the incarnation that its caller knows. It may be the wrong
-/// directory, whose commands would be lost.
+/// Runs at the callee. Fails unless its `journal` is the incarnation that the caller has `known`, or a restore of that.
+///
+/// Otherwise the callee may have been started on a wrong directory, and commands recorded there would be lost.
 pub(crate) async fn check_descends(journal: &dyn Journal, known: u64) -> Result<(), Fault> {
     if known == journal.incarnation()
         || journal.guarantees().survives == Survives::Nothing
-        || Lineage::read(journal).await?.restores().iter().any(|it| it.incarnation == known)
+        || has_backup_of(&Lineage::read(journal).await?.restores(), known)
     {
         return Ok(());
     }

@@ -10,19 +10,24 @@ use crate::base::context::NodeContext;
 /// The most open calls of one kind.
 pub(super) const OPEN_MAX: usize = 1024;
 
-/// The most calls of one kind that wait for a permit, and the bytes of a body that count as one more call.
+/// The most calls of one kind that wait for a permit.
 const QUEUED_MAX: usize = 65_536;
+
+/// A waiting call counts once more for each of these bytes in its body, which bounds the memory of the queue.
 const BYTES_PER_CALL: usize = 4 << 10;
 
 /// Each kind has its own permits, so that a burst of one kind does not starve the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CallKind {
+    /// A command or a query for which a caller waits.
     Direct,
+    /// A send or a step.
     Job,
-    /// The reads of the copy and of the watch.
-    Upkeep,
+    /// Catga's own queries for the callee's events and for its description.
+    Polling,
 }
 
+/// The limits of one kind of call.
 #[derive(Debug)]
 pub(super) struct Permits {
     open: Semaphore,
@@ -31,10 +36,10 @@ pub(super) struct Permits {
 
 impl CallKind {
     pub(super) fn of(request: &CallRequest) -> Self {
-        let is_upkeep = [Roster::CONTRACT, Roster::LONG_POLL].contains(&&*request.name);
+        let is_polling = [Roster::CONTRACT, Roster::LONG_POLL].contains(&&*request.name);
         match request.headers.get(header::JOB_SINCE) {
             Some(_) => Self::Job,
-            None if is_upkeep => Self::Upkeep,
+            None if is_polling => Self::Polling,
             None => Self::Direct,
         }
     }

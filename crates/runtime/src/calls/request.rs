@@ -1,4 +1,7 @@
-//! Writes the context of a call into the headers of its request, and reads it back.
+//! Writes the context of a call into the headers of its request, and reads those headers at the callee.
+//!
+//! The context has the user, the tenant, the idempotency key, the deadline and the trace. A malformed header is a fault
+//! that names the header.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +24,7 @@ pub(super) const OWN_FORMAT: &str = "application/vnd.catga.message";
 /// The longest key, principal, tenant and correlation id.
 const TEXT_BYTES_MAX: usize = 255;
 
-/// What is percent-encoded in a correlation id, beside all that is not ASCII.
+/// The ASCII characters that are percent-encoded in a correlation id. Other characters than ASCII always are.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
 /// The longest deadline that a callee grants.
@@ -33,22 +36,26 @@ const LEVELS: [(&str, ReadLevel); 3] = [
     ("linearizable", ReadLevel::Linearizable),
 ];
 
-/// The request for the message `name` on behalf of the caller in `context`. Grants never cross.
-pub(crate) fn new((name, version): (&str, u32), body: Bytes, context: &Context) -> CallRequest {
+/// The request for the message `name`, on behalf of the user in `context`. The user's grants are never sent.
+pub(crate) fn new(name: &str, version: u32, body: Bytes, context: &Context) -> CallRequest {
     let mut headers = Headers::default();
     headers.set(header::CONTENT_TYPE, OWN_FORMAT);
     headers.set(header::VERSION, version);
-    for (name, text) in [(header::PRINCIPAL, &context.principal), (header::TENANT, &context.tenant)]
-    {
-        text.iter().for_each(|it| headers.set(name, utf8_percent_encode(it, NON_ALPHANUMERIC)));
+    if let Some(principal) = &context.principal {
+        headers.set(header::PRINCIPAL, utf8_percent_encode(principal, NON_ALPHANUMERIC));
+    }
+    if let Some(tenant) = &context.tenant {
+        headers.set(header::TENANT, utf8_percent_encode(tenant, NON_ALPHANUMERIC));
     }
     if let Some(id) = &context.correlation {
         headers.set(header::CORRELATION, utf8_percent_encode(id, ESCAPED));
     }
-    context.trace.iter().for_each(|it| headers.set(header::TRACE, it.to_traceparent()));
-    let state =
-        context.trace.and(context.trace_state.as_deref()).and_then(TraceContext::parse_state);
-    state.iter().for_each(|it| headers.set(header::TRACE_STATE, it));
+    if let Some(trace) = &context.trace {
+        headers.set(header::TRACE, trace.to_traceparent());
+        if let Some(state) = context.trace_state.as_deref().and_then(TraceContext::parse_state) {
+            headers.set(header::TRACE_STATE, state);
+        }
+    }
     CallRequest { name: name.to_owned(), headers, body }
 }
 
@@ -57,7 +64,8 @@ pub(crate) fn set_cause(request: &mut CallRequest, cause: &RemoteCause) {
 }
 
 pub(crate) fn set_level(request: &mut CallRequest, level: ReadLevel) {
-    let name = LEVELS.iter().find(|(_, it)| *it == level).map_or("linearizable", |(name, _)| name);
+    let name =
+        LEVELS.iter().find(|(_, named)| *named == level).map_or("linearizable", |(name, _)| name);
     request.headers.set(header::READ, name);
 }
 
@@ -74,18 +82,20 @@ pub(crate) fn key_of(parts: &[&[u8]]) -> String {
 /// The headers of a request, as the callee reads them.
 #[derive(Debug, PartialEq)]
 pub(crate) struct CallHeaders {
-    /// With the user that the caller has named. The callee decides whether to trust it.
+    /// Has the user that the caller has named. The callee decides whether it trusts the caller to name users.
     pub(crate) context: Context,
     pub(crate) version: u32,
     pub(crate) is_json: bool,
     pub(crate) level: ReadLevel,
+    /// True if an earlier attempt of this command may have arrived.
     pub(crate) is_repeated: bool,
-    /// The wall time of a job; none for a direct call.
+    /// The wall time before the first attempt of a job; none for a direct call.
     pub(crate) job_since: Option<u64>,
     pub(crate) is_withdrawal: bool,
     pub(crate) waits_for_saga: bool,
-    /// True if this request does not wait for it, although the job does.
+    /// True if this request waits only a moment for the saga. The caller then asks again later.
     pub(crate) is_brief: bool,
+    /// The callee's incarnation as the caller knows it.
     pub(crate) incarnation: Option<u64>,
     pub(crate) cause: Option<RemoteCause>,
     pub(crate) saga_key: Option<Arc<str>>,
@@ -95,36 +105,20 @@ impl CallHeaders {
     /// # Errors
     /// Names the first header that is malformed.
     pub(crate) fn read(headers: &Headers) -> Result<Self, Fault> {
-        let text = |text: &str| (1..=TEXT_BYTES_MAX).contains(&text.len()).then(|| Arc::from(text));
-        let decoded = |it: &str| percent_decode_str(it).decode_utf8().ok().map(Arc::from);
-        let millis = |it: &str| it.parse().ok().map(Duration::from_millis);
-        let mut context = Context::default();
-        context.key = parsed(headers, header::KEY, "1 to 255 characters of ASCII", text)?;
-        context.key_retention = parsed(headers, header::REMEMBERED, "milliseconds", millis)?;
-        context.principal = parsed(headers, header::PRINCIPAL, "percent-encoded UTF-8", decoded)?;
-        context.tenant = parsed(headers, header::TENANT, "percent-encoded UTF-8", decoded)?;
-        context.after = parsed(headers, header::POSITION, "a position", |it| it.parse().ok())?;
-        context.deadline = parsed(headers, header::DEADLINE, "milliseconds", millis)?
-            .map(|it| it.min(DEADLINE_MAX));
-        context.trace = headers.get(header::TRACE).and_then(TraceContext::parse);
-        let state = context.trace.and(headers.get(header::TRACE_STATE));
-        context.trace_state = state.and_then(TraceContext::parse_state);
-        context.correlation = headers.get(header::CORRELATION).and_then(|encoded| {
-            let id = percent_decode_str(encoded).decode_utf8().unwrap_or(encoded.into());
-            text(&id[..id.floor_char_boundary(TEXT_BYTES_MAX)])
-        });
-        let level =
-            |it: &str| Some(LEVELS.iter().find(|(name, _)| it.eq_ignore_ascii_case(name))?.1);
-        let flag = |name| {
-            let flag = parsed(headers, name, "`true` or `false`", |it| {
-                it.to_lowercase().parse::<bool>().ok()
-            });
-            flag.map(Option::unwrap_or_default)
+        let context = read_context(headers)?;
+        let level = |text: &str| {
+            let (_, level) = LEVELS.iter().find(|(name, _)| text.eq_ignore_ascii_case(name))?;
+            Some(*level)
         };
-        let hex = |it: &str| u64::from_str_radix(it, 16).ok();
-        let version = |it: &str| it.parse::<u32>().ok().filter(|version| *version > 0);
+        let flag = |name| {
+            let boolean = |text: &str| text.to_lowercase().parse::<bool>().ok();
+            parsed(headers, name, "`true` or `false`", boolean).map(Option::unwrap_or_default)
+        };
+        let hex = |text: &str| u64::from_str_radix(text, 16).ok();
+        let version = |text: &str| text.parse::<u32>().ok().filter(|version| *version > 0);
         let cause =
-            |it: &str| RemoteCause::decode(Bytes::from(BASE64_STANDARD.decode(it).ok()?)).ok();
+            |text: &str| RemoteCause::decode(Bytes::from(BASE64_STANDARD.decode(text).ok()?)).ok();
+
         let read = Self {
             cause: parsed(headers, header::CAUSE, "a cause in Base64", cause)?,
             saga_key: parsed(headers, header::SAGA_KEY, "percent-encoded UTF-8", decoded)?,
@@ -132,11 +126,13 @@ impl CallHeaders {
             version: parsed(headers, header::VERSION, "a number from 1", version)?.unwrap_or(1),
             is_json: parsed(headers, header::CONTENT_TYPE, "`application/json`", is_json)?
                 .unwrap_or(true),
-            // The caller does not know the level that the query declares.
+            // The safest level, since a caller that names none may not know which level the query declares.
             level: parsed(headers, header::READ, "`local`, `session` or `linearizable`", level)?
                 .unwrap_or(ReadLevel::Linearizable),
             is_repeated: flag(header::REPEATED)?,
-            job_since: parsed(headers, header::JOB_SINCE, "milliseconds", |it| it.parse().ok())?,
+            job_since: parsed(headers, header::JOB_SINCE, "milliseconds", |text| {
+                text.parse().ok()
+            })?,
             is_withdrawal: flag(header::WITHDRAW)?,
             waits_for_saga: !flag(header::NO_WAIT)?,
             is_brief: flag(header::BRIEF)?,
@@ -150,9 +146,11 @@ impl CallHeaders {
         self.job_since.is_some() || self.cause.is_some()
     }
 
-    /// The keys of the jobs of all callers share one scope, so they must be hashes.
+    /// Checks the headers of a job. The jobs of all callers share one scope of keys, so each key must be a hash that no
+    /// other caller can guess.
     fn check_job(&self) -> Result<(), Fault> {
-        let is_hash = |key: &str| key.len() == 64 && key.bytes().all(|it| it.is_ascii_hexdigit());
+        let is_hash =
+            |key: &str| key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit());
         match (self.job_since, self.context.key.as_deref()) {
             (Some(_), key) if !key.is_some_and(is_hash) => {
                 Err(malformed(header::KEY, "64 hexadecimal digits for a job"))
@@ -165,11 +163,41 @@ impl CallHeaders {
     }
 }
 
+fn read_context(headers: &Headers) -> Result<Context, Fault> {
+    let bounded = |text: &str| (1..=TEXT_BYTES_MAX).contains(&text.len()).then(|| Arc::from(text));
+    let millis = |text: &str| text.parse().ok().map(Duration::from_millis);
+
+    let mut context = Context::default();
+    context.key = parsed(headers, header::KEY, "1 to 255 characters of ASCII", bounded)?;
+    context.key_retention = parsed(headers, header::REMEMBERED, "milliseconds", millis)?;
+    context.principal = parsed(headers, header::PRINCIPAL, "percent-encoded UTF-8", decoded)?;
+    context.tenant = parsed(headers, header::TENANT, "percent-encoded UTF-8", decoded)?;
+    context.after = parsed(headers, header::POSITION, "a position", |text| text.parse().ok())?;
+    let deadline = parsed(headers, header::DEADLINE, "milliseconds", millis)?;
+    context.deadline = deadline.map(|deadline| deadline.min(DEADLINE_MAX));
+
+    // A malformed trace or correlation id only serves diagnosis, so it fails no call.
+    context.trace = headers.get(header::TRACE).and_then(TraceContext::parse);
+    let state = context.trace.and(headers.get(header::TRACE_STATE));
+    context.trace_state = state.and_then(TraceContext::parse_state);
+    context.correlation = headers.get(header::CORRELATION).and_then(|encoded| {
+        let id = percent_decode_str(encoded).decode_utf8().unwrap_or(encoded.into());
+        bounded(&id[..id.floor_char_boundary(TEXT_BYTES_MAX)])
+    });
+    Ok(context)
+}
+
+fn decoded(percent_encoded: &str) -> Option<Arc<str>> {
+    percent_decode_str(percent_encoded).decode_utf8().ok().map(Arc::from)
+}
+
+/// True for JSON, false for the format of the message, and none for any other type.
 fn is_json(content_type: &str) -> Option<bool> {
     let media = content_type.split(';').next()?.trim().to_ascii_lowercase();
     [OWN_FORMAT, "application/json"].contains(&&*media).then(|| media != OWN_FORMAT)
 }
 
+/// Parses the header `name` if it is present. `expected` describes a valid value, for the fault.
 fn parsed<T>(
     headers: &Headers,
     name: &str,

@@ -1,4 +1,7 @@
-//! Follows the positions in the answers of a callee, and notices two journals behind its address.
+//! Keeps the latest position in the answers of a callee, and warns if several journals answer at its address.
+//!
+//! That happens if two nodes of the callee have separate data, such as each its own journal in memory. A repeated command
+//! could then run once in each journal.
 
 use catga_core::Position;
 
@@ -8,13 +11,16 @@ use crate::base::context::NodeContext;
 #[derive(Debug, Default)]
 pub(super) struct SeenPosition {
     pub(super) latest: Option<Position>,
-    /// The last incarnations that another one has followed. After a restore or a restart, none of them returns.
+    /// The incarnations that have answered before the latest one. A restore or a restart never brings one of them back, so
+    /// one that answers again belongs to a second journal.
     former: [Option<u64>; 8],
 }
 
 impl SeenPosition {
     pub(super) fn note(&mut self, position: Position, application: &str, node: &NodeContext) {
-        if let Some(other) = self.latest.take_if(|it| it.incarnation != position.incarnation) {
+        if let Some(other) =
+            self.latest.take_if(|latest| latest.incarnation != position.incarnation)
+        {
             if self.former.contains(&Some(position.incarnation)) {
                 let message = format!(
                     "several journals answer for `{application}` in turn, so a key may count twice; give all its \

@@ -1,3 +1,5 @@
+//! What a [link](super::Link) knows in addition if its callee is one of several shards.
+
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -11,11 +13,12 @@ use crate::base::placement::Placement;
 #[derive(Debug)]
 pub(crate) struct ShardLink {
     pub(crate) placement: Arc<Placement>,
+    /// The index of the callee in the list of shards.
     pub(crate) number: usize,
     /// True if this application is one of the same shards.
     pub(crate) is_from_shard: bool,
-    /// True while the callee knows another journal of this shard.
-    pub(crate) objects: AtomicBool,
+    /// True while the callee knows this shard under another incarnation, as when this shard has a wrong data directory.
+    pub(crate) has_objection: AtomicBool,
 }
 
 impl ShardLink {

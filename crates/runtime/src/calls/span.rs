@@ -22,7 +22,7 @@ pub(crate) struct CallSpan<'a> {
 }
 
 impl<'a> CallSpan<'a> {
-    /// Becomes the parent in `request`, for all its attempts. None without a collector.
+    /// Opens the caller's span, and makes it the parent in `request` for all attempts. None if no traces are exported.
     pub(super) fn of_caller(
         node: &'a NodeContext,
         callee: &'a str,
@@ -30,12 +30,12 @@ impl<'a> CallSpan<'a> {
     ) -> Option<Self> {
         let tracer = node.tracer.as_deref()?;
         let parent = request.headers.get(header::TRACE).and_then(TraceContext::parse);
-        let span = Self::open(tracer, parent, (SpanKind::Client, &request.name), callee)?;
+        let span = Self::open(tracer, parent, SpanKind::Client, &request.name, callee)?;
         request.headers.set(header::TRACE, span.open.trace().to_traceparent());
         Some(span)
     }
 
-    /// Becomes the parent in `context`. None without a collector.
+    /// Opens the callee's span, and makes it the parent in `context`. None if no traces are exported.
     pub(crate) fn of_callee(
         node: &'a NodeContext,
         caller: &'a str,
@@ -43,7 +43,7 @@ impl<'a> CallSpan<'a> {
         context: &mut Context,
     ) -> Option<Self> {
         let tracer = node.tracer.as_deref()?;
-        let span = Self::open(tracer, context.trace, (SpanKind::Server, message), caller)?;
+        let span = Self::open(tracer, context.trace, SpanKind::Server, message, caller)?;
         context.trace = Some(span.open.trace());
         tracer.carry_state(context);
         Some(span)
@@ -58,7 +58,8 @@ impl<'a> CallSpan<'a> {
     fn open(
         tracer: &'a NodeTracer,
         parent: Option<TraceContext>,
-        (kind, message): (SpanKind, &str),
+        kind: SpanKind,
+        message: &str,
         peer: &'a str,
     ) -> Option<Self> {
         let started = tracer.host().now();
@@ -66,7 +67,8 @@ impl<'a> CallSpan<'a> {
             Some(_) => tracer.open_child(parent)?,
             None => tracer.open_entry(None, started)?,
         };
-        let name = [if kind == SpanKind::Client { "call" } else { "serve" }, message].join(" ");
+        let verb = if kind == SpanKind::Client { "call" } else { "serve" };
+        let name = [verb, message].join(" ");
         Some(Self { tracer, open, name, kind, peer, started, error: Some("unanswered") })
     }
 }
@@ -79,7 +81,9 @@ impl Drop for CallSpan<'_> {
             let mut span = self.open.end(std::mem::take(&mut self.name), self.started, took);
             span.kind = self.kind;
             span.set_text("peer.service", self.peer);
-            self.error.into_iter().for_each(|code| span.set_error(code));
+            if let Some(code) = self.error {
+                span.set_error(code);
+            }
             self.tracer.export(vec![span]);
         }
     }

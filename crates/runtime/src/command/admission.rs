@@ -58,7 +58,7 @@ pub use self::key_retention::check_key_retention;
 pub(crate) use self::key_retention::key_retention_ms;
 pub(crate) use self::lookup::CommandLookup;
 use self::overload::is_call_rejectable;
-pub(crate) use self::overload::is_of_backlog;
+pub(crate) use self::overload::is_overload_rejection;
 pub(crate) use self::payload_hashes::{
     InspectPayload, PayloadForm, PayloadHashes, PayloadShape, with_order,
 };
@@ -143,7 +143,7 @@ impl Admission {
         context: &Context,
     ) -> Result<AdmittedCommand<'_>, Fault> {
         if matches!(shedding, Shedding::Allowed)
-            && let Some(reason) = self.overload_of_call(name, hashes, context)
+            && let Some(reason) = self.reason_to_shed_call(name, hashes, context)
         {
             return Err(self.reject(name, reason));
         }
@@ -232,7 +232,7 @@ impl Admission {
         let payload_bytes = command.payload.len();
         let key = idempotency_key(name, context);
         let mut admitted = self
-            .admit_of_peer(key, command.id, payload_bytes, remaining, Box::new(forwarded))
+            .admit_from_peer(key, command.id, payload_bytes, remaining, Box::new(forwarded))
             .await?;
 
         admitted.is_rejectable = command.is_rejectable;
@@ -245,7 +245,7 @@ impl Admission {
     }
 
     /// Admits a command or a finished effect that a peer has sent, under the `id` that the peer has given it.
-    pub(super) async fn admit_of_peer(
+    pub(super) async fn admit_from_peer(
         &self,
         key: Option<IdempotencyKey>,
         id: MessageId,

@@ -1,238 +1,55 @@
-//! The handlers of commands by name, for commands that come from the journal.
+//! Finds the handler of a command by its name, for the commands that a job runs.
+//!
+//! A send, a schedule, a saga's step and an inbox have only the name of a command and its encoded payload. The
+//! [`Catalog`] says how such a command runs, and whether this build can decode it. This file has the lookups.
+//!
+//! - [`entry`] declares what the catalog holds for one command.
+//! - [`registration`] adds the commands while the node is built, when their Rust types are still known.
+//! - [`joined_handler`] is the trait through which a job runs a handler that takes a `Tx`.
 
-use std::any::type_name;
-use std::future::poll_fn;
+mod entry;
+mod joined_handler;
+mod registration;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::pin;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::saga::{Driver, SagaInfo, StepResult};
+use catga_core::panic_message;
+use catga_core::saga::StepResult;
 use catga_core::sorted::VecMap;
-use catga_core::{
-    Context, CurrentCall, Decryption, Dispatch, DomainError, EncodedCommand, EncodedRejection,
-    Envelope, Failure, Fault, Format, Handle, Journalled, Offset, RejectionKind, Request, Reread,
-    Slot, encoded, panic_message,
-};
-use catga_engine::IdempotencyKey;
-use catga_host::BoxFuture;
 
-use super::schemas::{CommandSchemas, reply_since};
+use self::entry::ReplyFromJson;
+pub(crate) use self::entry::{CatalogEntry, Handler, ImportedHandler, SagaHandler};
+pub(crate) use self::joined_handler::{JoinedError, JoinedHandler, JoinedHandlers};
 use super::stored::StoredCommand;
+use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::job_error::JobError;
-use crate::base::message_type::without_path;
 use crate::base::stored_texts::{COMPENSATION, QUOTE};
-use crate::base::typed_json;
 use crate::command::Commands;
-use crate::command::admission::PayloadHashes;
-use crate::command::commit::JoinedJob;
 use crate::command::releases::peer_fields::check_input;
-use crate::command::releases::renamed_fields::{Reader, field_in_doubt};
-use crate::command::sends::CurrentJob;
-use crate::command::views::Views;
-use crate::{Finding, FindingCode};
+use crate::command::releases::renamed_fields::field_in_doubt;
 
 /// The result of one attempt at a send or a step.
 pub(crate) type AttemptResult = Result<StepResult, JobError>;
 
-/// Runs a handler that takes a `Tx`, and commits other writes in the same effect.
-pub(crate) trait JoinedHandler: Send + Sync + 'static {
-    /// Returns the offset of the effect. After an error, the effect may still be recorded.
-    fn try_joined<'a>(
-        &'a self,
-        payload: &'a Bytes,
-        context: &'a Context,
-        joined: &'a JoinedJob<'a>,
-        key: Option<(IdempotencyKey, PayloadHashes)>,
-    ) -> BoxFuture<'a, Result<Offset, JoinedError>>;
-}
-
-/// Why a joined command has no effect: a fault, or the text of a rejection that is not recorded.
-pub(crate) type JoinedError = Failure<String>;
-
-pub(crate) type JoinedHandlers = VecMap<&'static str, Box<dyn JoinedHandler>>;
-
-/// Runs a handler once the views of its service have reached the offset.
-type RunPlain =
-    dyn Fn(Bytes, Context, Offset, CurrentJob) -> BoxFuture<'static, AttemptResult> + Send + Sync;
-type StartSaga = dyn Fn(Bytes, SagaInfo) -> Driver + Send + Sync;
-
-pub(crate) enum Handler {
-    /// Runs through a [`JoinedHandler`], which is registered once the journal is open.
-    Durable,
-    Plain(Box<RunPlain>),
-    Saga(SagaHandler),
-    /// Runs in another application.
-    Imported(ImportedHandler),
-}
-
-/// Encodes a reply from the JSON of an operator.
-type ReplyFromJson = fn(&str) -> Result<Bytes, Fault>;
-
-/// The shard that runs a command, unless that is this application. It gets no payload if that is unreadable.
-type ShardOfPayload = dyn Fn(Option<&[u8]>) -> Option<String> + Send + Sync;
-
-pub(crate) struct ImportedHandler {
-    /// For shards, the name of all together.
-    pub(crate) application: String,
-    reply_from_json: ReplyFromJson,
-}
-
-struct ShardedHandler {
-    callee: Box<ShardOfPayload>,
-    reply_from_json: ReplyFromJson,
-}
-
-pub(crate) struct SagaHandler {
-    pub(crate) start: Box<StartSaga>,
-    /// The views of its service, which `saga.run` may read.
-    pub(crate) views: Views,
-    /// The name of the format of the results of `saga.run`.
-    call_format: &'static str,
-}
-
-pub(crate) struct CatalogEntry {
-    pub(crate) handler: Handler,
-    sharded: Option<ShardedHandler>,
-    rust_name: &'static str,
-    /// The name of the format of the command and its answers.
-    format: &'static str,
-    pub(crate) schemas: CommandSchemas,
-    /// Caches [`reply_since`], which iterates over all past versions.
-    pub(crate) reply_since: LazyLock<u32>,
-    check: fn(&[u8]) -> Result<(), String>,
-    reread: Reader,
-    pub(crate) reread_reply: Reader,
-    pub(crate) reread_rejection: Reader,
-    /// Describes an encoded rejection.
-    pub(crate) rejection: fn(&EncodedRejection) -> String,
-    /// The code of an encoded rejection.
-    pub(crate) rejection_code: fn(&EncodedRejection) -> Option<&'static str>,
-    /// True if an encoded rejection is of the kind `Forbidden`.
-    pub(crate) is_forbidden: fn(&EncodedRejection) -> bool,
-    /// Encodes a command from the JSON of an operator.
-    pub(crate) from_json: fn(&str) -> Result<EncodedCommand, Fault>,
-}
-
-impl CatalogEntry {
-    pub(crate) fn is_sharded(&self) -> bool {
-        self.sharded.is_some()
-    }
-
-    /// Reports a `command` that is neither the type of the handler, nor a copy or another version of it.
-    pub(crate) fn check_type(&self, node: &NodeContext, command: &EncodedCommand) {
-        let name = &*command.name;
-        let sent = command.rust_name;
-        let handled = self.rust_name;
-        if sent != handled
-            && command.schema == self.schemas.version
-            && without_path(sent) != without_path(handled)
-        {
-            let message = format!(
-                "`{sent}` is sent as `{name}`, so the handler of `{handled}` runs it; give each its own `name`, or if \
-                 they are one command, give both types the same name"
-            );
-            node.findings
-                .warn(FindingCode::CommandNameShared.finding(message).with("command", name));
-        }
-    }
-}
-
+/// All commands that the jobs of this node can run, by name.
 #[derive(Default)]
-pub(crate) struct Catalog(VecMap<&'static str, CatalogEntry>);
+pub(crate) struct Catalog {
+    entries: VecMap<&'static str, CatalogEntry>,
+}
 
 impl Catalog {
-    pub(crate) fn add_durable<M: Request>(&mut self) {
-        self.add::<M>(Handler::Durable);
-    }
-
-    pub(crate) fn add_plain<M: Request>(&mut self, dispatch: impl Dispatch<M>, views: Views) {
-        let dispatch = Arc::new(dispatch);
-        self.add::<M>(Handler::Plain(Box::new(move |payload, context, offset, job| {
-            let dispatch = Arc::clone(&dispatch);
-            let views = views.clone();
-            Box::pin(async move {
-                views.reach(offset).await;
-                let message = decode::<M>(&payload).map_err(JobError::permanent_because)?;
-                let current = CurrentCall::of(&context);
-                let envelope = Envelope { context, ..Envelope::default() };
-                let mut call = Some((message, Box::new(envelope)));
-                let mut slot = pin!(Slot::new());
-                let answer = poll_fn(|cx| match call.take() {
-                    Some((message, envelope)) => {
-                        dispatch.start(message, Some(envelope), slot.as_mut(), cx)
-                    }
-                    None => slot.as_mut().poll(cx).expect("a pending call is in its slot"),
-                });
-                let answer = job.handle().scope(answer);
-                let attempt =
-                    StepResult::attempt_with_fault::<M::Format, _, _>(current.scope(answer));
-                attempt.await.map_err(JobError::from)
-            })
-        })));
-    }
-
-    pub(crate) fn add_saga<M: Request, F: Format, S: Handle<M, Scope = Journalled<F>>>(
-        &mut self,
-        service: Arc<S>,
-        views: Views,
-    ) {
-        let start: Box<StartSaga> = Box::new(move |payload, info| {
-            let service = Arc::clone(&service);
-            Driver::new(info, move |saga| async move {
-                let answer = service.handle(decode::<M>(&payload)?, &saga).await;
-                StepResult::of::<M::Format, _, _>(answer)
-            })
-        });
-        self.add::<M>(Handler::Saga(SagaHandler { start, views, call_format: F::NAME }));
-    }
-
-    pub(crate) fn add_imported<M: Request>(&mut self, application: String) {
-        let reply_from_json = reply_from_json::<M>;
-        self.add::<M>(Handler::Imported(ImportedHandler { application, reply_from_json }));
-    }
-
-    /// Lets `callee` say for each command `M` whether its handler here runs it.
-    pub(crate) fn add_sharded<M: Request>(&mut self, callee: Box<ShardOfPayload>) {
-        if let Some(entry) = self.0.get_mut(M::NAME) {
-            entry.sharded = Some(ShardedHandler { callee, reply_from_json: reply_from_json::<M> });
-        }
-    }
-
-    fn add<M: Request>(&mut self, handler: Handler) {
-        let entry = CatalogEntry {
-            handler,
-            sharded: None,
-            rust_name: type_name::<M>(),
-            format: M::Format::NAME,
-            schemas: CommandSchemas::of::<M>(),
-            reply_since: LazyLock::new(reply_since::<M>),
-            check: |payload| decode::<M>(payload).map(drop),
-            reread: Reread::of::<M::Format, M>,
-            reread_reply: Reread::of::<M::Format, M::Reply>,
-            reread_rejection: Reread::of::<M::Format, M::Error>,
-            rejection: rejection_text::<M::Format, M::Error>,
-            rejection_code: rejection_code::<M::Format, M::Error>,
-            is_forbidden: is_forbidden::<M::Format, M::Error>,
-            from_json: |json| match typed_json::decode::<M>(json.as_bytes()) {
-                Ok(command) => EncodedCommand::of(&command),
-                Err(error) => {
-                    Err(Fault::invalid(format!("cannot decode the JSON as `{}`: {error}", M::NAME)))
-                }
-            },
-        };
-        self.0.insert(M::NAME, entry);
-    }
-
+    /// The entry of the command `name`. The error is a text for the record of the job.
     pub(crate) fn get(&self, name: &str) -> Result<&CatalogEntry, String> {
-        self.0
+        self.entries
             .get(name)
             .ok_or_else(|| format!("no service of this node handles the command `{name}`"))
     }
 
     pub(crate) fn handler(&self, command: &str) -> Option<&Handler> {
-        Some(&self.0.get(command)?.handler)
+        Some(&self.entries.get(command)?.handler)
     }
 
     pub(crate) fn is_saga(&self, command: &str) -> bool {
@@ -244,28 +61,39 @@ impl Catalog {
     }
 
     pub(crate) fn imported(&self, command: &str) -> Option<&ImportedHandler> {
-        if let Handler::Imported(it) = self.handler(command)? { Some(it) } else { None }
+        match self.handler(command)? {
+            Handler::Imported(imported) => Some(imported),
+            _ => None,
+        }
     }
 
     pub(crate) fn is_sharded(&self, command: &str) -> bool {
-        self.0.get(command).is_some_and(CatalogEntry::is_sharded)
+        self.entries.get(command).is_some_and(CatalogEntry::is_sharded)
     }
 
-    /// The other application that runs `command`.
+    /// The other application that runs `command`; none if this application runs it, or the command is unknown.
     pub(crate) fn callee_of(&self, command: &StoredCommand) -> Option<String> {
-        match &self.0.get(&*command.name)?.sharded {
-            Some(it) => (it.callee)(self.entry_of(command).ok().map(|it| it.1).as_deref()),
+        match &self.entries.get(&*command.name)?.sharded {
+            Some(sharded) => {
+                let payload = self.entry_and_payload(command).ok().map(|(_, payload)| payload);
+                (sharded.callee)(payload.as_deref())
+            }
             None => Some(self.imported(&command.name)?.application.clone()),
         }
     }
 
-    /// None unless another application may run `command`.
+    /// The function that encodes an operator's reply to `command`; none unless another application may run the command.
     pub(crate) fn reply_from_json(&self, command: &str) -> Option<ReplyFromJson> {
-        let of_shards = self.0.get(command)?.sharded.as_ref().map(|it| it.reply_from_json);
+        let of_shards =
+            self.entries.get(command)?.sharded.as_ref().map(|sharded| sharded.reply_from_json);
         of_shards.or_else(|| Some(self.imported(command)?.reply_from_json))
     }
 
-    /// Checks the command of a schedule or an inbox. On shards, those would run once for each.
+    /// Checks that a schedule or an inbox may send `command`.
+    ///
+    /// # Errors
+    /// When the command is unknown, or this application is one of the shards that handle it. Every shard has the same
+    /// schedules and inboxes, so the command would be sent once for each shard.
     pub(crate) fn check_source_of(&self, command: &str) -> Result<(), String> {
         if self.get(command)?.sharded.is_none() || self.imported(command).is_some() {
             return Ok(());
@@ -275,35 +103,43 @@ impl Catalog {
         ))
     }
 
-    /// The name of the format of `command` and its answers, if this build has it.
+    /// The name of the format of `command` and its answers; none if this build does not know the command.
     pub(crate) fn format_of(&self, command: &str) -> Option<&'static str> {
-        self.0.get(command).map(|entry| entry.format)
+        self.entries.get(command).map(|entry| entry.format)
     }
 
-    /// The name of the format in which `saga` records the results of its calls.
+    /// The name of the format in which `saga` records the results of `saga.run`.
     pub(crate) fn call_format_of(&self, saga: &str) -> Option<&'static str> {
-        match &self.0.get(saga)?.handler {
+        match &self.entries.get(saga)?.handler {
             Handler::Saga(handler) => Some(handler.call_format),
             _ => None,
         }
     }
 
-    /// The name of the format of all results of the steps of `saga`, if there can be only one.
+    /// The name of the format in which the results of all steps of `saga` are recorded.
+    ///
+    /// A step may run any command. So the format is known only if `saga.run` and all commands use the same one.
     pub(crate) fn step_format_of(&self, saga: &str) -> Option<&'static str> {
-        self.call_format_of(saga).filter(|format| self.0.values().all(|it| it.format == *format))
+        let format = self.call_format_of(saga)?;
+        let is_only_format = self.entries.values().all(|entry| entry.format == format);
+        is_only_format.then_some(format)
     }
 
-    /// Decodes the payload of `command`, to show it.
+    /// Converts the payload of `command` to JSON, for an operator.
     pub(crate) fn json_of(&self, command: &StoredCommand) -> serde_json::Value {
         crate::payload_json_in(self.format_of(&command.name), &command.payload)
     }
 
-    /// The entry of a command that this build can decode and run, and its payload in the current schema.
-    pub(crate) fn entry_of(
+    /// The entry of `command`, and the payload upcast to the current schema.
+    ///
+    /// # Errors
+    /// When this build cannot run the command: it has no handler, or cannot upcast or decode the payload.
+    pub(crate) fn entry_and_payload(
         &self,
         command: &StoredCommand,
     ) -> Result<(&CatalogEntry, Bytes), String> {
         let entry = self.get(&command.name)?;
+        // Decoding runs the program's code, whose panic must fail only this job.
         let checked = catch_unwind(AssertUnwindSafe(|| {
             let payload = entry.schemas.payload_of(command)?;
             (entry.check)(&payload).map(|()| (entry, payload))
@@ -313,36 +149,39 @@ impl Catalog {
         })
     }
 
-    /// The finding about a field of `command` that this build may have renamed.
+    /// Returns a finding if this build may have renamed a field that the stored `command` has.
     pub(crate) fn field_in_doubt(&self, command: &StoredCommand) -> Option<Finding> {
-        let entry = self.0.get(&*command.name)?;
+        let entry = self.entries.get(&*command.name)?;
         let doubt = || {
             let payload = entry.schemas.payload_of(command).ok()?;
             field_in_doubt(&command.name, "input", entry.reread, &payload)
         };
-        // `entry_of` reports a panic.
+        // A panic is ignored here, since `entry_and_payload` reports it.
         catch_unwind(AssertUnwindSafe(doubt)).ok()?
     }
 
-    /// Reports a value that this build ignores in a `command` that it is about to run. A new version may drop fields.
+    /// Raises a finding if this build ignores a field of `command`, which is about to run. A command of another version
+    /// is not checked, since a new version may drop fields on purpose.
     pub(crate) fn check_fields(&self, node: &NodeContext, command: &StoredCommand) {
         let StoredCommand { name, schema, payload } = command;
-        if let Some(entry) = self.0.get(&**name).filter(|it| it.schemas.version == *schema) {
+        if let Some(entry) = self.entries.get(&**name)
+            && entry.schemas.version == *schema
+        {
             check_input(node, name, entry.reread, entry.schemas.digest, payload);
         }
     }
 
-    /// Rejects a compensation that this build cannot run.
+    /// Fails if this build cannot run `command` as a compensation.
     pub(crate) fn check_compensation(&self, command: &StoredCommand) -> Result<(), String> {
         self.entry_of_compensation(command).map(drop)
     }
 
-    /// The entry of a compensation that this build can run.
+    /// The entry of `command`, if this build can run it as a compensation. A saga cannot be a compensation.
     pub(crate) fn entry_of_compensation(
         &self,
         command: &StoredCommand,
     ) -> Result<&CatalogEntry, String> {
-        let (entry, _) = self.entry_of(command)?;
+        let (entry, _) = self.entry_and_payload(command)?;
         match entry.handler {
             Handler::Saga(_) => Err(format!(
                 "the {COMPENSATION}`{}` is a saga; begin it with `tx.send` in another command",
@@ -354,43 +193,18 @@ impl Catalog {
 
     /// All commands with their handlers, sorted by name.
     pub(crate) fn handlers(&self) -> impl Iterator<Item = (&'static str, &Handler)> {
-        self.0.iter().map(|(name, entry)| (*name, &entry.handler))
+        self.entries.iter().map(|(name, entry)| (*name, &entry.handler))
     }
 
     /// The names of the commands that are sagas.
     pub(crate) fn sagas(&self) -> impl Iterator<Item = &'static str> {
-        let sagas = self.0.iter().filter(|(_, entry)| matches!(entry.handler, Handler::Saga(_)));
+        let sagas =
+            self.entries.iter().filter(|(_, entry)| matches!(entry.handler, Handler::Saga(_)));
         sagas.map(|(name, _)| *name)
     }
 }
 
-fn decode<M: Request>(payload: &[u8]) -> Result<M, String> {
-    M::Format::decode_stored(payload)
-        .map_err(|error| format!("cannot decode the stored command `{}`{QUOTE}{error}", M::NAME))
-}
-
-fn reply_from_json<M: Request>(json: &str) -> Result<Bytes, Fault> {
-    let invalid = |why: &dyn std::fmt::Display| {
-        let message = format!("cannot decode the JSON as the reply of `{}`: {why}", M::NAME);
-        Fault::invalid(message).of_call()
-    };
-    let reply = Decryption::allow_stored_in(|| serde_json::from_str::<M::Reply>(json));
-    encoded::<M::Format, _>(&reply.map_err(|it| invalid(&it))?).map_err(|it| invalid(&it))
-}
-
-fn rejection_text<F: Format, E: DomainError>(error: &EncodedRejection) -> String {
-    error.decode::<F, E>().map_or_else(|error| error.to_string(), |it| it.to_string())
-}
-
-fn rejection_code<F: Format, E: DomainError>(error: &EncodedRejection) -> Option<&'static str> {
-    Some(error.decode::<F, E>().ok()?.code())
-}
-
-fn is_forbidden<F: Format, E: DomainError>(error: &EncodedRejection) -> bool {
-    error.decode::<F, E>().is_ok_and(|it| it.kind() == RejectionKind::Forbidden)
-}
-
-/// Runs the commands that come from the journal or from a broker.
+/// Everything that is needed to run a command from the journal or from a broker.
 pub(crate) struct Handlers {
     pub(crate) commands: Arc<Commands>,
     pub(crate) catalog: Arc<Catalog>,

@@ -16,7 +16,7 @@ use super::admission::call_context::check_tenant;
 use super::admission::{AdmittedCommand, CommandLookup, PayloadHashes, PayloadShape};
 use super::commit::Writes;
 use super::faults::{in_doubt, too_late};
-use super::leases::held_with;
+use super::leases::held_condition;
 use super::streams::boundaries::has_begun;
 use super::streams::not_ended;
 use crate::base::context::{Feature, NodeContext, last_event};
@@ -141,7 +141,7 @@ impl DirectAppend {
     async fn lease_conditions(&self, node: &NodeContext) -> Result<Vec<Condition>, Fault> {
         let mut conditions = Vec::new();
         for (name, token) in &self.leases {
-            conditions.push(held_with(node, name, *token).await?);
+            conditions.push(held_condition(node, name, *token).await?);
         }
         Ok(conditions)
     }

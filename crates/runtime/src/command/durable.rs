@@ -1,5 +1,24 @@
-//! Runs the handlers that take a `Tx`. A call goes in; it is admitted, routed, and attempted until its effect counts;
-//! its answer comes out.
+//! Runs the commands whose handlers take a `Tx`, from the call to the answer.
+//!
+//! A call is admitted, routed to the node that runs it, and attempted until its effect commits. The handler may run
+//! several times for one call, but at most one effect is recorded. [`CommandPath::execute`] has these steps.
+//!
+//! A call on this node passes through the children in this order:
+//!
+//! 1. [`dispatch`] takes the call through the edge layers, and [`command_log`] times, counts and logs it.
+//! 2. [`typed_call`] hides the Rust type of the message behind a trait, and [`encoding`] encodes and hashes the
+//!    message.
+//! 3. [`routing`] chooses the node that runs the handler. A leader, and a node without peers, skip this step.
+//! 4. [`run`] returns the recorded answer of a retry, or makes attempts until one has an answer.
+//! 5. [`attempt`] runs the handler once and commits the effect. [`stream_reader`] loads the streams for the handler,
+//!    and [`conflict`] describes an attempt that has lost against another effect.
+//!
+//! A command that arrives encoded passes no edge layers:
+//!
+//! - [`untyped_dispatch`] runs a command that a peer has forwarded.
+//! - [`joined`] runs the command of a send, of a saga's step or of an inbox.
+//!
+//! [`versions`] converts the payloads of other releases, and [`faults`] builds the errors of this module.
 //!
 //! A program compiles [`dispatch`], [`typed_call`] and [`encoding`] for each of its commands. The rest knows no message
 //! type, and is compiled once.
@@ -9,8 +28,8 @@ pub(crate) mod command_log;
 mod conflict;
 mod dispatch;
 pub(crate) mod encoding;
+mod faults;
 mod joined;
-mod outcome;
 mod routing;
 mod run;
 mod stream_reader;
@@ -32,7 +51,7 @@ use catga_journal::RecordedOutcome;
 use self::encoding::{Payload, check_retry};
 use self::routing::{Route, Routed, Router};
 use self::run::{Execution, Run};
-use self::typed_call::{Handled, TypedCall};
+use self::typed_call::{TypedCall, UntypedAnswer};
 use crate::base::context::check_incarnation;
 use crate::base::metrics::{HandlerMetrics, Metrics};
 use crate::base::telemetry::Stopwatch;
@@ -41,12 +60,14 @@ use crate::command::forward::is_retried_at_leader;
 use crate::command::handled::HandledMark;
 use crate::command::views::Views;
 
-/// What all calls of one command share. Its handler may run several times for a call; the effect is recorded once.
+/// The state that all calls of one command type share, such as all calls of `CreateOrder`.
 pub(crate) struct CommandPath {
     name: &'static str,
     commands: Arc<Commands>,
+    /// The projections and tables of the service that handles the command.
     views: Views,
     versions: CommandVersions,
+    /// Records in the journal that this command type has had an effect there.
     handled: HandledMark,
     metrics: HandlerMetrics,
 }
@@ -65,7 +86,10 @@ impl CommandPath {
         Arc::new(Self { name, commands, views, versions, handled, metrics })
     }
 
-    /// Starts [`execute`](Self::execute). Boxed and never inlined, so that this crate compiles it, and no program.
+    /// Returns the future of [`execute`](Self::execute) in a box.
+    ///
+    /// This function is never inlined, so that the large future is compiled once in this crate, and not again in each
+    /// program.
     #[inline(never)]
     fn start<'a>(
         &'a self,
@@ -73,27 +97,28 @@ impl CommandPath {
         context: &'a Context,
         report: &'a mut Option<Report>,
         stopwatch: Option<&'a Stopwatch>,
-    ) -> BoxFuture<'a, Handled> {
-        // Allocated first, so that the future is not copied from the stack.
+    ) -> BoxFuture<'a, UntypedAnswer> {
+        // The box is allocated first, so that the future is built in place and not copied from the stack.
         let future = Box::write(Box::new_uninit(), self.execute(typed, context, report, stopwatch));
         Box::into_pin(future)
     }
 
-    /// Admits the command and runs it, on this node or on another.
+    /// Admits the command and runs it, on this node or on another. `report` is set once the command is admitted.
     ///
-    /// The future is allocated for every command, so rare branches are boxed.
+    /// This future is allocated for every command. The futures of rare branches are boxed, which keeps it small.
     async fn execute(
         &self,
         typed: &mut dyn TypedCall,
         context: &Context,
         report: &mut Option<Report>,
         stopwatch: Option<&Stopwatch>,
-    ) -> Handled {
+    ) -> UntypedAnswer {
         let node = &*self.commands.node;
         typed.check()?;
         if let Some(seen) = context.after {
             check_incarnation(&*node.journal, seen)?;
         }
+
         let Payload { bytes: payload, hashes, has_private } = typed.encode(node.peers.is_some())?;
         let call = self.commands.admission.admit_call(self.name, &payload, hashes, context).await?;
         let mut run = Run { path: self, typed, payload: &payload, context, call };
@@ -101,9 +126,11 @@ impl CommandPath {
         if has_private {
             Box::pin(self.commands.admission.use_keyed_hashes(&mut run.call)).await?;
         }
+
         let report = report.insert(Report::new(run.call.id));
         let may_be_retry = !run.call.is_new(context.message_id.is_some());
-        let mut failed = None;
+
+        let mut local_fault = None;
         if node.runs_here() {
             match run.locally(may_be_retry).await {
                 Ok(Execution::Completed(answer, None)) => return answer,
@@ -119,19 +146,27 @@ impl CommandPath {
                 Err(fault) if node.peers.is_none() || !is_retried_at_leader(&fault) => {
                     return Err(fault.into());
                 }
-                Err(fault) => failed = Some(fault),
+                // This node has lost its leadership, or the commit is in doubt. The router tries the next leader.
+                Err(fault) => local_fault = Some(fault),
             }
         }
-        let route = Route { may_be_retry, failed, is_queued_here: false };
+
+        let route = Route { may_be_retry, local_fault, is_queued_here: false };
         Box::pin(self.routed_answer(&mut run, route, report)).await
     }
 
-    /// Routes the command of a caller of this node, and returns its answer.
-    async fn routed_answer(&self, run: &mut Run<'_>, route: Route, report: &mut Report) -> Handled {
+    /// Has the [`Router`] run the command on a suitable node, and turns the result into the answer for the caller.
+    async fn routed_answer(
+        &self,
+        run: &mut Run<'_>,
+        route: Route,
+        report: &mut Report,
+    ) -> UntypedAnswer {
         let routed = match Router::route(run, route).await {
             Ok(routed) => routed,
-            Err(fault) => Routed::Here(Box::pin(run.compare_here(fault)).await?),
+            Err(fault) => Routed::Here(Box::pin(run.recheck_peer_mismatch(fault)).await?),
         };
+
         match routed {
             Routed::Here(Execution::Completed(answer, None)) => answer,
             Routed::Here(Execution::Completed(answer, Some(offset))) => {
@@ -143,6 +178,7 @@ impl CommandPath {
             }
             Routed::Elsewhere(answer) => {
                 self.commands.forwarder.report_answer(&answer, &self.views, report).await;
+                // Another build may have renamed a field of the answer, which this build would silently ignore.
                 if !self.versions.is_own_build(&self.commands.node, answer.build) {
                     (self.versions.check_peer_answer)(&self.commands.node, &answer.outcome);
                 }
@@ -153,16 +189,19 @@ impl CommandPath {
         }
     }
 
+    /// Decodes the answer that an earlier call or attempt has recorded at `offset`, after waiting for the views.
     async fn recorded_answer(
         &self,
         run: &mut Run<'_>,
         offset: Offset,
         outcome: &RecordedOutcome,
         report: &mut Report,
-    ) -> Handled {
+    ) -> UntypedAnswer {
         // A retry by idempotency key reports the id of the first call.
         report.message_id = outcome.message_id;
         self.wait_visible(offset, report).await;
+
+        // An earlier release or a peer may have encoded the answer, so look for renamed fields.
         if self.commands.releases.is_before_start(offset) {
             (self.versions.check_stored_answer)(&self.commands.node, outcome);
         } else if self.commands.node.peers.is_some() {
@@ -171,18 +210,25 @@ impl CommandPath {
         run.typed.decode_answer(&self.versions, run.payload, outcome, Some(offset))
     }
 
-    /// Waits a bounded time until the service's views have folded the effect, and reports its position.
+    /// Waits a bounded time until the service's views have folded the effect at `offset`, so that the caller's next
+    /// query sees the effect. Writes the position of the effect into `report`, and whether the effect is visible.
     async fn wait_visible(&self, offset: Offset, report: &mut Report) {
         let commands = &self.commands;
         report.position = Some(commands.node.position(offset));
-        report.visible = self.views.are_at_after_yield(offset).await || {
+
+        // The views have usually caught up after one yield, and then no clock is read and no timer is set.
+        let mut is_folded = self.views.are_at_after_yield(offset).await;
+        if !is_folded {
             let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
-            commands.node.deadlines.by(until, self.views.reach(offset)).await.is_ok()
-        };
-        // A balanced node may have the verdict of the leader before it has applied the effect.
+            is_folded = commands.node.deadlines.by(until, self.views.reach(offset)).await.is_ok();
+        }
+        report.visible = is_folded;
+
+        // A balanced node may get the verdict from the leader before it has applied the effect. The effect is then not
+        // visible yet. Only a node with a deferred table waits here, since a query of such a table shows only what the
+        // node has applied.
         let applied = commands.node.journal.applied();
         if report.visible && applied.get() < offset {
-            // The next query of a deferred table shows only what is applied.
             let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
             report.visible = self.views.guarded.has_deferred_table()
                 && commands.node.deadlines.by(until, applied.reach(offset)).await.unwrap_or(false);

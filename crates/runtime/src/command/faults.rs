@@ -1,4 +1,6 @@
-//! The faults that the parts of the path share.
+//! Builds the faults that several steps of a command's path return, so that each case has one code and one wording.
+//!
+//! Each message tells the caller what to do next, such as whether a retry must keep its id.
 
 use std::time::Duration;
 
@@ -7,12 +9,13 @@ use catga_engine::{IdempotencyKey, InvalidEffect};
 
 use crate::base::status::approximately;
 
+/// The fault for the command with `id` and `key`, whose effect the engine has found invalid.
 pub(crate) fn invalid_effect(
     id: MessageId,
     key: Option<&IdempotencyKey>,
-    rejection: InvalidEffect,
+    invalid: InvalidEffect,
 ) -> Fault {
-    match rejection {
+    match invalid {
         InvalidEffect::Expired => expired(id),
         InvalidEffect::PayloadMismatch => mismatch(id, key),
         InvalidEffect::EngineVersion => Fault::new(
@@ -23,7 +26,8 @@ pub(crate) fn invalid_effect(
     }
 }
 
-/// `next` is the time until the oldest key expires.
+/// The fault for a new idempotency key, when the journal already remembers `most` keys. `next` is the time until the
+/// oldest key expires.
 pub(crate) fn keys_exhausted(most: usize, next: Duration) -> Fault {
     Fault::new(
         FaultCode::KeysExhausted,
@@ -36,18 +40,20 @@ pub(crate) fn keys_exhausted(most: usize, next: Duration) -> Fault {
     .with_retry_after(next)
 }
 
+/// The fault for a command whose id or key was used before by a different command.
 pub(crate) fn mismatch(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
-    let what = named(id, key);
+    let what = key_or_id(id, key);
     Fault::new(
         FaultCode::PayloadMismatch,
         format!("{what} was used before with another payload; use a new one for a new command"),
     )
 }
 
-/// The fault for a retry that cannot be compared: no digest was recorded, and a `HashMap` has no stable encoding.
+/// The fault for a command that may or may not be a retry. Its bytes differ from those of the recorded command, but a
+/// `HashMap` is encoded in no stable order, and the journal has no digest that ignores the order.
 #[cold]
 pub(crate) fn ambiguous_payload(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
-    let what = named(id, key);
+    let what = key_or_id(id, key);
     let message = format!(
         "{what} was used before with another payload, or with the same payload in another order; \
          check the state before you send a new command"
@@ -55,13 +61,15 @@ pub(crate) fn ambiguous_payload(id: MessageId, key: Option<&IdempotencyKey>) -> 
     Fault::new(FaultCode::PayloadMismatch, message).with_outcome(Outcome::Unknown)
 }
 
-fn named(id: MessageId, key: Option<&IdempotencyKey>) -> String {
+/// Names a command in a message: by its idempotency key if it has one, and otherwise by its id.
+fn key_or_id(id: MessageId, key: Option<&IdempotencyKey>) -> String {
     match key {
         Some(key) => format!("the key `{}`", key.key),
         None => format!("the id {id}"),
     }
 }
 
+/// The fault for a retry that comes after the journal has forgotten its id.
 pub(crate) fn expired(id: MessageId) -> Fault {
     Fault::new(
         FaultCode::Expired,
@@ -72,11 +80,13 @@ pub(crate) fn expired(id: MessageId) -> Fault {
     )
 }
 
+/// The fault for a command whose deadline has passed while an attempt may still commit.
 pub(crate) fn in_doubt(why: &str) -> Fault {
     let message = format!("{why}; the command may have taken effect: retry it with the same id");
     Fault::new(FaultCode::DeadlineInDoubt, message)
 }
 
+/// The fault for a command whose deadline has passed before its effect was proposed.
 pub(crate) fn too_late() -> Fault {
     Fault::new(
         FaultCode::DeadlineBeforeStart,
@@ -84,9 +94,10 @@ pub(crate) fn too_late() -> Fault {
     )
 }
 
-/// Names the setting if a job's command has missed its deadline, which no caller has chosen.
+/// Adds a remedy to the fault of a job's command that has missed its deadline. No caller has chosen that deadline, so
+/// the message names the setting. Any other fault is returned as it is.
 #[cold]
-pub(crate) fn of_job(fault: Fault) -> Fault {
+pub(crate) fn with_remedy_for_job(fault: Fault) -> Fault {
     if fault.code() != FaultCode::DeadlineBeforeStart {
         return fault;
     }

@@ -46,7 +46,7 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use forwarder::{CommandParts, Forwarder};
+pub(crate) use forwarder::{CommandParts, Forwarder, Receiver};
 pub(crate) use leader_call::{
     ForwardContext, LeaderCall, NextStep, Resolution, Target, is_retried_at_leader,
 };
@@ -60,5 +60,5 @@ pub(crate) use request::effect::effect_request;
 pub(crate) use request::{announce_request, head_request};
 pub(crate) use request_batcher::RequestBatcher;
 pub(crate) use response::{EncodedAnswer, ForwardResponse, journal_fault_response};
-pub(crate) use wall_clock::{clocks_of_leader, wall_clock_of};
+pub(crate) use wall_clock::{LeaderClocks, clocks_of_leader, wall_clock_of};
 pub(crate) use wire::{LeaderHead, OnConflict, Placement};

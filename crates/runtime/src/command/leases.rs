@@ -69,7 +69,7 @@ pub(crate) fn checked_name(name: &str) -> Result<&str, Fault> {
 ///
 /// # Errors
 /// `LeaseLost` if the lease is not held with that token now. Also when the name is invalid, or a read fails.
-pub(crate) async fn held_with(
+pub(crate) async fn held_condition(
     node: &NodeContext,
     name: &str,
     token: u64,

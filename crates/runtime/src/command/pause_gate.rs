@@ -107,13 +107,20 @@ impl PauseRecord {
     }
 }
 
+/// The latest record of the pauses that this node has read.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KnownPauses {
+    /// The offset at which the record was written. None until a record is found.
+    pub(crate) offset: Option<Offset>,
+    pub(crate) record: PauseRecord,
+}
+
 /// This node's copy of the pauses.
 #[derive(Debug, Default)]
 pub(crate) struct PauseGate {
-    /// True if any work is paused. While it is false, an attempt need not lock `record`.
+    /// True if any work is paused. While it is false, an attempt need not lock `known`.
     has_any: AtomicBool,
-    /// The latest record that this node has read, and its offset. The offset is `None` until a record is found.
-    pub(crate) record: Mutex<(Option<Offset>, PauseRecord)>,
+    pub(crate) known: Mutex<KnownPauses>,
     /// The watches of the tasks that are woken when the pauses change.
     watches: Mutex<Vec<Weak<RecordWatch>>>,
 }
@@ -128,7 +135,7 @@ impl PauseGate {
         if !self.has_any() {
             return false;
         }
-        let (_, record) = &*self.record.lock();
+        let record = &self.known.lock().record;
         record.since_ms(kind, name).is_some()
     }
 
@@ -144,7 +151,7 @@ impl PauseGate {
     /// The wall times from the start to the end of the latest pause. The range ends at `u64::MAX` while the pause
     /// lasts, and is empty if the work was never paused.
     pub(crate) fn span_ms(&self, kind: Pausable, name: &str) -> Range<u64> {
-        let (_, record) = &*self.record.lock();
+        let record = &self.known.lock().record;
         match record.last(kind, name) {
             Some(pause) => pause.since_ms..pause.resumed_ms.unwrap_or(u64::MAX),
             None => 0..0,
@@ -154,7 +161,7 @@ impl PauseGate {
     /// The time since the latest pause ended: zero while it lasts, and `Duration::MAX` if the work was never paused.
     /// Failing work needs this time, since its `limits.retry_period` begins anew at the end of a pause.
     pub(crate) fn unpaused_for(&self, kind: Pausable, name: &str, now_ms: u64) -> Duration {
-        let (_, record) = &*self.record.lock();
+        let record = &self.known.lock().record;
         let Some(pause) = record.last(kind, name) else { return Duration::MAX };
         let ended_ms = pause.resumed_ms.unwrap_or(now_ms);
         Duration::from_millis(now_ms.saturating_sub(ended_ms))
@@ -164,7 +171,7 @@ impl PauseGate {
     ///
     /// The watch reports a written key only if the change resumes sends or a schedule. Such a report makes the
     /// scheduler scan all waiting sends again, which is too costly for every change.
-    pub(crate) fn report_to(&self, watch: &Arc<RecordWatch>) {
+    pub(crate) fn notify_on_change(&self, watch: &Arc<RecordWatch>) {
         let mut watches = self.watches.lock();
         watches.retain(|registered| registered.strong_count() > 0);
         watches.push(Arc::downgrade(watch));
@@ -184,16 +191,16 @@ impl PauseGate {
 
     /// Adopts `record`, which was written at `offset`, and wakes the watches.
     fn update(&self, offset: Offset, record: PauseRecord) {
-        let (known_offset, known_record) = &mut *self.record.lock();
+        let mut known = self.known.lock();
         // The record may be unchanged, or a concurrent refresh may have read a later one.
-        if Some(offset) <= *known_offset {
+        if Some(offset) <= known.offset {
             return;
         }
 
-        let needs_scan = record.resumes_sends_or_schedule(known_record);
+        let needs_scan = record.resumes_sends_or_schedule(&known.record);
         self.has_any.store(record.pauses.iter().any(StoredPause::is_active), Ordering::Release);
-        *known_offset = Some(offset);
-        *known_record = record;
+        known.offset = Some(offset);
+        known.record = record;
 
         for watch in self.watches.lock().iter().filter_map(Weak::upgrade) {
             if needs_scan {

@@ -55,7 +55,7 @@ impl PeerEffects {
         let commands = &*self.commands;
         let bytes = payload_bytes(&effect);
         let admitted =
-            commands.admission.admit_of_peer(None, effect.id, bytes, remaining, Box::default());
+            commands.admission.admit_from_peer(None, effect.id, bytes, remaining, Box::default());
         let mut call = match admitted.await {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
@@ -177,7 +177,8 @@ impl PeerEffects {
         let commands = &*self.commands;
         let id = effect.id;
         let bytes = payload_bytes(&effect);
-        let admitted = commands.admission.admit_of_peer(None, id, bytes, remaining, Box::default());
+        let admitted =
+            commands.admission.admit_from_peer(None, id, bytes, remaining, Box::default());
         let mut call = match admitted.await {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),

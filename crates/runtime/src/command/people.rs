@@ -102,7 +102,7 @@ pub(crate) async fn erase(commands: &Commands, id: &str, reason: &str) -> Result
     // Catch up first, so that a person who was just added through another node is found.
     commands.node.current_journal().await?;
     if !is_recorded(commands, id).await? {
-        return Err(no_data(&person_record(id).key()));
+        return Err(unknown_person(&person_record(id).key()));
     }
 
     match commands.people.shards.get() {
@@ -182,6 +182,6 @@ pub(crate) async fn person(
 }
 
 /// The fault for a request about a person who was never recorded.
-pub(crate) fn no_data(id: &str) -> Fault {
+pub(crate) fn unknown_person(id: &str) -> Fault {
     Fault::invalid(format!("there is no data of a person `{id}`")).of_call()
 }

@@ -44,7 +44,7 @@ impl Commands {
             if place == StreamPlace::First {
                 // The event creates the aggregate, so its stream must not exist yet.
                 let absent = vec![Condition::StreamAbsent { stream: stream.clone() }];
-                return match self.append_on(event, Vec::new(), absent).await {
+                return match self.append_if(event, Vec::new(), absent).await {
                     Err(fault) if fault.code() == FaultCode::Contention => {
                         Err(Fault::stream_exists(&stream, name))
                     }
@@ -67,7 +67,7 @@ impl Commands {
             // Streams can end only once the cluster has an engine version that supports jobs.
             let can_streams_end = self.node.has(Feature::Jobs);
             let conditions = if can_streams_end { vec![not_ended(&stream)] } else { Vec::new() };
-            match self.append_on(event, Vec::new(), conditions).await {
+            match self.append_if(event, Vec::new(), conditions).await {
                 Err(fault) if fault.code() == FaultCode::Contention => {
                     Err(Fault::stream_ended(&stream))
                 }
@@ -82,11 +82,11 @@ impl Commands {
         event: NewEvent,
         records: Vec<RecordWrite>,
     ) -> Result<(), Fault> {
-        self.append_on(event, records, Vec::new()).await
+        self.append_if(event, records, Vec::new()).await
     }
 
     /// Like [`append_with_records`](Self::append_with_records), but fails with `Contention` unless `conditions` hold.
-    pub(crate) async fn append_on(
+    pub(crate) async fn append_if(
         &self,
         event: NewEvent,
         records: Vec<RecordWrite>,

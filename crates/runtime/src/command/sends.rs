@@ -41,7 +41,7 @@ pub(crate) use self::current_job::{CurrentJob, cause_of_call};
 pub(crate) use self::forbidden::report_forbidden;
 pub(crate) use self::got_events::GotEvents;
 pub(crate) use self::passed_cause::PassedCause;
-pub(crate) use self::remote_cause::{CauseOfJob, Earlier, RemoteCause};
+pub(crate) use self::remote_cause::{CauseOfJob, EarlierEvent, RemoteCause};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 

@@ -1,4 +1,8 @@
-//! The encoding and the shared types of the records of sends, schedules and sagas.
+//! Encodes the records and events of sends, schedules and sagas, and declares the stored types that they share.
+//!
+//! A stored value is one format byte, followed by a Protocol Buffers message. Protocol Buffers skips unknown fields, so
+//! an older build would silently ignore a new one. Where that would do harm, the value gets a higher format byte, which
+//! the older build refuses to decode.
 
 use std::sync::Arc;
 
@@ -11,31 +15,37 @@ use catga_journal::Journal;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The first byte of each value. An incompatible format needs a higher number.
+/// The ordinary format, which every build reads. A format that older builds must not read needs a higher number.
 const FORMAT: u8 = 1;
 
-/// The format of a send that is bound to another application. An older build would run it a second time.
+/// The format of a send that is bound to another application. An older build would ignore the binding, and run the send
+/// a second time.
 pub(crate) const FORMAT_OF_CALLS: u8 = 2;
 
-/// The format of the start of a saga with a salt. An older build would repeat its steps with other ids.
+/// The format of a saga's first event, if the saga has a salt for its ids. An older build would ignore the salt, and
+/// repeat the steps with other ids.
 pub(crate) const FORMAT_OF_SALTS: u8 = 3;
 
-/// The format of a send with a key or a limit. An older build would begin a second saga, or exceed the limit.
+/// The format of a send with a key or a limit. An older build would ignore the key and begin a second saga, or ignore
+/// the limit and exceed it.
 pub(crate) const FORMAT_OF_KEYS: u8 = 4;
 
+/// Encodes `value` in the ordinary format.
 pub(crate) fn encode(value: &impl Message) -> Bytes {
     encode_as(FORMAT, value)
 }
 
+/// Encodes `value` after the byte `format`.
 pub(crate) fn encode_as(format: u8, value: &impl Message) -> Bytes {
     let mut bytes = Vec::with_capacity(1 + value.encoded_len());
     bytes.push(format);
-    // `encode` would compute the length again.
+    // `Message::encode` would compute the length a second time, only to check the capacity.
     value.encode_raw(&mut bytes);
     bytes.into()
 }
 
-/// Decodes the value of the record `key`, or an event of that stream.
+/// Decodes the value of a record, or the payload of an event. `key` is the record's key or the event's stream, and
+/// serves only for the message of the fault.
 pub(crate) fn decode<T: Message + Default>(key: &StreamName, value: &Bytes) -> Result<T, Fault> {
     match value.first() {
         Some(&(FORMAT | FORMAT_OF_CALLS | FORMAT_OF_SALTS | FORMAT_OF_KEYS)) => {
@@ -46,7 +56,7 @@ pub(crate) fn decode<T: Message + Default>(key: &StreamName, value: &Bytes) -> R
     }
 }
 
-/// Reads a record and the offset of its last write.
+/// Reads and decodes the record `key`, and returns it with the offset of its last write; none if it does not exist.
 pub(crate) async fn read<T: Message + Default>(
     journal: &dyn Journal,
     key: &StreamName,
@@ -55,22 +65,28 @@ pub(crate) async fn read<T: Message + Default>(
     Ok(Some((head.offset, decode(key, &head.value)?)))
 }
 
-/// The id of a job, as a UUID. Work that is repeated after a restore has the same `origin`, and so the same ids.
+/// Hashes `origin` into a UUID, such as the id of a job.
+///
+/// The result is not random on purpose. Work that is repeated after a restore has the same `origin`, and so gets the
+/// same ids.
 pub(crate) fn derived_key(origin: &str) -> String {
     uuid::Builder::from_custom_bytes(xxh3_128(origin.as_bytes()).to_be_bytes())
         .into_uuid()
         .to_string()
 }
 
+/// The fault for a stored value that cannot be decoded.
 #[cold]
 pub(crate) fn unreadable(key: &StreamName, why: impl std::fmt::Display) -> Fault {
     Fault::new(FaultCode::Unreadable, format!("cannot decode {key}: {why}"))
 }
 
+/// An encoded command that a job will run.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct StoredCommand {
     #[prost(string, tag = "1")]
     pub(crate) name: String,
+    /// The version of the command in the build that has encoded `payload`.
     #[prost(uint32, tag = "2")]
     pub(crate) schema: u32,
     #[prost(bytes = "bytes", tag = "3")]
@@ -93,9 +109,10 @@ pub(crate) struct StoredContext {
     pub(crate) principal: Option<String>,
     #[prost(string, optional, tag = "3")]
     pub(crate) tenant: Option<String>,
+    /// The trace context, in the form of the W3C header of this name.
     #[prost(string, optional, tag = "4")]
     traceparent: Option<String>,
-    /// Zero without a cause.
+    /// With `cause_sequence`, the message id of the call that has caused the job. Zero if the job has no cause.
     #[prost(uint64, tag = "5")]
     cause_session: u64,
     #[prost(uint64, tag = "6")]
@@ -105,6 +122,7 @@ pub(crate) struct StoredContext {
 }
 
 impl StoredContext {
+    /// Keeps what a job inherits from `context`. `cause` is the message id of the call that creates the job.
     pub(crate) fn new(context: &Context, cause: MessageId) -> Self {
         let text = |text: &Option<Arc<str>>| text.as_deref().map(str::to_owned);
         Self {
@@ -118,6 +136,7 @@ impl StoredContext {
         }
     }
 
+    /// The context in which the job's command runs.
     pub(crate) fn to_context(&self) -> Context {
         let text = |text: &Option<String>| text.as_deref().map(Arc::from);
         let mut context = Context::default();
@@ -126,6 +145,7 @@ impl StoredContext {
         context.tenant = text(&self.tenant);
         context.trace = self.traceparent.as_deref().and_then(TraceContext::parse);
         context.trace_state = text(&self.tracestate);
+
         let cause = MessageId::new(SessionId(self.cause_session), self.cause_sequence);
         context.causation = (self.cause_session != 0).then_some(cause);
         context

@@ -16,16 +16,18 @@ const PAGE: usize = 16;
 /// offset at which the search has stopped.
 ///
 /// A reader stores its position rarely while no event matches its `filter`, so it may be much further than its stored
-/// position says. `range` begins at that stored position, and ends at the offset where the search may stop. `is_read`
-/// is true for the events in the range that the reader has processed or does not need.
+/// position says. The search begins at that `stored` position, and may stop at the offset `needed`. `is_read` is true
+/// for the events in between that the reader has processed or does not need.
 pub(crate) async fn read_upto(
     journal: &dyn Journal,
-    range: (Offset, Offset),
+    stored: Offset,
+    needed: Offset,
     filter: &Filter,
     is_read: Wants<'_>,
 ) -> Result<Offset, Fault> {
     let is_unread = |event: &RecordedEvent| !is_read(event);
-    let (unread, searched_upto) = find_event(journal, range, (filter, PAGE), &is_unread).await?;
+    let (unread, searched_upto) =
+        find_event(journal, stored, needed, filter, PAGE, &is_unread).await?;
     Ok(unread.map_or(searched_upto, |event| Offset(event.meta.position.offset.0 - 1)))
 }
 
@@ -35,8 +37,10 @@ pub(crate) async fn read_upto(
 /// `upto`, so the event may lie beyond it too. The returned offset is the end of the pages that had no such event.
 pub(crate) async fn find_event(
     journal: &dyn Journal,
-    (mut after, upto): (Offset, Offset),
-    (filter, page_len): (&Filter, usize),
+    mut after: Offset,
+    upto: Offset,
+    filter: &Filter,
+    page_len: usize,
     wants: Wants<'_>,
 ) -> Result<(Option<RecordedEvent>, Offset), Fault> {
     while after < upto {

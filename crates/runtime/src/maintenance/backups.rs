@@ -1,10 +1,18 @@
-//! Owns the backups of a node: it makes them on request or by a schedule, and counts them.
+//! Makes the backups of a node, on request or by a schedule, and counts them in the metrics.
+//!
+//! The journal copies its own files, and [`ViewCopies`] adds the views. This module decides what else a backup gets:
+//! the list of erased people, a note that jobs are held, and the permission to remove older backups. A value of
+//! [`Backups`] names the destination, which is a directory or a bucket, and carries these options.
+//!
+//! - [`schedule`]: where scheduled backups go and how often, from the program and from the settings.
+//! - [`timer`]: the task that follows the schedule.
 
 mod schedule;
+mod timer;
 
 use std::sync::{Arc, OnceLock};
 
-use catga_core::Fault;
+use catga_core::{Fault, Offset};
 use catga_host::{AbortOnDrop, BoxFuture, Host, Task};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -12,30 +20,35 @@ use prometheus_client::registry::Unit;
 use tokio::sync::{Notify, RwLock, oneshot};
 
 pub(crate) use self::schedule::BackupSchedule;
-use self::schedule::BackupTimer;
+use self::timer::BackupTimer;
 use super::people::{LaterErasures, with_erased};
 use crate::base::metrics::{Metrics, gauge_value};
 use crate::calls::ImportRecord;
 use crate::command::Commands;
 use crate::command::lineage::{Lineage, is_resumed};
+use crate::scheduler::listing::ScannedRecord;
 use crate::views::copies::ViewCopies;
 use crate::{Backup, BackupError, Backups};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::backup";
 
-/// The backups of one node.
+/// Makes the backups of one node.
 pub(crate) struct BackupMaker {
     commands: Arc<Commands>,
     metrics: Arc<Metrics>,
     views: Arc<ViewCopies>,
-    failed: Counter,
-    /// Registered with the first backup.
-    last: OnceLock<Gauge>,
+    /// Counts the backups that have failed.
+    failures: Counter,
+    /// The time of the last backup. The gauge is registered only once there is a backup, so that it never shows zero.
+    last_backup_time: OnceLock<Gauge>,
+    /// Tells the destinations of backups about the people who are erased after a backup.
     pub(crate) erasures: LaterErasures,
-    /// The directory of the schedule, if there is one.
+    /// The destination of the scheduled backups, if the node has a schedule.
     pub(crate) scheduled: OnceLock<Backups>,
-    /// A scheduled backup excludes the requested ones into its directory, so that neither fails for the other.
-    turn: RwLock<()>,
+    /// Keeps a scheduled backup and a requested backup from running in the same directory at once, which would fail one
+    /// of them. The timer takes the write lock, and each request takes a read lock.
+    schedule_lock: RwLock<()>,
+    /// Wakes the timer after a requested backup has succeeded in the directory of the schedule.
     made_on_request: Notify,
 }
 
@@ -45,118 +58,146 @@ impl BackupMaker {
         metrics: Arc<Metrics>,
         views: Arc<ViewCopies>,
     ) -> Arc<Self> {
-        let failed = metrics.add("backups_failed", "Backups that failed", None);
+        let failures = metrics.add("backups_failed", "Backups that failed", None);
         Arc::new(Self {
             commands,
             metrics,
             views,
-            failed,
-            last: OnceLock::new(),
+            failures,
+            last_backup_time: OnceLock::new(),
             erasures: LaterErasures::default(),
             scheduled: OnceLock::new(),
-            turn: RwLock::new(()),
+            schedule_lock: RwLock::new(()),
             made_on_request: Notify::new(),
         })
     }
 
-    /// Starts the task that follows `schedule`.
+    /// Starts the task that follows `schedule`. From then on, the destination of the schedule also gets each erasure.
     pub(crate) fn start(self: &Arc<Self>, mut schedule: BackupSchedule) -> Task {
         let node = &self.commands.node;
         schedule.into = (node.locate)(schedule.into);
         self.scheduled.get_or_init(|| schedule.into.clone());
-        self.erasures.list_in(&self.commands, schedule.into.clone(), true);
-        node.host.spawn("backup-timer", Box::pin(BackupTimer::new(self.clone(), schedule).run()))
+
+        let is_configured = true;
+        self.erasures.list_in(&self.commands, schedule.into.clone(), is_configured);
+
+        let timer = BackupTimer::new(self.clone(), schedule);
+        node.host.spawn("backup-timer", Box::pin(timer.run()))
     }
 
-    /// Makes a backup on request.
+    /// Makes a backup that an operator or the program has requested.
     pub(crate) fn make(
         self: &Arc<Self>,
         into: Backups,
     ) -> BoxFuture<'_, Result<Backup, BackupError>> {
         Box::pin(async move {
             let into = (self.commands.node.locate)(into);
-            if self.scheduled.get().is_none_or(|it| it.dir() != into.dir()) {
+            let shares_schedule_dir =
+                self.scheduled.get().is_some_and(|scheduled| scheduled.dir() == into.dir());
+            if !shares_schedule_dir {
                 return self.make_now(into).await;
             }
-            let _turn = self.turn.read().await;
+
+            let _no_scheduled_backup = self.schedule_lock.read().await;
             self.make_now(into).await.inspect(|_| self.made_on_request.notify_one())
         })
     }
 
+    /// Makes a backup without taking `schedule_lock`, and counts the result.
     fn make_now(self: &Arc<Self>, into: Backups) -> BoxFuture<'_, Result<Backup, BackupError>> {
         Box::pin(async move {
             let commands = &self.commands;
             commands.node.lifecycle.check()?;
-            let backups = into.clone();
-            let prepared = async {
-                let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
-                let mut into = keeping_hand_over(commands, into).await;
-                // A damaged index must not prevent a backup.
-                if !may_be_copy(commands).await.unwrap_or(true) {
-                    into = into.removing_former_journals();
-                }
-                if commands.node.supervisor.is_held() {
-                    into = into.holding_jobs();
-                }
-                let listing = with_erased(commands.clone(), into);
-                Ok((behind(&*commands.node.host, listing).await?, head.offset))
-            };
-            let backup = match prepared.await {
+            let destination = into.clone();
+            let backup = match prepare(commands, into).await {
                 Ok((into, head)) => self.views.clone().back_up(into, head),
+                // This failure also goes through the task below, which logs and counts it.
                 Err(error) => Box::pin(std::future::ready(Err(error))),
             };
+
+            // A task awaits the backup, so that the metrics count the result even if the caller drops this future.
             let maker = Arc::downgrade(self);
-            let (result, receiver) = oneshot::channel();
-            // Spawned, so that the metrics count the backup even if the caller drops this future.
+            let (result_tx, result_rx) = oneshot::channel();
             let task = async move {
                 let made = backup.await;
                 if let Err(error) = &made {
-                    let dir = backups.dir().display().to_string();
+                    let dir = destination.dir().display().to_string();
                     tracing::error!(target: LOG_TARGET, %error, dir, "no backup was made");
                 }
                 if let Some(maker) = maker.upgrade() {
                     maker.count(made.is_ok());
                     if made.is_ok() {
-                        maker.erasures.list_in(&maker.commands, backups, false);
+                        // A restore of this backup must also repeat the erasures that come after it.
+                        let is_configured = false;
+                        maker.erasures.list_in(&maker.commands, destination, is_configured);
                     }
                 }
-                let _ = result.send(made);
+                let _ = result_tx.send(made);
             };
             drop(commands.node.host.spawn("backup", Box::pin(task)));
-            receiver
-                .await
-                .unwrap_or_else(|_| Err(Fault::internal("the backup task was aborted").into()))
+            result_rx.await.unwrap_or_else(|_| Err(task_aborted()))
         })
     }
 
+    /// Updates the metrics after a backup has been made, or has failed.
     pub(crate) fn count(&self, is_made: bool) {
-        if !is_made {
-            self.failed.inc();
-            return;
+        if is_made {
+            self.set_last_backup_time(self.commands.node.host.wall_ms());
+        } else {
+            self.failures.inc();
         }
-        self.note_last(self.commands.node.host.wall_ms());
     }
 
-    fn note_last(&self, at_ms: u64) {
+    fn set_last_backup_time(&self, at_ms: u64) {
         let help = "Time of the last successful backup of this process, or of its schedule";
-        let add = || self.metrics.add("last_backup_timestamp", help, Some(Unit::Seconds));
-        self.last.get_or_init(add).set(gauge_value(at_ms / 1000));
+        let register = || self.metrics.add("last_backup_timestamp", help, Some(Unit::Seconds));
+        self.last_backup_time.get_or_init(register).set(gauge_value(at_ms / 1000));
     }
 }
 
-/// Runs `work` on a thread of its own, since a bucket or a volume may block it for minutes. Dropping the future does not
-/// wait for that thread.
-async fn behind<T: Send + 'static>(
+/// Adds the options of the next backup to `into`. Also returns the offset of the last committed effect, which the
+/// backup must include.
+async fn prepare(
+    commands: &Arc<Commands>,
+    into: Backups,
+) -> Result<(Backups, Offset), BackupError> {
+    let node = &commands.node;
+    let head = node.confirmed_head(node.limits.deadline).await?;
+
+    let mut into = keep_all_while_module_moves(commands, into).await;
+    // A copy must not remove the backups of the journal from which it was restored. A damaged index must not prevent a
+    // backup, so a journal that cannot be read here counts as a copy.
+    if !may_be_copy(commands).await.unwrap_or(true) {
+        into = into.removing_former_journals();
+    }
+    if node.supervisor.is_held() {
+        into = into.holding_jobs();
+    }
+    let into = on_background_thread(&*node.host, with_erased(commands.clone(), into)).await?;
+
+    Ok((into, head.offset))
+}
+
+/// Runs `work` on a thread of its own, since a bucket or a volume may block a thread for minutes. Dropping the future
+/// does not wait for that thread.
+async fn on_background_thread<T: Send + 'static>(
     host: &dyn Host,
     work: impl Future<Output = Result<T, BackupError>> + Send + 'static,
 ) -> Result<T, BackupError> {
-    let (done, result) = oneshot::channel();
-    let task = Box::pin(async move { _ = done.send(work.await) });
+    let (result_tx, result_rx) = oneshot::channel();
+    let task = Box::pin(async move { _ = result_tx.send(work.await) });
     let _task = AbortOnDrop(host.spawn_behind("backup", task));
-    result.await.unwrap_or_else(|_| Err(Fault::internal("the backup task was aborted").into()))
+    result_rx.await.unwrap_or_else(|_| Err(task_aborted()))
 }
 
-/// True if the jobs of this node are held, as in a rehearsal. Its journal has then replaced no other one.
+fn task_aborted() -> BackupError {
+    Fault::internal("the backup task was aborted").into()
+}
+
+/// True if this journal may be a copy, such as one for a rehearsal, and not the successor of a lost journal.
+///
+/// The sign of a copy is that its jobs are held: either by `CATGA_HOLD_JOBS`, or because no operator has run `resume`
+/// since the restore.
 async fn may_be_copy(commands: &Commands) -> Result<bool, Fault> {
     if commands.node.supervisor.is_held() {
         return Ok(true);
@@ -166,16 +207,19 @@ async fn may_be_copy(commands: &Commands) -> Result<bool, Fault> {
     Ok(is_restored && !is_resumed(journal).await?)
 }
 
-/// Removes no backup while a module waits in that of its hand-over. No other one has its jobs.
-async fn keeping_hand_over(commands: &Commands, into: Backups) -> Backups {
-    // A damaged index must not prevent a backup.
-    let Ok(records) = ImportRecord::all(&*commands.node.journal).await else {
+/// Changes `into` to remove no older backup, if a module is moving to another application.
+///
+/// The new application starts from the backup that `imports hand-over` has made, and no other backup has the jobs of
+/// the module. So that backup must stay until the new application has answered.
+async fn keep_all_while_module_moves(commands: &Commands, into: Backups) -> Backups {
+    // A damaged index must not prevent a backup. Keeping all backups is the safe choice then.
+    let Ok(imports) = ImportRecord::all(&*commands.node.journal).await else {
         tracing::warn!(target: LOG_TARGET,
             "this backup removes no older one, since the records of imports cannot be read"
         );
         return into.keep(usize::MAX);
     };
-    for (application, _, record) in records {
+    for ScannedRecord { name: application, record, .. } in imports {
         if record.awaited_hand_over().is_some() {
             tracing::warn!(target: LOG_TARGET,
                 application,

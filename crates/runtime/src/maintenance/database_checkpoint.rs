@@ -1,7 +1,19 @@
 //! Keeps a checkpoint of the journal and its views in the database that has the log, so that the log can be cut.
 //!
-//! The leader adds the checkpoints. The backend knows the log, and does the rest through the [`port`]. Retention asks
-//! the [`coverage`] whether the checkpoint lets it forget an event.
+//! With `journal.checkpoint_in_database`, the database has at every moment either the whole log, or a checkpoint and
+//! all records after that checkpoint. So a dump of the database is enough to start a node. A checkpoint has the format
+//! of a backup, and the leader takes each one through these states:
+//!
+//! | state | what the leader does | next state |
+//! |---|---|---|
+//! | due | copies the journal and the views into the database | written |
+//! | written | checks that no needed view is missing, and reads the checkpoint back | accepted, or else discarded |
+//! | accepted | cuts the log, removes older checkpoints, and lets retention forget | replaced by a later checkpoint |
+//!
+//! `docs/internals/tape.md` gives the reasons for the design.
+//!
+//! - [`port`]: the steps that the backend implements, since only the backend knows the log.
+//! - [`coverage`]: tells retention whether the views in the accepted checkpoint allow it to forget an event.
 
 mod coverage;
 pub(crate) mod port;
@@ -23,33 +35,39 @@ use crate::views::stored_view::StoredView;
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::database_checkpoint";
 
-/// How often the leader looks at the database at least. Each look takes three transactions.
-const LOOK_INTERVAL: Duration = Duration::from_secs(10);
+/// The longest pause after a successful round. Each round costs the database three transactions.
+const ROUND_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
-/// The pauses after failed checkpoints. They grow long, since each attempt writes all that is new since the last
-/// success.
+/// The pauses after failed checkpoints. They grow long, since each attempt writes everything that is new since the last
+/// successful checkpoint.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_hours(1));
 
-/// A checkpoint with later effects is replaced at this age, so that compacted events and erased keys leave the
-/// database.
+/// The age at which a checkpoint is replaced if the journal has later effects. Compacted events and the keys of erased
+/// people leave the database only when the checkpoint that has them is replaced.
 const AGE_MAX: Duration = Duration::from_hours(24);
 
-/// Forgetting waits so many of its rounds for a new checkpoint, and as long again for each [`PACED_BYTES`] that the
-/// last one has written. By default, that lets it write 16 MiB an hour.
-const FORGETTING_ROUNDS: u32 = 15;
+/// The least age of a checkpoint that is replaced for the sake of retention, in multiples of `limits.forget_interval`.
+const RETENTION_ROUNDS: u32 = 15;
+
+/// Retention waits another [`RETENTION_ROUNDS`] for each 4 MiB that the last checkpoint has written. With the default
+/// limits, the checkpoints that retention requests therefore write about 16 MiB an hour at most.
 const PACED_BYTES: u64 = 4 << 20;
 
-/// The task that adds checkpoints while its node leads.
+/// The task that adds checkpoints to the database. It runs on every node, and acts only on the leader.
 pub(crate) struct DatabaseCheckpointer {
     node: Arc<NodeContext>,
     database: Arc<dyn CheckpointDatabase>,
+    /// Writes a checkpoint, as a backup that includes the views.
     copies: Arc<ViewCopies>,
+    /// Shared with retention, which requests checkpoints through it.
     pub(crate) coverage: Arc<ViewCoverage>,
 }
 
 /// The step at which a round has failed.
-enum Failure {
+enum RoundError {
+    /// [`CheckpointDatabase::maintain`] has failed.
     Maintaining(Fault),
+    /// A new checkpoint could not be written, or was not accepted.
     Adding(String),
 }
 
@@ -63,87 +81,102 @@ impl DatabaseCheckpointer {
         Self { node, database, copies, coverage: Arc::new(ViewCoverage::new(views)) }
     }
 
-    /// Runs until the node drains.
+    /// Runs rounds until the node drains.
     pub(crate) async fn run(self) {
         let node = &self.node;
         let work = node.supervisor.work(WorkKind::Task, "checkpoint in the database");
         let mut failed_checkpoints = 0_u32;
         while node.lifecycle.check().is_ok() {
-            let changes = node.journal.leadership_changes().get();
-            let mut pause = LOOK_INTERVAL.min(node.limits.forget_interval);
-            match Box::pin(self.round()).await {
+            // This is read before the round, so that an election during the round also ends the pause after it.
+            let leadership_changes = node.journal.leadership_changes().get();
+
+            let pause = match Box::pin(self.round()).await {
                 Ok(()) => {
                     failed_checkpoints = 0;
                     work.recovered();
+                    ROUND_INTERVAL_MAX.min(node.limits.forget_interval)
                 }
-                Err(Failure::Maintaining(fault)) => pause = work.failed(&fault),
-                Err(Failure::Adding(why)) => {
-                    pause = work.failed(&why).max(RETRY.longest(failed_checkpoints));
+                Err(RoundError::Maintaining(fault)) => work.failed(&fault),
+                Err(RoundError::Adding(why)) => {
+                    let pause = work.failed(&why).max(RETRY.longest(failed_checkpoints));
                     failed_checkpoints = failed_checkpoints.saturating_add(1);
+                    pause
                 }
-            }
-            let election = leadership_changed(&*node.journal, changes);
+            };
+
+            let election = leadership_changed(&*node.journal, leadership_changes);
             unless(election, node.host.sleep(pause)).await;
         }
     }
 
-    async fn round(&self) -> Result<(), Failure> {
+    /// Maintains the database and adds a checkpoint if one is due, provided that this node leads.
+    async fn round(&self) -> Result<(), RoundError> {
         if !self.node.leads() {
             self.coverage.reset();
             return Ok(());
         }
         let stored = self.maintain().await?;
         if self.is_due(&stored).await {
-            self.add().await.map_err(Failure::Adding)?;
+            self.add_checkpoint().await.map_err(RoundError::Adding)?;
+            // This removes what the new checkpoint has replaced, without waiting for the next round.
             self.maintain().await?;
         }
         Ok(())
     }
 
-    async fn maintain(&self) -> Result<DatabaseCheckpoint, Failure> {
-        let stored = self.database.maintain().await.map_err(Failure::Maintaining)?;
+    /// Lets the backend remove what the accepted checkpoint replaces, and returns the state of the checkpoints.
+    async fn maintain(&self) -> Result<DatabaseCheckpoint, RoundError> {
+        let stored = self.database.maintain().await.map_err(RoundError::Maintaining)?;
         if !stored.is_accepted {
             self.coverage.uncover();
         }
         Ok(stored)
     }
 
+    /// True if a new checkpoint is needed: by the log, because of the age of the newest checkpoint, or by retention.
     async fn is_due(&self, stored: &DatabaseCheckpoint) -> bool {
         if stored.is_due {
             return true;
         }
         let journal = &*self.node.journal;
         let Some(newest) = &stored.newest else {
-            return self.coverage.needs_more_than(&[], journal).await;
+            let no_view_files = &[];
+            return self.coverage.needs_new_checkpoint(no_view_files, journal).await;
         };
-        // A checkpoint from a clock that was far ahead must not stay for ever.
+
+        // `abs_diff`, so that a checkpoint from a clock that was far ahead counts as old and does not stay for ever.
         let age = Duration::from_millis(self.node.host.wall_ms().abs_diff(newest.at.as_millis()));
         if age >= AGE_MAX && journal.applied().get() > newest.position.offset {
             return true;
         }
-        age >= self.pause_of_forgetting(newest)
-            && self.coverage.needs_more_than(&newest.attached, journal).await
+        age >= self.least_age_for_retention(newest)
+            && self.coverage.needs_new_checkpoint(&newest.attached, journal).await
     }
 
-    fn pause_of_forgetting(&self, newest: &Backup) -> Duration {
-        let parts = u32::try_from(1 + newest.new_bytes / PACED_BYTES).unwrap_or(u32::MAX);
-        let rounds = FORGETTING_ROUNDS.saturating_mul(parts);
+    /// How old the `newest` checkpoint must be before it is replaced for the sake of retention. The time grows with the
+    /// bytes that the checkpoint has written, so that a large table is seldom copied.
+    fn least_age_for_retention(&self, newest: &Backup) -> Duration {
+        let size_factor = u32::try_from(1 + newest.new_bytes / PACED_BYTES).unwrap_or(u32::MAX);
+        let rounds = RETENTION_ROUNDS.saturating_mul(size_factor);
         self.node.limits.forget_interval.saturating_mul(rounds).min(AGE_MAX)
     }
 
-    async fn add(&self) -> Result<(), String> {
+    /// Writes a new checkpoint, and then either accepts or discards it.
+    async fn add_checkpoint(&self) -> Result<(), String> {
         let journal = &*self.node.journal;
-        // Before the views are copied, since retention goes on meanwhile.
-        let needs = self.coverage.needs(journal).await;
-        let made = self.copies.clone().back_up(self.database.backups(), journal.applied().get());
-        let backup = made.await.map_err(|error| error.to_string())?;
-        let accepted = match self.coverage.lacking(&needs, &backup.attached) {
+        // This is read before the views are copied. Retention goes on meanwhile, and may request later events that the
+        // copies do not include.
+        let needed = self.coverage.needed_views(journal).await;
+        let writing = self.copies.clone().back_up(self.database.backups(), journal.applied().get());
+        let checkpoint = writing.await.map_err(|error| error.to_string())?;
+
+        let accepted = match self.coverage.missing_view(&needed, &checkpoint.attached) {
             Some(view) => Err(format!("{view} cannot be copied, so the log is not cut")),
-            None => self.database.accept(&backup).await.map_err(|fault| fault.to_string()),
+            None => self.database.accept(&checkpoint).await.map_err(|fault| fault.to_string()),
         };
         if accepted.is_ok() {
-            self.coverage.cover(&needs);
-        } else if let Err(fault) = self.database.discard(&backup).await {
+            self.coverage.cover(&needed);
+        } else if let Err(fault) = self.database.discard(&checkpoint).await {
             tracing::warn!(target: LOG_TARGET, %fault, "cannot remove an unusable checkpoint from the database");
         }
         accepted

@@ -1,4 +1,8 @@
-//! Finds the oldest work that may still repeat or undo a step in the program's own database.
+//! Finds the age of the oldest unfinished work: a dead letter, a waiting send or an open saga.
+//!
+//! Such work may still repeat or compensate a step in the program's own database. The inbox that cleans a table of
+//! commands in that database therefore asks for this age, and keeps the rows that the work may need. For example, a
+//! saga that has been paused for two months must still find the steps that it ran before the pause.
 
 use std::time::Duration;
 
@@ -13,41 +17,49 @@ use crate::sends;
 use crate::sends::SendRecord;
 use crate::subscribers::oldest_dead_letter;
 
-/// The age of the oldest dead letter, send or open saga. They are read in the order in which one becomes the next.
+/// Returns the age of the oldest dead letter, waiting send or open saga; zero if there is none.
 pub(crate) async fn open_for(node: &NodeContext) -> Result<Duration, Fault> {
     let journal = node.current_journal().await?;
     let now_ms = node.host.wall_ms();
-    let mut oldest = oldest_dead_letter(journal).await?;
-    let mut scan = RecordScan::new(journal, sends::PREFIX, "");
-    while let Some(send) = scan.next::<SendRecord>().await? {
+
+    // The retry of a dead letter may make a send, and a send may start a saga. The three kinds are read in that order,
+    // so that work which changes its kind during these reads is not missed.
+    let mut oldest_offset = oldest_dead_letter(journal).await?;
+    let mut waiting_sends = RecordScan::new(journal, sends::PREFIX, "");
+    while let Some(send) = waiting_sends.next::<SendRecord>().await? {
         let sent_at = send.record.sent_at.map_or(send.offset, Offset);
-        oldest = Some(oldest.unwrap_or(sent_at).min(sent_at));
+        oldest_offset = Some(oldest_offset.unwrap_or(sent_at).min(sent_at));
     }
-    let mut since_ms = match oldest {
-        Some(offset) => time_ms(journal, offset).await?,
+
+    // Dead letters and sends are dated by an offset, and sagas by a wall time.
+    let mut since_ms = match oldest_offset {
+        Some(offset) => effect_time_ms(journal, offset).await?,
         None => now_ms,
     };
-    let mut scan = RecordScan::new(journal, sagas::PREFIX, "");
-    while let Some(saga) = scan.next::<SagaRecord>().await? {
+    let mut open_sagas = RecordScan::new(journal, sagas::PREFIX, "");
+    while let Some(saga) = open_sagas.next::<SagaRecord>().await? {
         since_ms = since_ms.min(saga.record.began_ms);
     }
+
     Ok(Duration::from_millis(now_ms.saturating_sub(since_ms)))
 }
 
-/// The wall time of the effect at `offset`, since a record has no time. The events before it would not do: a service
-/// that only sends has none.
-async fn time_ms(journal: &dyn Journal, offset: Offset) -> Result<u64, Fault> {
+/// Returns the wall time of the effect at `offset`. A record has no time of its own, only the offset of its effect.
+///
+/// The time of the last earlier event is only a fallback, since a service that only sends commands records no events.
+async fn effect_time_ms(journal: &dyn Journal, offset: Offset) -> Result<u64, Fault> {
     let mut search = EffectSearch::between(Offset(offset.0.saturating_sub(1)), offset);
     match journal.find_effect(&mut search).await {
         Ok(Some(effect)) => Ok(effect.at.as_millis()),
-        // A journal need not search effects. An earlier time only keeps more steps.
-        Ok(None) | Err(_) => earliest_time_ms(journal, offset).await,
+        // Not every journal can search effects. A time that is too early is safe: the table only keeps more rows.
+        Ok(None) | Err(_) => last_event_time_ms(journal, offset).await,
     }
 }
 
-/// The time of the last event up to `offset`; zero if there is none.
-async fn earliest_time_ms(journal: &dyn Journal, offset: Offset) -> Result<u64, Fault> {
+/// Returns the wall time of the last event at or before `offset`; zero if there is no such event.
+async fn last_event_time_ms(journal: &dyn Journal, offset: Offset) -> Result<u64, Fault> {
     let mut before = offset.next();
+    // A page may be empty although there are earlier events.
     while before > Offset(1) {
         let page = journal.page_before(before, &Filter::All, 1).await?;
         if let Some(event) = page.events.first() {

@@ -1,18 +1,24 @@
+//! Commits the effects that maintenance makes on its own behalf, such as the request for a compaction.
+
 use catga_core::{Fault, NO_CONTEXT, Timestamp};
 use catga_engine::{Directive, Verdict};
 
 use crate::command::Commands;
 use crate::command::commit::{InternalEffect, Writes};
 
-/// Commits an effect that no job or call has caused. An outdated node may do that too.
+/// Commits `writes` and `directive` as one effect that no job or call has caused, and returns the engine's verdict.
+///
+/// Unlike the commit of a job, this also works on a node whose release is outdated.
 pub(crate) async fn commit(
     commands: &Commands,
-    Writes { events, records, conditions }: Writes,
+    writes: Writes,
     directive: Option<Directive>,
 ) -> Result<Verdict, Fault> {
+    let Writes { events, records, conditions } = writes;
     let at = Timestamp::from_millis(commands.node.host.wall_ms());
     let context = &NO_CONTEXT;
     let effect =
         InternalEffect { at, context, events, records, conditions, directive, cause: None };
-    commands.committer.commit_internal(effect).await.1
+    let (_message_id, verdict) = commands.committer.commit_internal(effect).await;
+    verdict
 }

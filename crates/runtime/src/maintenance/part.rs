@@ -1,4 +1,7 @@
-//! Lists the last erasures beside the backups when a node shuts down, so that a restore repeats them.
+//! Adds maintenance to the shutdown of a node.
+//!
+//! Before the node stops, it adds its last erasures to the list of erased people that is kept with the backups. A
+//! restore then repeats these erasures, although no backup contains them.
 
 use crate::base::part::{Part, Phase, Shutdown, Stopping};
 use crate::maintenance::backups::BackupMaker;

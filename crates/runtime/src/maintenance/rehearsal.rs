@@ -1,5 +1,13 @@
-//! Decodes the waiting sends and replays the open sagas without running them, to find the jobs that would fail or
-//! pause once this build leads.
+//! Finds the open sagas and waiting sends that this build cannot run, before the build has to run them.
+//!
+//! A *rehearsal* decodes the command of each waiting send, and replays each open saga against its recorded steps. It
+//! runs no handler and no step. For example, if a release removes a command that a waiting send still names, the
+//! rehearsal reports that send, which would otherwise fail only once this build leads.
+//!
+//! A rehearsal has two uses:
+//! - [`rehearse`] checks all jobs without a running node, as on a restored backup, and returns a [`Rehearsal`].
+//! - [`rehearse_at_start`] checks a limited number of jobs on each starting node, and raises the finding
+//!   `rehearsal-failed`. It repeats the rehearsal until no job fails.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,32 +18,35 @@ use catga_host::Task;
 use catga_journal::Journal;
 use serde::Serialize;
 
-use crate::FindingCode;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::catalog::Catalog;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::upcast::fields_in_doubt;
 use crate::sagas::replay::check::check;
-use crate::sagas::{PREFIX, SagaId, SagaRecord};
+use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::Scheduler;
 use crate::scheduler::inspection::Inspector;
 use crate::scheduler::listing::RecordScan;
-use crate::sends;
 use crate::sends::SendRecord;
+use crate::{Finding, FindingCode, sagas, sends};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::rehearsal";
 
-/// The limits of the rehearsal at startup. Sagas and sends are counted separately.
-const START_JOBS_MAX: usize = 10_000;
-const START_TIME_MAX: Duration = Duration::from_secs(5);
+/// The most sends that a running node checks in one rehearsal, and also the most sagas.
+const NODE_JOBS_MAX: usize = 10_000;
 
-/// The interval at which the rehearsal is repeated while it has findings.
+/// The longest time that a running node spends on one rehearsal. Its start waits for the first rehearsal.
+const NODE_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The interval at which a node repeats the rehearsal while jobs fail in it.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The same while the journal cannot be read. A corrupt segment, for example, is usually repaired within seconds.
+/// The interval at which a node repeats the rehearsal while the journal cannot be read. It is short, since a corrupt
+/// segment, for example, is usually repaired within seconds.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The most findings in a [`Rehearsal`], and also the most warnings.
 const FINDINGS_MAX: usize = 100;
 
 /// The result of [`Builder::rehearse`](crate::Builder::rehearse).
@@ -48,77 +59,107 @@ pub struct Rehearsal {
     pub sends: usize,
     /// The number of sagas and sends that this build cannot run.
     pub failed: usize,
-    /// The names of the first 100 of them, each with the reason.
+    /// The first 100 sagas and sends that this build cannot run, each with its name and the reason.
     pub findings: Vec<String>,
-    /// Up to 100 suspected renames of a step, an id or a field. They do not pause a saga.
+    /// Up to 100 signs that this build has renamed a step, an id or a field. Such a sign does not pause a saga.
     pub warnings: Vec<String>,
 }
 
-/// Checks all sagas and sends.
+/// The findings about fields that this build may have renamed. The key is the text of the finding, so that many jobs
+/// with the same field give one finding.
+type FieldsInDoubt = VecMap<String, Finding>;
+
+/// Checks all sagas and sends in `journal`, without a running node.
 pub(crate) async fn rehearse(catalog: Catalog, journal: &dyn Journal) -> Result<Rehearsal, Fault> {
-    rehearse_on(&Arc::new(catalog), journal, None).await
+    let no_scheduler = None;
+    check_jobs(&Arc::new(catalog), journal, no_scheduler).await
 }
 
-/// On a `node`, this keeps to the limits of a start, and skips the commands that only other nodes handle.
-async fn rehearse_on(
+/// Checks the waiting sends, and then the open sagas.
+///
+/// A running node passes its `scheduler`. The rehearsal then stops at [`NODE_JOBS_MAX`] and [`NODE_TIME_MAX`], and
+/// skips the commands that only other nodes handle.
+async fn check_jobs(
     catalog: &Arc<Catalog>,
     journal: &dyn Journal,
-    node: Option<&Scheduler>,
+    scheduler: Option<&Scheduler>,
 ) -> Result<Rehearsal, Fault> {
     let mut rehearsal = Rehearsal::default();
+    // A journal that implements no journal time has no sends or sagas.
     if journal.time_ms().is_none() {
         return Ok(rehearsal);
     }
-    let commands = node.map(|it| &*it.commands);
-    let send_inspector = node.map(|scheduler| Inspector::new(scheduler, WorkKind::Send));
-    let saga_inspector = node.map(|scheduler| Inspector::new(scheduler, WorkKind::Saga));
-    let host = commands.map(|it| &it.node.host);
-    let skips_unknown = commands.is_some_and(|it| it.balancer.balance.is_some());
-    let until = host.map(|host| host.now() + START_TIME_MAX);
-    let goes_on = |checked| {
-        host.zip(until).is_none_or(|(host, until)| checked < START_JOBS_MAX && host.now() < until)
+
+    let commands = scheduler.map(|scheduler| &*scheduler.commands);
+    let send_inspector = scheduler.map(|scheduler| Inspector::new(scheduler, WorkKind::Send));
+    let saga_inspector = scheduler.map(|scheduler| Inspector::new(scheduler, WorkKind::Saga));
+    let host = commands.map(|commands| &commands.node.host);
+    let deadline = host.map(|host| host.now() + NODE_TIME_MAX);
+    let is_within_limits = |jobs_checked| match (host, deadline) {
+        (Some(host), Some(deadline)) => jobs_checked < NODE_JOBS_MAX && host.now() < deadline,
+        _ => true,
     };
     let build = host.and_then(|host| host.build_id());
-    let is_own = |command: &str| !skips_unknown || catalog.get(command).is_ok();
-    let mut doubts = VecMap::new();
-    let by_text = |it: crate::Finding| (it.to_string(), it);
-    let mut scan = RecordScan::new(journal, sends::PREFIX, "");
-    while goes_on(rehearsal.sends)
-        && let Some(send) = scan.next::<SendRecord>().await?
+    // With balanced execution, another node may have the handler of a command that this build lacks.
+    let is_balanced = commands.is_some_and(|commands| commands.balancer.balance.is_some());
+    let must_check = |command: &str| !is_balanced || catalog.get(command).is_ok();
+    let mut doubts = FieldsInDoubt::new();
+
+    let mut waiting_sends = RecordScan::new(journal, sends::PREFIX, "");
+    while is_within_limits(rehearsal.sends)
+        && let Some(send) = waiting_sends.next::<SendRecord>().await?
     {
         rehearsal.sends += 1;
-        if is_own(&send.record.command.name) {
-            let checked = inspect(send_inspector.as_ref(), &send.name, &mut || {
-                doubts.extend(catalog.field_in_doubt(&send.record.command).map(by_text));
-                catalog.entry_of(&send.record.command).map(drop)
+        let command = &send.record.command;
+        if must_check(&command.name) {
+            let result = inspect(send_inspector.as_ref(), &send.name, &mut || {
+                doubts.extend(catalog.field_in_doubt(command).map(keyed_by_text));
+                catalog.entry_and_payload(command).map(drop)
             });
-            rehearsal.note("send", &send.name, checked);
+            rehearsal.add_result("send", &send.name, result);
         }
     }
-    let mut scan = RecordScan::new(journal, PREFIX, "");
-    while goes_on(rehearsal.sagas)
-        && let Some(open) = scan.next::<SagaRecord>().await?
+
+    let mut open_sagas = RecordScan::new(journal, sagas::PREFIX, "");
+    while is_within_limits(rehearsal.sagas)
+        && let Some(open) = open_sagas.next::<SagaRecord>().await?
     {
         rehearsal.sagas += 1;
         let id = SagaId::of_job(&open.name);
-        if is_own(&id.parts().0)
-            && !open.record.block.as_ref().is_some_and(|block| block.is_by_crash)
+        let command = id.parts().command;
+        // A saga that is paused because it has crashed the process could do so again in a replay.
+        let has_crashed = open.record.block.as_ref().is_some_and(|block| block.is_by_crash);
+        if must_check(&command)
+            && !has_crashed
             && let Some(saga) = Instance::load(journal, &id).await?
         {
             let mut warnings = Vec::new();
-            let checked = inspect(saga_inspector.as_ref(), &open.name, &mut || {
-                doubts.extend(fields_in_doubt(catalog, &saga.history).into_iter().map(by_text));
-                check(catalog, &saga, build, &mut warnings, &mut |it| doubts.extend([by_text(it)]))
+            let result = inspect(saga_inspector.as_ref(), &open.name, &mut || {
+                let stored_fields = fields_in_doubt(catalog, &saga.history);
+                doubts.extend(stored_fields.into_iter().map(keyed_by_text));
+                let mut add_doubt = |finding| doubts.extend([keyed_by_text(finding)]);
+                check(catalog, &saga, build, &mut warnings, &mut add_doubt)
             });
-            rehearsal.note("saga", &open.name, checked);
-            warnings.iter().for_each(|warning| rehearsal.warn(&open.name, warning));
+            rehearsal.add_result("saga", &open.name, result);
+            for warning in &warnings {
+                rehearsal.add_warning(&open.name, warning);
+            }
         }
     }
-    rehearsal.report(doubts, commands);
+
+    rehearsal.report_doubts(doubts, commands);
     Ok(rehearsal)
 }
 
-/// Runs the `check` of the job `name`. Only a running node has an `inspector`.
+/// Makes `finding` an entry of [`FieldsInDoubt`].
+fn keyed_by_text(finding: Finding) -> (String, Finding) {
+    (finding.to_string(), finding)
+}
+
+/// Runs `check` for the job `name`.
+///
+/// The check runs code of the program, which may crash the process. A running node therefore has an `inspector`, which
+/// fails without running the check if this job has crashed the process several times.
 fn inspect(
     inspector: Option<&Inspector<'_>>,
     name: &str,
@@ -130,76 +171,85 @@ fn inspect(
     }
 }
 
-/// Rehearses within the startup limits. Returns the task that repeats the rehearsal while it has findings.
+/// Rehearses the jobs on a starting node. If the rehearsal fails, this returns a task that repeats it until it passes.
 pub(crate) async fn rehearse_at_start(scheduler: &Arc<Scheduler>) -> Option<Task> {
+    // A process that holds its jobs runs none of their code, not even in a replay.
     if scheduler.node.supervisor.is_held() {
         return None;
     }
-    let Unfinished { findings, mut pause } = update_warning(scheduler).await?;
+    let FailedRehearsal { findings, mut repeat_after } = rehearse_and_report(scheduler).await?;
     for finding in findings {
         tracing::warn!(target: LOG_TARGET, finding, "rehearsal: this build cannot run an open saga or send");
     }
-    let own = Arc::clone(scheduler);
+
+    let task_scheduler = Arc::clone(scheduler);
     let task = async move {
         loop {
-            own.commands.node.host.sleep(pause).await;
-            let Some(unfinished) = update_warning(&own).await else { return };
-            pause = unfinished.pause;
+            task_scheduler.commands.node.host.sleep(repeat_after).await;
+            match rehearse_and_report(&task_scheduler).await {
+                Some(failed) => repeat_after = failed.repeat_after,
+                None => return,
+            }
         }
     };
     Some(scheduler.node.host.spawn("rehearsal", Box::pin(task)))
 }
 
-/// Ends the health warning without delay if its jobs are gone, as after a hand-over.
+/// Repeats the rehearsal at once if the node has the finding `rehearsal-failed`.
+///
+/// Call this after jobs were removed, as when their module has moved to another application. The finding then ends
+/// without waiting for the next repetition.
 pub(crate) async fn rehearse_again(scheduler: &Scheduler) {
     let findings = scheduler.node.findings.current();
-    if findings.iter().any(|it| it.code == FindingCode::RehearsalFailed.as_str()) {
-        update_warning(scheduler).await;
+    if findings.iter().any(|finding| finding.code == FindingCode::RehearsalFailed.as_str()) {
+        rehearse_and_report(scheduler).await;
     }
 }
 
-/// A rehearsal with findings, which is repeated after `pause`.
-struct Unfinished {
+/// A rehearsal on a running node in which jobs have failed, or which could not read the journal.
+struct FailedRehearsal {
+    /// What has failed, as in [`Rehearsal::findings`].
     findings: Vec<String>,
-    pause: Duration,
+    repeat_after: Duration,
 }
 
-/// Rehearses and updates the health warning. Returns none if there is no finding.
-async fn update_warning(scheduler: &Scheduler) -> Option<Unfinished> {
-    let rehearsal = rehearse_on(&scheduler.catalog, scheduler.journal(), Some(scheduler)).await;
-    let pause = if rehearsal.is_ok() { REPEAT_INTERVAL } else { RETRY_INTERVAL };
-    let (failed, findings) = match rehearsal {
-        Ok(rehearsal) => {
-            for warning in rehearsal.warnings {
-                tracing::warn!(target: LOG_TARGET, warning, "rehearsal: this build may have renamed a step or an id");
-            }
-            (rehearsal.failed, rehearsal.findings)
-        }
-        Err(fault) => (1, vec![fault.to_string()]),
-    };
-    let store = &scheduler.node.findings;
-    let code = FindingCode::RehearsalFailed;
-    if let Some(first) = findings.first() {
-        store.raise(code.counted("sagas and sends that this build cannot run", failed, first));
-    } else {
-        store.clear(code);
+/// Rehearses on a running node, and raises or clears the finding `rehearsal-failed`. Returns none if nothing failed.
+async fn rehearse_and_report(scheduler: &Scheduler) -> Option<FailedRehearsal> {
+    let checked = check_jobs(&scheduler.catalog, scheduler.journal(), Some(scheduler)).await;
+    let repeat_after = if checked.is_ok() { REPEAT_INTERVAL } else { RETRY_INTERVAL };
+    // A journal that cannot be read counts as one failed job.
+    let Rehearsal { failed, findings, warnings, .. } = checked.unwrap_or_else(|fault| Rehearsal {
+        failed: 1,
+        findings: vec![fault.to_string()],
+        ..Rehearsal::default()
+    });
+    for warning in warnings {
+        tracing::warn!(target: LOG_TARGET, warning, "rehearsal: this build may have renamed a step or an id");
     }
-    (failed > 0).then_some(Unfinished { findings, pause })
+
+    let code = FindingCode::RehearsalFailed;
+    if let Some(example) = findings.first() {
+        let finding = code.counted("sagas and sends that this build cannot run", failed, example);
+        scheduler.node.findings.raise(finding);
+    } else {
+        scheduler.node.findings.clear(code);
+    }
+    (failed > 0).then_some(FailedRehearsal { findings, repeat_after })
 }
 
 impl Rehearsal {
-    /// Makes `doubts` findings of the node, or warnings if there is none.
-    fn report(&mut self, doubts: VecMap<String, crate::Finding>, commands: Option<&Commands>) {
-        for (text, finding) in doubts {
-            match commands {
-                Some(commands) => commands.node.findings.warn(finding),
-                None => self.warnings.push(text),
+    /// Counts the job `name` as failed if `result` is an error. `kind` is "send" or "saga".
+    fn add_result(&mut self, kind: &str, name: &str, result: Result<(), String>) {
+        if let Err(why) = result {
+            self.failed += 1;
+            if self.findings.len() < FINDINGS_MAX {
+                self.findings.push(format!("{kind} {name}: {why}"));
             }
         }
-        self.warnings.truncate(FINDINGS_MAX);
     }
 
-    fn warn(&mut self, saga: &str, warning: &str) {
+    /// Adds a warning about `saga`, unless another saga has already caused the same warning.
+    fn add_warning(&mut self, saga: &str, warning: &str) {
         if self.warnings.len() < FINDINGS_MAX
             && !self.warnings.iter().any(|known| known.ends_with(warning))
         {
@@ -207,12 +257,15 @@ impl Rehearsal {
         }
     }
 
-    fn note(&mut self, kind: &str, name: &str, checked: Result<(), String>) {
-        if let Err(why) = checked {
-            self.failed += 1;
-            if self.findings.len() < FINDINGS_MAX {
-                self.findings.push(format!("{kind} {name}: {why}"));
+    /// Raises each of `doubts` as a finding of the running node that `commands` belongs to. Without a node, they become
+    /// warnings of this rehearsal.
+    fn report_doubts(&mut self, doubts: FieldsInDoubt, commands: Option<&Commands>) {
+        for (text, finding) in doubts {
+            match commands {
+                Some(commands) => commands.node.findings.warn(finding),
+                None => self.warnings.push(text),
             }
         }
+        self.warnings.truncate(FINDINGS_MAX);
     }
 }

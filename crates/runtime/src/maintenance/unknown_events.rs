@@ -1,7 +1,12 @@
-//! Reports recorded events whose name their aggregate no longer knows, as after a rename without a past schema.
+//! Searches the history for events whose name their aggregate no longer knows, and reports them as `event-unknown`.
 //!
-//! Views read the history by name, so they would skip such events unseen. In goes the whole history up to the start of
-//! the node. Out come the findings `event-unknown`, and a [`Bookmark`] from which the next start continues.
+//! For example, a release renames the event `OrderPlaced` to `OrderCreated`, and declares no past schema with the old
+//! name. Views read the history by the names of events, so they would skip the old events without any error.
+//!
+//! The search covers the whole history up to the start of this node. The start waits for the first pages, and a
+//! background task reads the rest. A part that cannot be read becomes a [`Gap`], which the task tries again later.
+//!
+//! - [`bookmark`]: stores how far the search has come, so that the next start of the same executable continues there.
 
 mod bookmark;
 
@@ -27,51 +32,74 @@ const LOG_TARGET: &str = "catga_runtime::upkeep::unknown_events";
 /// The number of events in one read.
 const PAGE: usize = 256;
 
-/// The reads that a start waits for, so that a short history has its findings at once.
+/// The number of reads that the start of a node waits for, so that a short history has its findings at once.
 const START_READS: usize = 16;
 
-/// The number of reads between two bookmarks, each of which costs a sync.
+/// The number of reads between two writes of the bookmark. Each write costs a sync.
 const BOOKMARK_INTERVAL: u64 = 400;
 
-/// The most findings. Further ones show once these are corrected.
-const FOUND_MAX: usize = 16;
+/// The most findings that one search raises. Further unknown events are reported once these have been corrected.
+const FINDINGS_MAX: usize = 16;
 
-/// The most gaps: a failed read postpones such a share of the history.
+/// A failed read postpones the next sixteenth of the history. So the first pass leaves at most this many gaps.
 const GAPS_MAX: u64 = 16;
 
-/// The wait before the gaps are read again. It grows, since damage may last.
+/// The wait before the gaps are read again. It grows with each attempt, since damage may last for a long time.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_hours(1));
 
+/// The state of the search.
 struct Search {
     commands: Arc<Commands>,
-    /// The offset up to which it has read.
+    /// The offset up to which the search has read.
     upto: Offset,
+    /// The offset at which the current read ends: at first the end of the history, and later the end of a gap.
     end: Offset,
-    /// The category and the name of each reported event.
-    found: VecSet<(String, Arc<str>)>,
-    /// The start and the end of each postponed part before `upto`, in order.
-    gaps: Vec<(Offset, Offset)>,
+    /// The events that have a finding already.
+    reported: VecSet<UnknownEvent>,
+    /// The parts of the history that were postponed, in the order of their offsets.
+    gaps: Vec<Gap>,
+    /// The number of offsets that a failed read postpones.
     gap_length: u64,
 }
 
-/// Searches the beginning of the history, and returns the task that searches the rest, if there is one.
+/// The name of an unknown event, and the category of the streams that have it.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct UnknownEvent {
+    category: String,
+    name: Arc<str>,
+}
+
+/// The offsets `(after, upto]`, which the search has skipped because a read failed.
+struct Gap {
+    after: Offset,
+    upto: Offset,
+}
+
+/// Searches the beginning of the history, and returns the task that searches the rest. Returns none if nothing is left,
+/// or if the program has no aggregates.
+///
+/// `bookmarks` is the directory for the [`Bookmark`]. Without one, each start searches the whole history.
 pub(crate) fn search(
     commands: Arc<Commands>,
     bookmarks: Option<NamedFiles>,
 ) -> BoxFuture<'static, Option<Task>> {
     Box::pin(async move {
-        let types = commands.releases.name_collisions.get().filter(|it| it.has_aggregates())?;
+        let event_types = commands.releases.name_collisions.get()?;
+        if !event_types.has_aggregates() {
+            return None;
+        }
         let end = commands.node.journal.applied().get();
         let mut search = Search {
             commands: commands.clone(),
             upto: Offset::ZERO,
             end,
-            found: VecSet::new(),
+            reported: VecSet::new(),
             gaps: Vec::new(),
             gap_length: end.0.div_ceil(GAPS_MAX),
         };
+
         for _ in 0..START_READS {
-            search.read_page(types).await;
+            search.read_page(event_types).await;
             if search.upto >= search.end {
                 break;
             }
@@ -79,47 +107,58 @@ pub(crate) fn search(
         if search.upto >= end && search.gaps.is_empty() {
             return None;
         }
+
         Some(commands.node.host.spawn_behind("unknown-events", Box::pin(search.finish(bookmarks))))
     })
 }
 
 impl Search {
-    /// Blocks.
+    /// Searches the rest of the history, and then the gaps until none is left. This needs a thread of its own, since
+    /// reading and writing the bookmark blocks.
     async fn finish(mut self, bookmarks: Option<NamedFiles>) {
         let commands = self.commands.clone();
-        let Some(types) = commands.releases.name_collisions.get() else { return };
+        let Some(event_types) = commands.releases.name_collisions.get() else { return };
         let host = &commands.node.host;
         let journal = &*commands.node.journal;
-        // One executable may declare other types at each start.
+
         let bookmark = bookmarks.and_then(|files| {
-            Some(Bookmark { files, reader: host.executable_hash()? ^ types.declared_hash() })
+            // The hash of the executable is not enough, since one executable may declare other types at each start.
+            let program_hash = host.executable_hash()? ^ event_types.declared_hash();
+            Some(Bookmark { files, program_hash })
         });
-        if let Some((offset, stored)) = bookmark.as_ref().and_then(Bookmark::read)
-            && offset <= self.end
-            && stamp(journal, offset).await == Some(stored)
+        // The stamp shows that the journal still has the history that was searched. After a restore it may not.
+        if let Some((searched_upto, stored_stamp)) = bookmark.as_ref().and_then(Bookmark::read)
+            && searched_upto <= self.end
+            && stamp(journal, searched_upto).await == Some(stored_stamp)
         {
-            self.upto = self.upto.max(offset);
-            self.gaps.retain(|(_, end)| *end > offset);
+            self.upto = self.upto.max(searched_upto);
+            self.gaps.retain(|gap| gap.upto > searched_upto);
         }
-        self.read_to_end(types, bookmark.as_ref()).await;
+        self.read_to_end(event_types, bookmark.as_ref()).await;
+
         let mut retries = 0;
         while !self.gaps.is_empty() {
             host.sleep(RETRY.longest(retries)).await;
             retries += 1;
+            // A read that fails again adds a new gap, for the next attempt.
             for gap in mem::take(&mut self.gaps) {
-                (self.upto, self.end) = gap;
-                self.read_to_end(types, bookmark.as_ref()).await;
+                self.upto = gap.after;
+                self.end = gap.upto;
+                self.read_to_end(event_types, bookmark.as_ref()).await;
             }
         }
     }
 
-    async fn read_to_end(&mut self, types: &NameCollisions, bookmark: Option<&Bookmark>) {
+    /// Reads from `upto` to `end`, and moves the bookmark forward from time to time.
+    async fn read_to_end(&mut self, event_types: &NameCollisions, bookmark: Option<&Bookmark>) {
         let mut reads = 0_u64;
         while self.upto < self.end {
-            self.read_page(types).await;
+            self.read_page(event_types).await;
             reads += 1;
-            // The next start must find the same events again, and read what this one has postponed.
-            let is_clean = self.found.is_empty() && self.gaps.is_empty();
+
+            // The bookmark never passes an unknown event or a gap. The next start must report that event again, and
+            // must read that gap.
+            let is_clean = self.reported.is_empty() && self.gaps.is_empty();
             if is_clean
                 && reads.is_multiple_of(BOOKMARK_INTERVAL)
                 && let Some(bookmark) = bookmark
@@ -132,34 +171,43 @@ impl Search {
         }
     }
 
-    async fn read_page(&mut self, types: &NameCollisions) {
+    /// Reads the page after `upto`, and reports its unknown events. If the read fails, this skips a gap instead.
+    async fn read_page(&mut self, event_types: &NameCollisions) {
         let node = &self.commands.node;
         let page = match node.journal.page(self.upto, &Filter::All, PAGE).await {
             Ok(page) => page,
-            // Damage has a finding of its own, and must not hide the later events.
+            // A damaged segment has a finding of its own. The search goes on, so that the damage hides no later event.
             Err(fault) => {
                 tracing::warn!(target: LOG_TARGET, %fault, at = %self.upto, "cannot search this part of the history for unknown events; trying again later");
                 let gap_end = self.end.min(Offset(self.upto.0 + self.gap_length));
-                self.gaps.push((self.upto, gap_end));
+                self.gaps.push(Gap { after: self.upto, upto: gap_end });
                 self.upto = gap_end;
                 return;
             }
         };
+        // Each read advances by at least one offset, so that the search always ends.
         self.upto = page.upto.max(self.upto.next());
-        for event in page.events.iter().filter(|event| types.is_unknown(event)) {
+
+        for event in page.events.iter().filter(|event| event_types.is_unknown(event)) {
             let stream = &event.meta.stream;
-            // A program knows only some events of another application.
-            if node.copied.check_own(stream).is_ok()
-                && self.found.len() < FOUND_MAX
-                && self.found.insert((stream.category().to_owned(), Arc::clone(&event.name)))
-            {
-                node.findings.warn(finding(event));
+            // In a stream that is copied from another application, unknown events are normal: a program declares only
+            // the events that it needs.
+            let is_own_stream = node.copied.check_own(stream).is_ok();
+            if !is_own_stream || self.reported.len() >= FINDINGS_MAX {
+                continue;
+            }
+            let category = stream.category().to_owned();
+            let is_first_of_its_kind =
+                self.reported.insert(UnknownEvent { category, name: Arc::clone(&event.name) });
+            if is_first_of_its_kind {
+                node.findings.warn(finding_for(event));
             }
         }
     }
 }
 
-fn finding(event: &RecordedEvent) -> Finding {
+/// The finding for the unknown `event`. It stands for all events with that name in streams of that category.
+fn finding_for(event: &RecordedEvent) -> Finding {
     let name = &event.name;
     let category = event.meta.stream.category();
     let message = format!(

@@ -1,4 +1,18 @@
-//! The upgrades.
+//! Activates newer engine versions in the journal.
+//!
+//! The engine version fixes the rules by which all nodes decide the entries of the log, and the formats that they
+//! write. A build *supports* all versions up to some number, and the journal has one *active* version. An effect with
+//! the directive `RaiseEngine` activates a newer version. That cannot be undone: a build that does not support the
+//! active version cannot open the data. So the moment of the activation depends on the journal:
+//!
+//! | journal | the version is activated | module |
+//! |---|---|---|
+//! | a new one | during the start, before the first command | [`new_journal`] |
+//! | that of a cluster | by the leader, as soon as all members support it | [`engine_upgrade`] |
+//! | that of a single node | after a day, which leaves time for a rollback | [`single_node_upgrade`] |
+//!
+//! The task of [`engine_upgrade`] also closes the sessions of nodes that are no longer members. The versions are listed
+//! at [`catga_engine::ENGINE_VERSION`].
 
 pub(crate) mod engine_upgrade;
 pub(crate) mod new_journal;

@@ -1,4 +1,8 @@
-//! The port of backends. A host and the name of a node go in; its journal, stores and peers come out.
+//! [`Backend`], the trait that gives a node its journal, and [`Memory`], the only backend in this crate.
+//!
+//! A backend decides where the journal lives: in memory, on a disk or in a cluster. Opening a backend yields the
+//! [`Parts`] of a node, which are the journal, the stores for views and cursors, and the connection to the peers.
+//! [`open_listener`] has the trait for a port that a backend opens before the HTTP server runs.
 
 mod open_listener;
 
@@ -11,7 +15,7 @@ use catga_host::{BoxFuture, Files, Host};
 use catga_journal::{Journal, LogLimits, MemoryLog, Replica, ReplicaOptions};
 
 pub use self::open_listener::OpenListener;
-use crate::{Backups, CheckpointDatabase, CursorStore, PeerCalls, ViewStore};
+use crate::{Backups, CheckpointDatabase, CursorStore, Limits, PeerCalls, StartFault, ViewStore};
 
 /// Opens the journal of a node.
 ///
@@ -19,23 +23,25 @@ use crate::{Backups, CheckpointDatabase, CursorStore, PeerCalls, ViewStore};
 /// `.cluster(…)`.
 pub trait Backend: fmt::Debug + Send + 'static {
     /// Adds a fault for each invalid option, before anything is opened.
-    fn check(&self, faults: &mut Vec<crate::StartFault>) {
+    fn check(&self, faults: &mut Vec<StartFault>) {
         let _ = faults;
     }
 
     /// Passes the limits of the node to the backend. Called before `check`.
-    fn set_limits(&mut self, limits: &crate::Limits) {
+    fn set_limits(&mut self, limits: &Limits) {
         let _ = limits;
     }
 
-    /// Passes the directory of the scheduled backups to the backend, if there is one. Called before `check`.
+    /// Tells the backend where the scheduled backups go, if the node has a schedule. Called before `check`.
     fn set_backups(&mut self, backups: &Backups) {
         let _ = backups;
     }
 
-    /// Tells a backend on the disks of the nodes to found no new journal while `backups` has a backup. Called before
-    /// `check` if the node has a schedule, and does not [found anyway](crate::Builder::found_anyway). A backend that
-    /// wraps another one must pass it on.
+    /// Forbids the backend to found a new, empty journal while `backups` has a backup. This concerns only backends that
+    /// keep the journal on the disks of the nodes. A backend that wraps another one must pass the call on.
+    ///
+    /// Called before `check` if the node has a schedule of backups, unless the program has chosen to
+    /// [found anyway](crate::Builder::found_anyway).
     fn forbid_founding_beside(&mut self, backups: &Backups) {
         let _ = backups;
     }
@@ -64,9 +70,11 @@ pub struct Parts {
     pub peers: Option<Arc<dyn PeerCalls>>,
     /// True if the node is [balanced](crate::Builder::balanced), regardless of the builder's setting.
     pub is_balanced: bool,
-    /// The listener that is open while the node starts, if peers must reach it before it serves.
+    /// The listener that is open while the node starts, if peers must reach the node before its server runs.
     pub listener: Option<Arc<dyn OpenListener>>,
+    /// See [`with_locator`](Self::with_locator).
     pub(crate) locate: fn(Backups) -> Backups,
+    /// The database in which the leader keeps a checkpoint of the journal and its views, if there is one.
     pub(crate) checkpoint_database: Option<Arc<dyn CheckpointDatabase>>,
 }
 
@@ -111,7 +119,8 @@ impl Parts {
         self
     }
 
-    /// Sets the function that finds the store of backups whose directory is a URL. Without it, a URL is rejected.
+    /// Sets the function that connects [`Backups`] to their store if their directory is a URL, such as that of a
+    /// bucket. Without this function, a URL is rejected.
     #[must_use]
     pub fn with_locator(mut self, locate: fn(Backups) -> Backups) -> Self {
         self.locate = locate;
@@ -144,8 +153,8 @@ impl Parts {
         self
     }
 
-    /// Sets a listener that is open already. The node's server takes it over, and the node closes it when it
-    /// stops.
+    /// Sets a listener that is open already. The node's server takes it over. If no server does, the listener closes
+    /// when the node stops.
     #[must_use]
     pub fn with_listener(mut self, listener: Arc<dyn OpenListener>) -> Self {
         self.listener = Some(listener);
@@ -164,7 +173,7 @@ impl Backend for Memory {
 }
 
 fn open_in_memory(host: Arc<dyn Host>, node: NodeName) -> BoxFuture<'static, Result<Parts, Fault>> {
-    // Boxed, so that this crate compiles it, and not each program again.
+    // The future is boxed, so that its code is compiled once in this crate, and not again in each program.
     Box::pin(async move {
         let options = ReplicaOptions::new(node.clone());
         let replica = Replica::open(host, options, async move |applier| {

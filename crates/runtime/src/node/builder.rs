@@ -1,7 +1,24 @@
-//! Collects the services, layers and options of a node, checks them, and starts it.
+//! [`Builder`], with which a program declares its services, layers and options, and then starts its node.
+//!
+//! The builder runs no constructor of a service before the start. A method either sets an option, or queues a
+//! [`BuildStep`]. The start runs these steps in order on an [`Assembly`], which collects the handlers and all
+//! configuration errors. The journal is opened only if there is no such error.
+//!
+//! This file has the most common methods. The other methods that programs call:
+//! - [`features`] has those for tenants, backups, balanced nodes, schedules and singletons.
+//! - [`bridges`] connects the node to brokers, [`applications`] to other applications, and [`shards`] to shards.
+//! - [`module`] groups services under a name.
+//!
+//! What happens at the start:
+//! - [`start`] runs the steps and opens the journal, unless [`help`] finds that the process was asked for help.
+//! - [`overrides`] applies the configuration, which may replace the backend through [`any_backend`].
+//! - [`assembly`] collects what the steps add, and [`wiring`] gives each service its dependencies.
+//! - [`unused_layers`] reports the layers that wrap nothing.
 
+mod any_backend;
 mod applications;
 pub(super) mod assembly;
+mod bridges;
 mod features;
 mod help;
 mod module;
@@ -20,10 +37,12 @@ use catga_core::{
 };
 use catga_host::{Host, StopSignals};
 
+pub use self::any_backend::AnyBackend;
 use self::assembly::{Assembly, MakeService};
 pub use self::help::OPERATOR_PROGRAM;
 pub use self::module::Module;
-pub use self::overrides::{AnyBackend, Overridable};
+use self::overrides::ConfigOverride;
+pub use self::overrides::Overridable;
 use self::unused_layers::UnusedLayers;
 pub use self::wiring::Wiring;
 use crate::maintenance::backups::BackupSchedule;
@@ -31,17 +50,22 @@ use crate::{Backend, Export, Inbox, Limits, Memory, Schedule};
 
 /// Builds and starts a node.
 ///
-/// A layer wraps the services and subscribers that are added after it; the first layer is the outermost. A layer
-/// after the last service is the finding `layer-unused`.
+/// A layer wraps the services and subscribers that are added after it; the first layer is the outermost. A layer that
+/// is added after the last service wraps nothing, which the node reports as the finding `layer-unused`.
+///
 /// [`start`](Self::start) reports all configuration errors at once.
 pub struct Builder<B = Memory, E = Identity, H = Identity> {
     options: Options,
     backend: B,
-    edge: Arc<E>,
-    handlers: Arc<H>,
-    steps: Vec<Step>,
+    /// The edge layers that have been added so far. They run once per call, on the node that was called.
+    edge_layers: Arc<E>,
+    /// The handler layers that have been added so far. They wrap each attempt of a handler and each delivery.
+    handler_layers: Arc<H>,
+    /// In the order of the builder's calls.
+    steps: Vec<BuildStep>,
 }
 
+/// What the methods of the builder have set. Most fields are documented at the method with the same name.
 #[derive(Default)]
 struct Options {
     name: Option<NodeName>,
@@ -49,52 +73,63 @@ struct Options {
     limits: Limits,
     signals: Option<StopSignals>,
     tables: Option<Arc<dyn TableBackend>>,
+    /// Set by [`Builder::personal_data`].
     person_cipher: Option<Arc<dyn PersonCipher>>,
     person_ids_are_global: bool,
     saga_id_salt: Option<u64>,
     schedules: Vec<Schedule>,
-    change: Option<overrides::Override>,
+    /// Applies the configuration at the start; none if the program has no configuration.
+    config_override: Option<ConfigOverride>,
     is_balanced: bool,
-    /// Run after all other steps.
-    remote_steps: Vec<Step>,
+    /// The steps of [`Builder::remote`] and [`Builder::shard`]. They must know all handlers of the node, so they run
+    /// after all other steps.
+    late_steps: Vec<BuildStep>,
     inboxes: Vec<Inbox>,
     exports: Vec<Export>,
+    /// True if [`Builder::import`] was called. The configuration needs to know this before any step has run.
     has_imports: bool,
     unused_layers: UnusedLayers,
+    /// Set by [`Builder::backup_every`].
     backups: Option<BackupSchedule>,
+    /// Set by [`Builder::found_anyway`].
     founds_anyway: bool,
 }
 
-/// A builder without its types, so that this crate compiles the start of a node, and no program does.
-struct Plan {
+/// A [`Builder`] without its type parameters. The start of a node is written for this type, so that it is compiled once
+/// in this crate, and not again in each program.
+struct UntypedBuilder {
     options: Options,
     backend: AnyBackend,
-    steps: Vec<Step>,
+    steps: Vec<BuildStep>,
 }
 
+/// The name of a node to which neither the program nor the configuration gives a name.
 const DEFAULT_NAME: &str = "node1";
 
-/// Adds a service or a subscriber when the node starts.
-type Step = Box<dyn FnOnce(&mut Assembly) + Send>;
+/// The deferred work of one call of the builder, such as constructing a service. It runs when the node starts.
+type BuildStep = Box<dyn FnOnce(&mut Assembly) + Send>;
 
 impl Default for Builder {
     fn default() -> Self {
         Self {
             options: Options::default(),
             backend: Memory,
-            edge: Arc::new(Identity),
-            handlers: Arc::new(Identity),
+            edge_layers: Arc::new(Identity),
+            handler_layers: Arc::new(Identity),
             steps: Vec::new(),
         }
     }
 }
 
 impl<B, E: Layer, H: Layer> Builder<B, E, H> {
+    /// Queues the step that constructs a service, and wraps it in the layers that have been added so far.
     fn with_service<S: Service>(mut self, make: MakeService<S>) -> Self {
-        let edge = self.edge.clone();
-        let handlers = self.handlers.clone();
+        let edge_layers = self.edge_layers.clone();
+        let handler_layers = self.handler_layers.clone();
         self.options.unused_layers.add_service();
-        self.steps.push(Box::new(move |assembly| assembly.add_service(make, edge, handlers)));
+        self.steps.push(Box::new(move |assembly| {
+            assembly.add_service(make, edge_layers, handler_layers)
+        }));
         self
     }
 }
@@ -107,7 +142,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Sets the node's name in place of `node1`, unless the program sets one.
+    /// Replaces the default name `node1`. A call of [`name`](Self::name), before or after this one, takes precedence.
     #[must_use]
     pub fn default_name(mut self, name: impl Into<Arc<str>>) -> Self {
         self.options.name.get_or_insert_with(|| NodeName::new(name));
@@ -128,12 +163,12 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Aborts the start when one of these signals comes, so that the program can exit in its own way. Once
-    /// started, the node's server handles them.
+    /// Aborts the start when one of these signals arrives, so that the program can exit in its own way. Once the node
+    /// has started, its server handles the signals.
     ///
-    /// Without this, a signal during the start ends the process at once, which is as safe as a crash. PID 1 of a
-    /// container receives only the signals that it handles. There the start installs a handler that exits with code 0,
-    /// unless the program has its own.
+    /// Without this option, a signal during the start ends the process at once, which is as safe as a crash. PID 1 of a
+    /// container receives only the signals that it handles. In such a process the start therefore installs a handler
+    /// that exits with code 0, unless the program has installed a handler itself.
     ///
     /// ```no_run
     /// # async fn example(builder: catga_runtime::Builder) -> Result<(), Box<dyn std::error::Error>> {
@@ -154,8 +189,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Sets the backend, by default [`Memory`].
     pub fn backend<C: Backend>(self, backend: C) -> Builder<C, E, H> {
-        let Self { options, backend: _, edge, handlers, steps } = self;
-        Builder { options, backend, edge, handlers, steps }
+        let Self { options, backend: _, edge_layers, handler_layers, steps } = self;
+        Builder { options, backend, edge_layers, handler_layers, steps }
     }
 
     /// Sets the database in which the node stores its tables. With the feature `sqlite` of `catga` this is SQLite by
@@ -173,17 +208,20 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Declares that an id of `Tx::person` is the same person in all tenants. Without it, an id that two tenants use is
-    /// the finding `person-id-shared`, unless it has a UUID.
+    /// Declares that an id of `Tx::person` means the same person in all tenants.
+    ///
+    /// Without this option, the node reports the finding `person-id-shared` when two tenants use the same id, unless
+    /// the id contains a UUID.
     #[must_use]
     pub fn person_ids_are_global(mut self) -> Self {
         self.options.person_ids_are_global = true;
         self
     }
 
-    /// Sets the salt of `Saga::id` for the sagas that this node begins (`journal.saga_id_salt`). Open sagas keep theirs.
+    /// Sets the salt of `Saga::id` for the sagas that this node begins (`journal.saga_id_salt`). A saga that is already
+    /// open keeps its salt.
     ///
-    /// By default a new journal records a random salt, so that two installations never have the same ids. Zero is no
+    /// By default a new journal records a random salt, so that two installations never have the same ids. Zero means no
     /// salt, as in the journals of earlier builds.
     #[must_use]
     pub fn saga_id_salt(mut self, salt: u64) -> Self {
@@ -193,21 +231,22 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Adds an edge layer, which runs once per call on the node that was called.
     pub fn edge<L: Layer>(self, layer: L) -> Builder<B, Stack<Arc<E>, L>, H> {
-        let Self { mut options, backend, edge, handlers, steps } = self;
-        options.unused_layers.add_edge::<L>();
-        let edge = Arc::new(Stack::new(edge, layer));
-        Builder { options, backend, edge, handlers, steps }
+        let Self { mut options, backend, edge_layers, handler_layers, steps } = self;
+        options.unused_layers.add_edge_layer::<L>();
+        let edge_layers = Arc::new(Stack::new(edge_layers, layer));
+        Builder { options, backend, edge_layers, handler_layers, steps }
     }
 
     /// Adds a handler layer, which wraps each attempt of a handler and each delivery.
     pub fn layer<L: Layer>(self, layer: L) -> Builder<B, E, Stack<Arc<H>, L>> {
-        let Self { mut options, backend, edge, handlers, steps } = self;
+        let Self { mut options, backend, edge_layers, handler_layers, steps } = self;
         options.unused_layers.add_handler_layer::<L>();
-        let handlers = Arc::new(Stack::new(handlers, layer));
-        Builder { options, backend, edge, handlers, steps }
+        let handler_layers = Arc::new(Stack::new(handler_layers, layer));
+        Builder { options, backend, edge_layers, handler_layers, steps }
     }
 
-    /// Adds a service.
+    /// Adds a service. `make` constructs the service when the node starts, and takes its dependencies from the
+    /// [`Wiring`].
     #[must_use]
     pub fn service<S: Service>(self, make: impl FnOnce(&mut Wiring) -> S + Send + 'static) -> Self {
         self.with_service(Box::new(move |wiring| Ok(Arc::new(make(wiring)))))
@@ -227,11 +266,13 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Adds a subscriber that belongs to no service.
     #[must_use]
     pub fn subscriber<T: Subscriber>(mut self, subscriber: T) -> Self {
-        let handlers = self.handlers.clone();
+        let handler_layers = self.handler_layers.clone();
         self.options.unused_layers.use_handler_layers();
         self.steps.push(Box::new(move |assembly| {
             let views = assembly.wiring.views.take_views();
-            assembly.add_subscriber(subscriber, handlers, views, assembly.subscriptions.all().len())
+            // Without a service, none of the earlier subscriptions can be a part of this subscriber.
+            let first_of_service = assembly.subscriptions.all().len();
+            assembly.add_subscriber(subscriber, handler_layers, views, first_of_service);
         }));
         self
     }
@@ -245,9 +286,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Declares a `Unique` or a [`BlindIndex`](crate::BlindIndex), so that the node notices if a release renames it.
     ///
-    /// An index that the journal has and the node does not declare is the finding `index-undeclared`. While that
-    /// lasts, a new index of the same sort fails with a fault, since it would be empty. So does an undeclared index,
-    /// unless the node declares none at all.
+    /// If the journal has an index that the node does not declare, the node reports the finding `index-undeclared`.
+    /// While that finding lasts, using a new index of the same sort fails with a fault, since the new index would be
+    /// empty. Using an undeclared index also fails, unless the node declares no index at all.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -262,7 +303,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Requires a handler for each message of the contract `C`.
+    /// Requires a handler for each message of the contract `C`. If a handler is missing, the node does not start.
     #[must_use]
     pub fn requires<C: Contract>(mut self) -> Self {
         self.steps.push(Box::new(|assembly| assembly.wiring.refer_to::<C>()));
@@ -272,5 +313,5 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
 catga_core::debug_struct!(
     [B: fmt::Debug, E, H] Builder<B, E, H>,
-    |it| name: it.options.name, backend: it.backend, limits: it.options.limits
+    |builder| name: builder.options.name, backend: builder.backend, limits: builder.options.limits
 );

@@ -1,4 +1,11 @@
-//! Reads who recorded an effect, for the tree of causes. It knows the keys and the records of jobs, and owns no state.
+//! Finds out from the history which work has recorded an effect: a command, a send, a subscriber or another
+//! application. The dashboard builds its tree of causes from this, which shows for example that an order has caused a
+//! send, and that the send has caused a payment.
+//!
+//! An effect does not name its author, so this module infers the author from the records that the effect writes. An
+//! effect that moves the cursor of a subscriber comes from that subscriber. An effect that deletes the pointer of a
+//! send, which is the record that says when the send is due, comes from an attempt at that send. The module keeps no
+//! state.
 
 use catga_core::{Fault, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::RecordWrite;
@@ -6,10 +13,11 @@ use catga_journal::{EffectOutline, EffectSearch, HistoryReaders, Journal};
 
 use crate::applications::copies::cursor::copied_from;
 use crate::calls::ImportRecord;
-use crate::command::admission::job_keys::OWNER;
+use crate::command::admission::job_keys;
 use crate::command::lineage::Lineage;
 use crate::command::sends::PassedCause;
 use crate::command::stored::decode;
+use crate::node::NodeInner;
 use crate::sagas;
 use crate::sagas::OpenSaga;
 use crate::scheduler::pointer;
@@ -19,33 +27,34 @@ use crate::sends::stored::StoredSend;
 use crate::subscribers::{Delivered, EventReader, Subscriptions};
 use crate::{APPLICATION_PREFIX, Node};
 
-/// The reads of the tree of causes. All are local, so they work without a leader.
+/// The reads from which a tree of causes is built. All of them are local, so they work without a leader.
 #[derive(Clone, Copy, Debug)]
 pub struct Trails<'n>(pub &'n Node);
 
-/// An effect, and what its records say about it.
+/// An effect, with the work that has recorded it and the jobs that it affects.
 #[derive(Clone, Debug)]
 pub struct Trail {
     /// The effect.
     pub effect: EffectOutline,
-    /// Who has recorded it.
+    /// The work that has recorded the effect.
     pub actor: Actor,
-    /// The name and the command of each send that it makes.
+    /// For each send that the effect creates: the name of the send, and the name of its command.
     pub sends: Vec<(String, String)>,
-    /// The sagas whose records it changes.
+    /// The sagas whose records the effect changes.
     pub sagas: Vec<StreamName>,
 }
 
-/// Who has recorded an effect, unless that is a saga.
+/// The work that has recorded an effect. Sagas have no variant here; [`Trail::sagas`] names them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Actor {
-    /// A command. Its name is known only from its idempotency key.
+    /// A command, with its name. The history has the name only if the command had an idempotency key.
     Command(Option<String>),
     /// A command from another application.
     Call {
         /// The name of the command.
         command: Option<String>,
-        /// None for a job that has run as a user.
+        /// The calling application. None for a send or a step that has run in the name of a user, since only the user
+        /// is recorded then.
         application: Option<String>,
     },
     /// An attempt at a send.
@@ -57,116 +66,88 @@ pub enum Actor {
     },
     /// The subscriber with this name.
     Subscriber(String),
-    /// An import has copied the events.
+    /// An import that has copied the events from another application.
     Copy {
-        /// Their source.
+        /// The application that the events come from.
         application: String,
-        /// Their position there; none if the import is removed.
+        /// The position of the events in that application; none if the import is removed.
         position: Option<Position>,
     },
-}
-
-/// The name of the send, if `key` is that of its pointer.
-fn pointed_send(key: &StreamName) -> Option<&str> {
-    let is_of_send = key.as_str().strip_prefix(pointer::PREFIX)?.starts_with("send/");
-    pointer::parse(key.as_str()).filter(|_| is_of_send).map(|(_, name)| name)
-}
-
-/// The command of a new send, and an empty text for the other writes that tell who has recorded an effect.
-fn label(RecordWrite { key, value }: &RecordWrite) -> Option<String> {
-    if key.as_str().starts_with(sends::PREFIX) {
-        // A compaction empties the later writes of a send.
-        if value.as_ref()?.is_empty() {
-            return Some(String::new());
-        }
-        let record: SendRecord = decode(key, value.as_ref()?).ok()?;
-        return Some(if record.sent_at.is_none() { record.command.name } else { String::new() });
-    }
-    let is_telling = pointed_send(key).is_some()
-        || key.as_str().starts_with(sagas::PREFIX)
-        || Subscriptions::of_cursor(key).is_some();
-    is_telling.then(String::new)
-}
-
-/// What a compaction must keep for trees of causes, and for the causes that subscribers and importers get.
-pub(crate) fn history_readers() -> HistoryReaders {
-    let mut readers = HistoryReaders::default();
-    readers.label = label;
-    readers.needs_answer = PassedCause::is_in;
-    readers
 }
 
 impl<'n> Trails<'n> {
     /// The journal of the node.
     pub fn journal(self) -> &'n dyn Journal {
-        &*self.0.0.context.journal
+        &*self.inner().context.journal
     }
 
-    /// The fields of the command in the `record` of a send.
+    /// The fields of the command in the `record` of a send, as JSON; none if the record cannot be decoded.
     pub fn send_input(self, key: &StreamName, record: &bytes::Bytes) -> Option<serde_json::Value> {
-        Some(crate::payload_json(&decode::<SendRecord>(key, record).ok()?.command.payload))
+        let record: SendRecord = decode(key, record).ok()?;
+        Some(crate::payload_json(&record.command.payload))
     }
 
-    /// See [`Journal::find_effect`].
+    /// Finds the next effect that matches `search`, as [`Journal::find_effect`] does, and works out what has recorded
+    /// it.
     ///
     /// # Errors
     /// When the journal cannot be read.
     pub async fn find(self, search: &mut EffectSearch) -> Result<Option<Trail>, Fault> {
         search.label = label;
         let Some(effect) = self.journal().find_effect(search).await? else { return Ok(None) };
-        let records = || effect.records.iter();
-        let new_sends = records().filter(|it| !it.label.is_empty());
-        let sends = new_sends
-            .map(|it| (it.key.as_str()[sends::PREFIX.len()..].to_owned(), it.label.clone()))
-            .collect();
-        let sagas = records().filter(|it| it.key.as_str().starts_with(sagas::PREFIX));
-        let sagas = sagas.map(|it| it.key.clone()).collect();
-        Ok(Some(Trail { actor: self.actor(&effect).await?, sends, sagas, effect }))
+
+        let mut sends = Vec::new();
+        let mut sagas = Vec::new();
+        for record in &effect.records {
+            // Only the record of a new send has a label that is not empty.
+            if !record.label.is_empty() {
+                let name = &record.key.as_str()[sends::PREFIX.len()..];
+                sends.push((name.to_owned(), record.label.clone()));
+            }
+            if record.key.as_str().starts_with(sagas::PREFIX) {
+                sagas.push(record.key.clone());
+            }
+        }
+
+        let actor = self.actor(&effect).await?;
+        Ok(Some(Trail { effect, actor, sends, sagas }))
     }
 
+    /// Infers which work has recorded `effect`. An effect without the marks of background work is that of a command.
     async fn actor(self, effect: &EffectOutline) -> Result<Actor, Fault> {
-        let records = || effect.records.iter();
-        if let Some(name) =
-            records().filter(|it| it.is_deleted).find_map(|it| pointed_send(&it.key))
-        {
-            // A failed attempt writes the record again. That of a large send only moves the pointer.
-            let label = records().rfind(|it| it.key == sends::key(name)).map(|it| &it.label);
-            let has_pointer =
-                records().any(|it| !it.is_deleted && pointed_send(&it.key) == Some(name));
-            let is_done = label.map_or(!has_pointer, |command| !command.is_empty());
-            return Ok(Actor::Send { name: name.to_owned(), is_done });
+        if let Some(attempt) = send_attempt(effect) {
+            return Ok(attempt);
         }
-        if let Some(name) = records().find_map(|it| Subscriptions::of_cursor(&it.key)) {
-            return Ok(Actor::Subscriber(name));
+
+        let mut keys = effect.records.iter().map(|record| &record.key);
+        if let Some(subscriber) = keys.find_map(Subscriptions::of_cursor) {
+            return Ok(Actor::Subscriber(subscriber));
         }
+
+        // An effect with copied events ends with an event that moves the cursor of the import.
         if let Some((application, offset)) = effect.events.last().and_then(copied_from) {
             let imports = ImportRecord::all(self.journal()).await?;
-            let import = imports.into_iter().find(|(name, ..)| *name == application);
-            let position = import.and_then(|(.., record)| record.incarnation);
+            let import = imports.into_iter().find(|import| import.name == application);
+            let incarnation = import.and_then(|import| import.record.incarnation);
             let position =
-                position.map(|incarnation| Position { incarnation, partition: 0, offset });
+                incarnation.map(|incarnation| Position { incarnation, partition: 0, offset });
             return Ok(Actor::Copy { application, position });
         }
-        let scope = effect.key.as_ref().and_then(|key| key.scope.rsplit_once('\n'));
-        let (owner, command) = scope.unzip();
-        let mut callers = [owner, effect.metadata.principal.as_deref()].into_iter().flatten();
-        let application = callers.find_map(|it| it.strip_prefix(APPLICATION_PREFIX));
-        let command = command.map(str::to_owned);
-        let application = application.map(str::to_owned);
-        let is_call = application.is_some() || owner == Some(OWNER);
-        Ok(match is_call && effect.metadata.causation.is_none() {
-            true => Actor::Call { command, application },
-            false => Actor::Command(command),
-        })
+
+        Ok(command_or_call(effect))
     }
 
-    /// The offset of the awaited event and the code of the error, if `event` has a result of `command` with these.
+    /// Reads the result of `command` from `event`, which is an event of a saga.
+    ///
+    /// Returns the offset of the event that the saga has waited for, and the code of the rejection or the fault. Each
+    /// is none if the result lacks it, or if `event` holds no result.
     pub fn result(
         self,
         event: &RecordedEvent,
         command: Option<&str>,
     ) -> (Option<Offset>, Option<&'static str>) {
-        sagas::result_in(event, command, &self.0.0.jobs.scheduler.catalog).unwrap_or_default()
+        let catalog = &self.inner().jobs.scheduler.catalog;
+        sagas::result_in(event, command, catalog).unwrap_or_default()
     }
 
     /// The saga with this stream; none if it has ended.
@@ -177,14 +158,24 @@ impl<'n> Trails<'n> {
         OpenSaga::read(self.journal(), stream).await
     }
 
-    /// The state of the send that the effect at `sent_at` has made; none if it has run, or was replaced or removed.
+    /// The state of the send `name` that the effect at `sent_at` has created; none if that send has run, or was
+    /// replaced or removed.
     ///
     /// # Errors
     /// When the journal cannot be read.
     pub async fn send(self, name: &str, sent_at: Offset) -> Result<Option<Delivered>, Fault> {
-        let send = StoredSend::read(self.journal(), name).await?;
-        let send = send.filter(|it| it.record.sent_at.unwrap_or(it.offset.0) == sent_at.0);
-        Ok(send.map(|StoredSend { record, .. }| match record.failures.attempts {
+        let Some(StoredSend { offset, record, .. }) =
+            StoredSend::read(self.journal(), name).await?
+        else {
+            return Ok(None);
+        };
+        // A later send may have taken the name. A record has `sent_at` only once it has been rewritten.
+        let created_at = record.sent_at.unwrap_or(offset.0);
+        if created_at != sent_at.0 {
+            return Ok(None);
+        }
+
+        Ok(Some(match record.failures.attempts {
             0 => Delivered::Due,
             attempts => Delivered::Failed {
                 attempts,
@@ -199,10 +190,11 @@ impl<'n> Trails<'n> {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn readers(self) -> Result<Vec<EventReader>, Fault> {
-        self.0.0.subscriptions.readers(&self.0.0.context).await
+        let node = self.inner();
+        node.subscriptions.readers(&node.context).await
     }
 
-    /// The position of the backup of each restore that has led to this journal, oldest first.
+    /// For each restore in the past of this journal, the position of the restored backup. The oldest comes first.
     ///
     /// # Errors
     /// When the journal cannot be read.
@@ -212,7 +204,96 @@ impl<'n> Trails<'n> {
 
     /// Decrypts a recorded error text, unless an erasure has hidden it.
     pub fn shown(self, mut error: String) -> String {
-        self.0.0.context.error_texts.show(&mut error);
+        self.inner().context.error_texts.show(&mut error);
         error
     }
+
+    fn inner(self) -> &'n NodeInner {
+        &self.0.0
+    }
+}
+
+/// The attempt at a send that has recorded `effect`; none if the effect deletes no pointer of a send.
+fn send_attempt(effect: &EffectOutline) -> Option<Actor> {
+    let records = &effect.records;
+    let mut deleted = records.iter().filter(|record| record.is_deleted);
+    let name = deleted.find_map(|record| send_of_pointer(&record.key))?;
+
+    // A successful attempt deletes the record of the send, and that deletion has no label, so it is not in `records`.
+    let send_key = sends::key(name);
+    let is_done = match records.iter().rfind(|record| record.key == send_key) {
+        // A failed attempt writes the record again, with the empty label. Any other label is that of a new send with
+        // the same name, which a successful attempt has created.
+        Some(written) => !written.label.is_empty(),
+        // The failed attempt at a large send leaves the record as it is, and only writes a new pointer.
+        None => !records
+            .iter()
+            .any(|record| !record.is_deleted && send_of_pointer(&record.key) == Some(name)),
+    };
+    Some(Actor::Send { name: name.to_owned(), is_done })
+}
+
+/// The command that has recorded `effect`, which is a call if it has come from another application.
+fn command_or_call(effect: &EffectOutline) -> Actor {
+    // The scope of an idempotency key has two lines: the owner of the key, and the name of the command.
+    let scope = effect.key.as_ref().and_then(|key| key.scope.rsplit_once('\n'));
+    let (key_owner, command) = scope.unzip();
+    let command = command.map(str::to_owned);
+
+    let principal = effect.metadata.principal.as_deref();
+    let mut callers = [key_owner, principal].into_iter().flatten();
+    let application = callers.find_map(|caller| caller.strip_prefix(APPLICATION_PREFIX));
+    let has_remote_caller = application.is_some() || key_owner == Some(job_keys::OWNER);
+
+    // A command with a cause in this journal was sent from within this application, whoever its principal is.
+    if has_remote_caller && effect.metadata.causation.is_none() {
+        Actor::Call { command, application: application.map(str::to_owned) }
+    } else {
+        Actor::Command(command)
+    }
+}
+
+/// The name of the send, if `key` is the key of a send's pointer.
+fn send_of_pointer(key: &StreamName) -> Option<&str> {
+    let after_prefix = key.as_str().strip_prefix(pointer::PREFIX)?;
+    if !after_prefix.starts_with("send/") {
+        return None;
+    }
+    Some(pointer::parse(key.as_str())?.job)
+}
+
+/// Chooses the writes that a search returns with an effect, by giving each a label. A write without a label is left
+/// out.
+///
+/// | write | label |
+/// |---|---|
+/// | the record of a new send | the name of the send's command |
+/// | the record of a send that is written again | empty |
+/// | the pointer of a send, the record of a saga, or the cursor of a subscriber | empty |
+fn label(write: &RecordWrite) -> Option<String> {
+    let key = &write.key;
+    if key.as_str().starts_with(sends::PREFIX) {
+        let value = write.value.as_ref()?;
+        // A compaction empties the later writes of a send. They must keep the empty label.
+        if value.is_empty() {
+            return Some(String::new());
+        }
+        let record: SendRecord = decode(key, value).ok()?;
+        let is_new = record.sent_at.is_none();
+        return Some(if is_new { record.command.name } else { String::new() });
+    }
+
+    let reveals_actor = send_of_pointer(key).is_some()
+        || key.as_str().starts_with(sagas::PREFIX)
+        || Subscriptions::of_cursor(key).is_some();
+    reveals_actor.then(String::new)
+}
+
+/// Tells a compaction what it must keep of old effects: the writes that trees of causes read, and the answers from
+/// which subscribers and importing applications learn the cause of an event.
+pub(crate) fn history_readers() -> HistoryReaders {
+    let mut readers = HistoryReaders::default();
+    readers.label = label;
+    readers.needs_answer = PassedCause::is_in;
+    readers
 }

@@ -1,9 +1,10 @@
-//! The cluster as one node sees it, and the changes of its members.
+//! [`ClusterView`], which shows the cluster as one node sees it, and lets an operator change the cluster: promote a
+//! learner, remove a member, or transfer the leadership.
 
 use std::sync::Arc;
 
 use catga_core::{Fault, NodeName};
-use catga_journal::Role;
+use catga_journal::{Leadership, Role};
 
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::{
@@ -24,69 +25,40 @@ impl ClusterView {
 
     /// Returns the current status of the cluster, as this node sees it.
     pub fn status(&self) -> ClusterStatus {
-        let leadership = self.node.0.context.journal.leadership();
-        let state = match (self.node.0.state(), leadership.role) {
-            (NodeState::Starting, _) => NodeState::Starting,
-            (NodeState::Draining, _) => NodeState::Draining,
-            (_, Role::Leader) => NodeState::Leader,
-            (_, _) if leadership.leader.is_none() => NodeState::NoQuorum,
-            (_, Role::Learner) => NodeState::Learner,
-            (_, Role::Candidate) => NodeState::Candidate,
-            (_, _) => NodeState::Follower,
-        };
-        let name = self.node.name();
+        let context = &self.node.0.context;
+        let journal = &context.journal;
+        let peers = context.peers.as_ref();
+
+        let leadership = journal.leadership();
+        let state = self.node_state(&leadership);
         let is_leader = leadership.role == Role::Leader;
-        let endpoint = self.node.endpoint().map(ToOwned::to_owned);
-        let peers = self.node.0.commands.node.peers.as_ref();
-        let mut members = peers.map_or_else(Vec::new, |peers| peers.members());
-        // A log knows only the address of a member. With `http`, a command would send its token unencrypted.
-        if endpoint.as_ref().is_some_and(|own| own.starts_with("https://")) {
-            for url in members.iter_mut().filter_map(|member| member.endpoint.as_mut()) {
-                *url = url.replacen("http://", "https://", 1);
-            }
-        }
-        if let Some(balance) = &self.node.0.commands.balancer.balance {
-            for member in members.iter_mut().filter(|member| member.endpoint.is_none()) {
-                member.endpoint = balance.directory.endpoint_of(&member.name);
-            }
-        }
-        match members.iter_mut().find(|member| member.name == name) {
-            Some(own) => own.endpoint = own.endpoint.take().or(endpoint),
-            None => {
-                let own = MemberStatus::new(name.clone(), MemberState::Available, is_leader)
-                    .with_engine_version(self.node.0.context.journal.engine().supported);
-                members.push(match endpoint {
-                    Some(endpoint) => own.with_endpoint(endpoint),
-                    None => own,
-                });
-            }
-        }
+        let members = self.members(is_leader);
         ClusterStatus {
-            node: name,
+            node: self.node.name(),
             is_leader,
             leader: leadership.leader,
             term: leadership.term,
             state,
             members,
             is_changing: peers.is_some_and(|peers| peers.is_changing()),
-            guarantees: self.node.0.context.journal.guarantees(),
-            engine: self.node.0.context.journal.engine(),
-            sessions: self.node.0.context.journal.nodes().into_iter().map(NodeName::new).collect(),
+            guarantees: journal.guarantees(),
+            engine: journal.engine(),
+            sessions: journal.nodes().into_iter().map(NodeName::new).collect(),
             certificate: peers.and_then(|peers| peers.certificate()),
         }
     }
 
     /// The [status](Self::status) now, and after each change of the leader, the term or the role of this node.
     ///
-    /// It is a hint: a node learns late that it no longer leads. Work that only one node may do belongs in a
-    /// [singleton](crate::Builder::singleton).
+    /// The status is only a hint, since a node learns late that it no longer leads. Work that only one node may do
+    /// belongs in a [singleton](crate::Builder::singleton).
     pub fn changes(&self) -> ClusterChanges {
         ClusterChanges::new(self.node.clone())
     }
 
     /// True if this node accepts peers at its port without authenticating them.
     pub fn trusts_network(&self) -> bool {
-        self.node.0.commands.node.peers.as_ref().is_some_and(|peers| peers.trusts_network())
+        self.node.0.context.peers.as_ref().is_some_and(|peers| peers.trusts_network())
     }
 
     /// Reloads the TLS files at once, as the node does periodically. Returns true if they have changed, and
@@ -98,7 +70,7 @@ impl ClusterView {
     /// # Cancel safety
     /// After dropping the future, the new files may or may not be in use.
     pub async fn reload_certificate(&self) -> Result<bool, Fault> {
-        match &self.node.0.commands.node.peers {
+        match &self.node.0.context.peers {
             Some(peers) => peers.reload_certificate().await.map_err(Fault::invalid),
             None => Ok(false),
         }
@@ -143,26 +115,79 @@ impl ClusterView {
     /// Dropping the future may or may not stop the transfer.
     pub async fn lead(&self, name: impl Into<Arc<str>>) -> Result<(), MembershipError> {
         let name = NodeName::new(name);
-        // Such a member hands leadership back immediately, so the transfer would repeat until it times out.
+        // A member that cannot lead would give the leadership away again at once. The transfer would then be repeated
+        // until it times out, so it is refused here, with the reason.
         if let Some(why) = self.reason_to_yield(&name).await {
             return Err(MembershipError::Refused(format!("{name} cannot lead: {why}")));
         }
         self.change(MembershipChange::Lead(name)).await
     }
 
-    async fn reason_to_yield(&self, member: &NodeName) -> Option<String> {
-        let commands = &self.node.0.commands;
-        if *member == commands.node.name {
-            return self.node.0.reason_to_yield().filter(|_| !commands.node.leads());
+    /// The state of this node, given its view of the `leadership`.
+    fn node_state(&self, leadership: &Leadership) -> NodeState {
+        if !self.node.is_running() {
+            return NodeState::Draining;
         }
-        match release_of(&**commands.node.peers.as_ref()?, member).await {
+        match leadership.role {
+            Role::Leader => NodeState::Leader,
+            _ if leadership.leader.is_none() => NodeState::NoQuorum,
+            Role::Learner => NodeState::Learner,
+            Role::Candidate => NodeState::Candidate,
+            _ => NodeState::Follower,
+        }
+    }
+
+    /// The members that the backend knows, each with its URL if that is known. The list always includes this node.
+    fn members(&self, is_leader: bool) -> Vec<MemberStatus> {
+        let context = &self.node.0.context;
+        let own_endpoint = self.node.endpoint().map(ToOwned::to_owned);
+        let mut members = context.peers.as_ref().map_or_else(Vec::new, |peers| peers.members());
+
+        // The backend knows only the address of a member, and assumes `http`. If this node serves HTTPS, assume that
+        // its peers do too. Otherwise an operator's command that follows such a URL would send its token unencrypted.
+        if own_endpoint.as_ref().is_some_and(|url| url.starts_with("https://")) {
+            for url in members.iter_mut().filter_map(|member| member.endpoint.as_mut()) {
+                *url = url.replacen("http://", "https://", 1);
+            }
+        }
+
+        // Balanced nodes announce their URLs, which fills the gaps of the backend.
+        if let Some(balance) = &self.node.0.commands.balancer.balance {
+            for member in members.iter_mut().filter(|member| member.endpoint.is_none()) {
+                member.endpoint = balance.directory.endpoint_of(&member.name);
+            }
+        }
+
+        if let Some(own) = members.iter_mut().find(|member| member.name == context.name) {
+            own.endpoint = own.endpoint.take().or(own_endpoint);
+        } else {
+            // The backend does not list this node, for example because the node runs alone.
+            let mut own = MemberStatus::new(self.node.name(), MemberState::Available, is_leader)
+                .with_engine_version(context.journal.engine().supported);
+            if let Some(endpoint) = own_endpoint {
+                own = own.with_endpoint(endpoint);
+            }
+            members.push(own);
+        }
+        members
+    }
+
+    /// Why `member` would give the leadership away at once; none if it can lead, or does not answer.
+    async fn reason_to_yield(&self, member: &NodeName) -> Option<String> {
+        let context = &self.node.0.context;
+        if *member == context.name {
+            // If this node already leads, there is no transfer to refuse.
+            return if context.leads() { None } else { self.node.0.reason_to_yield() };
+        }
+        let peers = context.peers.as_deref()?;
+        match release_of(peers, member).await {
             ReleaseAnswer::Announced { reason_to_yield, .. } => reason_to_yield,
             _ => None,
         }
     }
 
     async fn change(&self, change: MembershipChange) -> Result<(), MembershipError> {
-        match &self.node.0.commands.node.peers {
+        match &self.node.0.context.peers {
             Some(peers) => peers.change(change).await,
             None => {
                 let why = "this node runs alone and belongs to no cluster".to_owned();

@@ -1,4 +1,8 @@
-//! The accessors of the history, of jobs, of leases, of people and of backups. Each feature has its own handle.
+//! The methods of [`Node`] that lead to its features: the history, jobs, leases, other applications, personal data and
+//! backups.
+//!
+//! The logic is in the folder of each feature. Most methods here only return the handle of a feature, as
+//! [`Node::sagas`] returns [`Sagas`].
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,6 +30,9 @@ use crate::{
 };
 
 const LOG_TARGET: &str = "catga_runtime::node::features";
+
+/// How many people are loaded concurrently for a decryption. Loading one may take a call to another shard.
+const CONCURRENT_PEOPLE_MAX: usize = 16;
 
 impl Node {
     /// Selects all events that this node has applied. Filter them, then read them in pages or live.
@@ -73,8 +80,8 @@ impl Node {
 
     /// Imports [portable events](crate::Builder::portable_events) from JSON lines, with their original times.
     ///
-    /// The journal keeps the progress under `name` for ever. A repeated import checks and skips what that name has
-    /// recorded, so give each input a name of its own.
+    /// The journal keeps the progress of the import under `name` for ever. A repeated import checks and skips the lines
+    /// that are already recorded under that name, so give each input a name of its own.
     pub fn import_events(&self, name: &str) -> EventImport<'static> {
         EventImport::to(Box::new(self.clone()), name)
     }
@@ -116,7 +123,7 @@ impl Node {
         Sagas(&self.0.jobs.sagas)
     }
 
-    /// The sagas of this node, with the outlines of their functions.
+    /// The outline of the function of each saga that this node has.
     pub fn saga_outlines(&self) -> &[crate::SagaOutline] {
         &self.0.program.outlines
     }
@@ -131,8 +138,8 @@ impl Node {
         Pauses(self)
     }
 
-    /// The lease `name`: a lock that one task of the cluster holds at a time, and that passes on when its process is
-    /// silent for `limits.lease_time`.
+    /// The lease `name`: a lock that only one task in the cluster holds at a time. If the process of the holder is
+    /// silent for `limits.lease_time`, another task can acquire the lease.
     ///
     /// ```
     /// # async fn print(page: &str, token: u64) {}
@@ -150,10 +157,11 @@ impl Node {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn leases(&self, from: &str, limit: usize) -> Result<Listing<LeaseStatus>, Fault> {
-        leases::list(self.0.context.current_journal().await?, from, limit).await
+        let journal = self.0.context.current_journal().await?;
+        leases::list(journal, from, limit).await
     }
 
-    /// The import of `application`.
+    /// The handle of this program's import from the other application `application`.
     pub fn import(&self, application: &str) -> ImportHandle {
         ImportHandle { node: Late::of(&self.0), application: application.to_owned() }
     }
@@ -187,7 +195,8 @@ impl Node {
         Schedules(&self.0.jobs.sends).remove(name).await
     }
 
-    /// Lets the sends, schedules and sagas of a restored backup run, and leases be granted. They are held until then.
+    /// Resumes the background work after the restore of a backup. Until this call, the restored sends, schedules and
+    /// sagas do not run, and no lease is granted.
     ///
     /// ```
     /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
@@ -198,6 +207,7 @@ impl Node {
     /// # Errors
     /// When the request was not recorded.
     pub async fn resume_restored(&self) -> Result<(), Fault> {
+        // If the backup was made to move a module to another application, first drop the jobs that have not moved.
         Box::pin(adopt(&self.0.jobs.calls)).await?;
         self.0.jobs.scheduler.resume_restored().await
     }
@@ -205,25 +215,28 @@ impl Node {
     /// For `catga-testkit`: records an encoded event.
     #[doc(hidden)]
     pub async fn publish_encoded(&self, event: NewEvent) -> Result<(), Fault> {
-        self.0.commands.request_writes(Writes { events: vec![event], ..Writes::default() }).await
+        let writes = Writes { events: vec![event], ..Writes::default() };
+        self.0.commands.request_writes(writes).await
     }
 
     /// Decrypts personal data, and erases people.
     pub fn people(&self) -> People {
-        People(Late::of(&(self.0.clone() as Arc<dyn Running>)))
+        let running: Arc<dyn Running> = self.0.clone();
+        People(Late::of(&running))
     }
 
-    /// What the logs of this node show of a fault.
+    /// Whether the logs of this node may show the text of a fault, which may quote personal data.
     #[doc(hidden)]
     pub fn fault_texts(&self) -> catga_telemetry::FaultTexts {
         self.0.context.error_texts.in_logs()
     }
 
-    /// The views and tables that lack an effect up to `offset`.
+    /// The projections and tables that have not yet folded all effects up to `offset`.
     #[doc(hidden)]
     pub fn views_behind(&self, offset: Offset) -> ViewSet {
-        // Each service knows all views.
-        self.0.views.values().next().map_or(ViewSet::STOPPED, |any| any.guarded.behind(offset))
+        // The entry of any message will do, since each entry also refers to all views of the node.
+        let any_entry = self.0.views.values().next();
+        any_entry.map_or(ViewSet::STOPPED, |views| views.guarded.behind(offset))
     }
 
     /// Erases the person whose id an operator has typed.
@@ -234,19 +247,21 @@ impl Node {
         reason: &'a str,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            erase(&self.0.commands, &find_person(&self.0.commands, id).await?, reason).await
+            let commands = &self.0.commands;
+            let person_id = find_person(commands, id).await?;
+            erase(commands, &person_id, reason).await
         })
     }
 
-    /// Loads the people that `decryption` lacks. Returns false if it lacks none.
+    /// Loads the people whose keys `decryption` still needs. Returns false if it needs none.
     #[doc(hidden)]
     pub async fn load_people(&self, decryption: &mut Decryption) -> Result<bool, Fault> {
         let missing = decryption.missing_values();
-        // Several at once, since each may take a call to another shard.
-        for values in missing.chunks(16) {
-            let people = join_all(values.iter().map(|it| person(&self.0.commands, &it.0, &it.1)));
-            for (person, value) in people.await.into_iter().zip(values) {
-                decryption.add_for(value, person?);
+        for batch in missing.chunks(CONCURRENT_PEOPLE_MAX) {
+            let loads = batch.iter().map(|(id, value)| person(&self.0.commands, id, value));
+            let people = join_all(loads).await;
+            for (person, missing_value) in people.into_iter().zip(batch) {
+                decryption.add_for(missing_value, person?);
             }
         }
         Ok(!missing.is_empty())
@@ -290,18 +305,21 @@ impl Node {
         self.0.backups.make(into.into()).await
     }
 
-    /// Lists each erasure of a person in `dir`, which has backups of this journal, so that a restore repeats it.
+    /// From now on, notes each erasure of a person in `dir`, a directory with backups of this journal. A restore from
+    /// `dir` then repeats the erasures that came after its backup.
     ///
     /// A server with a backup directory calls this. Call it after each start if the program makes its backups itself.
-    /// An erasure that cannot be listed is the finding `work-failing`, or a warning in the log while `dir` has had no
-    /// backups since the start.
+    /// If an erasure cannot be noted, the health has the finding `work-failing`. While `dir` has had no backups since
+    /// the start, there is only a warning in the log.
     pub fn list_erasures_in(&self, dir: impl AsRef<Path>) {
         self.list_erasures_beside(Backups::new(dir.as_ref()));
     }
 
     /// As [`list_erasures_in`](Self::list_erasures_in), also for a bucket whose options are set in code.
     pub fn list_erasures_beside(&self, backups: impl Into<Backups>) {
-        self.0.backups.erasures.list_in(&self.0.commands, backups.into(), true);
+        // The program names this directory on purpose, unlike a directory where it has only made a backup.
+        let is_named = true;
+        self.0.backups.erasures.list_in(&self.0.commands, backups.into(), is_named);
     }
 
     /// Where the [scheduled backups](crate::Builder::backup_every) go, if the node has a schedule.
@@ -309,16 +327,17 @@ impl Node {
         self.0.backups.scheduled.get().cloned()
     }
 
-    /// Gives `backups` the store that their URL names. Clones of the result share its connections.
+    /// Connects `backups` to the store that their URL names. Clones of the result share the connections to that store.
     #[doc(hidden)]
     pub fn locate_backups(&self, backups: impl Into<Backups>) -> Backups {
         (self.0.context.locate)(backups.into())
     }
 
-    /// Logs and counts a backup into `dir` that was not started.
+    /// Logs that a backup into `dir` could not be started, and counts that backup as failed.
     #[doc(hidden)]
     pub fn backup_not_started(&self, dir: &Path, why: &str) {
         tracing::error!(target: LOG_TARGET, why, dir = %dir.display(), "no backup was made");
-        self.0.backups.count(false);
+        let is_made = false;
+        self.0.backups.count(is_made);
     }
 }

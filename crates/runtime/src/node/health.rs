@@ -1,5 +1,14 @@
-//! What a node tells about itself: its health, the state of its views and modules, and its metrics. Each part reports
-//! its own findings; this module collects and dates them.
+//! What a node reports about itself: its health, the status of its views and modules, its fill levels and its metrics.
+//!
+//! The health is a list of findings. A blocking finding makes the node not ready, and any other finding makes it
+//! degraded. Each [`Part`] of the node reports its own findings, and this module collects them. The children have the
+//! checks and measurements that belong to no single part:
+//!
+//! - [`checks`] runs the checks that the program has added, and remembers when each finding began.
+//! - [`nearly_full`] warns when a bounded table or queue approaches its limit.
+//! - [`disk_space`], [`memory`] and [`processor`] read the resources of the machine.
+//! - [`balance`] warns of sagas and commands that no node of a balanced cluster can run.
+//! - [`unstarted`] warns of background work that this node has, and the leader has not started.
 
 pub(crate) mod balance;
 pub(crate) mod checks;
@@ -18,18 +27,20 @@ use catga_journal::FillLevel;
 use catga_telemetry::NodeTracer;
 use prometheus_client::registry::Registry;
 
-use self::unstarted::Unstarted;
+use self::unstarted::UnstartedWork;
 use crate::base::context::NodeContext;
 use crate::base::part::Part;
 use crate::node::{Monitoring, NodeInner};
-use crate::{Finding, FindingCode, ModuleStatus, Node, NodeState, ProjectionStatus};
+use crate::{Finding, FindingCode, ModuleStatus, Node, ProjectionStatus};
 
-/// How often a node checks itself, so that a finding has its start time even if no probe asks.
+/// How often a node checks its own health, so that a finding gets its start time even if no probe asks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The same after [`IDLE_CHECKS`] checks without work. They are most of what an idle node does, so they set the cost
-/// of a day in a test with virtual time.
+/// How often an idle node checks its own health. These checks are most of what an idle node does, so their number
+/// decides how long a test with virtual time takes to simulate a day.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A node is idle after this many checks in a row that have found no new work in the journal.
 const IDLE_CHECKS: u64 = 60;
 
 /// The health of a node, for probes and operators.
@@ -49,25 +60,30 @@ pub struct Health {
 impl Node {
     /// Checks the health of the node.
     pub fn health(&self) -> Health {
-        let mut findings: Vec<_> = unreadiness(self).collect();
-        findings.extend(degradations(self));
-        findings.iter_mut().for_each(|it| self.0.context.error_texts.show(&mut it.message));
-        self.0
-            .monitoring
-            .checks
-            .date(&mut findings, Timestamp::from_millis(self.0.context.host.wall_ms()));
-        let messages = |is_blocking: bool| -> Vec<String> {
-            let chosen = findings.iter().filter(|finding| finding.is_blocking == is_blocking);
-            chosen.map(|finding| finding.message.clone()).collect()
-        };
-        let not_ready = messages(true);
-        let degraded = messages(false);
+        let context = &self.0.context;
+        let mut findings = blocking_findings(self);
+        findings.extend(degrading_findings(self));
+
+        // A finding may quote an error whose text is stored encrypted.
+        for finding in &mut findings {
+            context.error_texts.show(&mut finding.message);
+        }
+        let now = Timestamp::from_millis(context.host.wall_ms());
+        self.0.monitoring.checks.set_start_times(&mut findings, now);
+
+        let mut not_ready = Vec::new();
+        let mut degraded = Vec::new();
+        for finding in &findings {
+            let messages = if finding.is_blocking { &mut not_ready } else { &mut degraded };
+            messages.push(finding.message.clone());
+        }
         Health { ready: not_ready.is_empty(), degraded, not_ready, findings }
     }
 
     /// Adds a check to the health, such as one of a server's certificate.
     ///
-    /// `check` returns its current findings, and none once its subject no longer exists. It must not block.
+    /// `check` returns the current findings, and must not block. It returns `None` once the thing that it checks no
+    /// longer exists, and the node then removes the check.
     pub fn register_check(&self, check: impl Fn() -> Option<Vec<Finding>> + Send + Sync + 'static) {
         self.0.monitoring.checks.add(Arc::new(check));
     }
@@ -84,7 +100,7 @@ impl Node {
         self.0.program.modules.iter().map(|module| module.status(self)).collect()
     }
 
-    /// The fill levels of all bounded tables and queues. Without load, they return to their idle level.
+    /// The fill levels of all bounded tables and queues. Each level returns to its idle value when the load ends.
     pub fn held(&self) -> Vec<FillLevel> {
         let mut levels = Vec::new();
         for part in self.parts() {
@@ -93,16 +109,16 @@ impl Node {
         levels
     }
 
-    /// Adds an external table to health and metrics, such as the connections of a server.
+    /// Adds a bounded table from outside the node, such as the connections of a server, to the health and the metrics.
     ///
-    /// `held` returns its current and its largest size, and none once the table no longer exists.
+    /// `held` returns the current size of the table and its limit, or `None` once the table no longer exists.
     pub fn register_table(
         &self,
         what: &'static str,
         held: impl Fn() -> Option<(usize, usize)> + Send + Sync + 'static,
     ) {
         let held = move || held().map(|(count, most)| FillLevel::new(what, count, most));
-        self.0.monitoring.gauges.tables.lock().push(Box::new(held));
+        self.0.monitoring.gauges.add_external_table(Box::new(held));
     }
 
     /// Writes the node's metrics as OpenMetrics text.
@@ -118,7 +134,7 @@ impl Node {
     /// The tracer, if the node has started with telemetry.
     #[doc(hidden)]
     pub fn tracer(&self) -> Option<&Arc<NodeTracer>> {
-        self.0.commands.node.tracer.as_ref()
+        self.0.context.tracer.as_ref()
     }
 
     /// As [`register_metrics`](Self::register_metrics), without the prefix `catga_` before their names.
@@ -128,28 +144,35 @@ impl Node {
     }
 }
 
-fn unreadiness(node: &Node) -> impl Iterator<Item = Finding> {
+/// The problems that keep the node from serving.
+fn blocking_findings(node: &Node) -> Vec<Finding> {
     let journal = &node.0.context.journal;
     let commands = &node.0.commands;
-    let state = match node.0.state() {
-        NodeState::Draining => Some(FindingCode::Draining.finding("the node is draining")),
-        _ if journal.failure().is_some() => {
-            Some(FindingCode::JournalStopped.finding("the journal has stopped"))
-        }
-        // Commands wait for an election, so a node stays ready during one.
-        _ => journal.unavailable().map(|why| FindingCode::JournalUnavailable.finding(why)),
-    };
-    let superseded = commands.ids.superseded.get();
-    let superseded = superseded.map(|fault| FindingCode::NodeSuperseded.finding(fault.message()));
-    let outdated = commands.releases.outdated();
-    let outdated = outdated.map(|fault| FindingCode::ReleaseOutdated.finding(fault.message()));
-    let behind = journal.behind().or_else(|| node.0.table_watch.reason());
-    let behind = behind.map(|why| FindingCode::NodeBehind.finding(why));
-    [state, behind, superseded, outdated].into_iter().flatten()
+    let mut found = Vec::new();
+
+    // A missing leader is not among these problems: commands wait for an election, so a node stays ready during one.
+    if !node.is_running() {
+        found.push(FindingCode::Draining.finding("the node is draining"));
+    } else if journal.failure().is_some() {
+        found.push(FindingCode::JournalStopped.finding("the journal has stopped"));
+    } else if let Some(why) = journal.unavailable() {
+        found.push(FindingCode::JournalUnavailable.finding(why));
+    }
+
+    if let Some(why) = journal.behind().or_else(|| node.0.table_watch.reason()) {
+        found.push(FindingCode::NodeBehind.finding(why));
+    }
+    if let Some(fault) = commands.ids.superseded.get() {
+        found.push(FindingCode::NodeSuperseded.finding(fault.message()));
+    }
+    if let Some(fault) = commands.releases.outdated() {
+        found.push(FindingCode::ReleaseOutdated.finding(fault.message()));
+    }
+    found
 }
 
 /// The problems that do not keep the node from serving.
-fn degradations(node: &Node) -> Vec<Finding> {
+fn degrading_findings(node: &Node) -> Vec<Finding> {
     let mut found = Vec::new();
     for part in node.parts() {
         part.findings(&node.0.context, &mut found);
@@ -164,25 +187,33 @@ impl Part for Monitoring {
     }
 
     fn held(&self, levels: &mut Vec<FillLevel>) {
-        levels.extend(self.gauges.tables());
+        levels.extend(self.gauges.external_fill_levels());
     }
 }
 
-/// Checks the health of `node` now and then, until it is dropped.
+/// The background task that checks the health of `node` periodically, until the node is dropped. Each round also frees
+/// the copies of views that are no longer used.
 pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
-    let Some(mut unstarted) = node.upgrade().map(|it| Unstarted::of(&Node(it))) else {
+    let Some(mut unstarted) = node.upgrade().map(|node| UnstartedWork::of(&Node(node))) else {
         return;
     };
-    let mut applied = 0;
-    let mut idle = 0;
+    let mut last_applied = 0;
+    let mut idle_checks = 0;
     loop {
-        host.sleep(if idle < IDLE_CHECKS { CHECK_INTERVAL } else { IDLE_INTERVAL }).await;
+        let interval = if idle_checks < IDLE_CHECKS { CHECK_INTERVAL } else { IDLE_INTERVAL };
+        host.sleep(interval).await;
         let Some(node) = node.upgrade() else { return };
-        let before = std::mem::replace(&mut applied, node.context.journal.applied().get().0);
-        // While timers wait, an idle leader records the time once a minute.
-        idle = if applied > before + 1 { 0 } else { idle + 1 };
+
+        // A single new effect is no sign of work: while timers wait, an idle leader records the time once a minute.
+        let applied = node.context.journal.applied().get().0;
+        let has_worked = applied > last_applied + 1;
+        idle_checks = if has_worked { 0 } else { idle_checks + 1 };
+        last_applied = applied;
+
         let context = node.context.clone();
         node.view_copies.drop_unused();
+        // The result is not needed: the call gives each new finding its start time. This statement also drops the
+        // strong reference, so that the wait below does not keep the node alive.
         Node(node).health();
         unstarted.check(&context).await;
     }

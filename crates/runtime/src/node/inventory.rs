@@ -1,4 +1,7 @@
 //! Lists what a program declares: its handlers, the readers of its events, and its imports and exports.
+//!
+//! The builder fills the [`Inventory`] while it adds the services. The dashboard shows it as the catalog of the
+//! program.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,13 +17,13 @@ pub struct Inventory {
     pub requests: BTreeMap<&'static str, DeclaredRequest>,
     /// The events that have a reader, or are imported or exported, by name.
     pub events: BTreeMap<&'static str, DeclaredEvent>,
-    /// The names of the messages and events that each import provides.
+    /// For each imported application, the names of the messages and events that it provides.
     pub imports: BTreeMap<String, BTreeSet<&'static str>>,
-    /// The names of the messages and events that each caller of an export may use.
+    /// For each application that may call this one, the names of the messages and events that it may use.
     pub exports: BTreeMap<String, BTreeSet<&'static str>>,
-    /// The applications of the imported shards, by the name that they have together.
+    /// For each imported group of shards, by the name of the group, the applications that are its shards.
     pub shards: BTreeMap<String, Vec<String>>,
-    /// The one of these applications that the node belongs to.
+    /// The application of this node, if that application is one of those shards.
     pub shard: Option<String>,
 }
 
@@ -32,9 +35,9 @@ pub struct DeclaredRequest {
     pub kind: &'static str,
     /// The version of its schema.
     pub version: u32,
-    /// `transaction`, `plain`, `saga`, `remote` or `import`.
+    /// The kind of its handler: `transaction`, `plain`, `saga`, `remote` or `import`.
     pub handler: &'static str,
-    /// The service or the imported application; none for a handler on other nodes.
+    /// The service or the imported application that handles it; none for a handler on other nodes.
     pub owner: Option<String>,
 }
 
@@ -52,8 +55,13 @@ pub struct DeclaredEvent {
     pub readers: BTreeSet<(&'static str, &'static str)>,
 }
 
-/// Adds a reader to each event that it visits.
-pub(crate) struct ReaderVisitor<'a>(&'a mut Inventory, (&'static str, &'static str));
+/// Registers one reader, such as a projection, with each event type that this visitor is shown.
+pub(crate) struct ReaderVisitor<'a> {
+    inventory: &'a mut Inventory,
+    /// The kind of the reader, as in [`DeclaredEvent::readers`].
+    kind: &'static str,
+    name: &'static str,
+}
 
 impl Inventory {
     /// The declarations of `node`.
@@ -61,27 +69,32 @@ impl Inventory {
         &node.0.program.inventory
     }
 
+    /// Adds the command or query `M`. [`DeclaredRequest`] explains `handler` and `owner`.
     pub(crate) fn add_request<M: Request>(&mut self, handler: &'static str, owner: Option<&str>) {
         let owner = owner.map(ToOwned::to_owned);
         let request = DeclaredRequest { kind: M::Kind::WORD, version: M::VERSION, handler, owner };
         self.requests.insert(M::NAME, request);
     }
 
+    /// The entry of the event `name`, which is created if it is missing.
     pub(crate) fn event(&mut self, name: &'static str) -> &mut DeclaredEvent {
         self.events.entry(name).or_default()
     }
 
+    /// Returns a visitor that registers the reader `name` with the events that it reads.
     pub(crate) fn reader(&mut self, kind: &'static str, name: &'static str) -> ReaderVisitor<'_> {
-        ReaderVisitor(self, (kind, name))
+        ReaderVisitor { inventory: self, kind, name }
     }
 }
 
 impl ReaderVisitor<'_> {
+    /// Notes that the reader reads the event `E`.
     pub(crate) fn add<E: Event>(&mut self) {
-        let event = self.0.event(E::NAME);
-        (event.version, event.category) = (Some(E::VERSION), E::CATEGORIES.first().copied());
+        let event = self.inventory.event(E::NAME);
+        event.version = Some(E::VERSION);
+        event.category = E::CATEGORIES.first().copied();
         event.is_ephemeral = E::EPHEMERAL;
-        event.readers.insert(self.1);
+        event.readers.insert((self.kind, self.name));
     }
 }
 

@@ -1,4 +1,6 @@
-//! Registers the kinds of job with the scheduler, and holds the state that their features keep on a node.
+//! Lists the kinds of job that the scheduler runs, which are sends and sagas, and holds their state on a node.
+//!
+//! The scheduler itself names no kind of job. A new kind is registered in [`kinds`].
 
 use std::sync::Arc;
 
@@ -13,7 +15,9 @@ use crate::scheduler::job::{Queue, Registration};
 use crate::sends::schedules::CheckedSchedule;
 use crate::sends::{SendJob, SendRuntime};
 
-/// All kinds of job. A draining node waits for their workers in this order, so a kind precedes those that it awaits.
+/// All kinds of job. A draining node waits for the workers of each kind in this order.
+///
+/// So a kind must precede the kinds that its jobs may wait for: a send may wait for a saga, and comes first.
 fn kinds() -> [Registration<Jobs>; 2] {
     [
         Registration::of(|jobs: &Jobs| SendJob::new(&jobs.sends)),
@@ -25,6 +29,7 @@ fn kinds() -> [Registration<Jobs>; 2] {
 #[derive(Clone)]
 pub(crate) struct Jobs {
     pub(crate) scheduler: Arc<Scheduler>,
+    /// The links to other applications, through which sends and the steps of sagas call imported commands.
     pub(crate) calls: Arc<Calls>,
     pub(crate) sends: Arc<SendRuntime>,
     pub(crate) sagas: Arc<SagaRuntime>,

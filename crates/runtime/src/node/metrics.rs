@@ -1,3 +1,8 @@
+//! The metrics that describe the current state of a node, such as the lag of each projection and the free disk space.
+//!
+//! Other metrics are counted as things happen. The values here are instead read from the node for each scrape, in
+//! [`Gauges::text`], so they cost nothing between two scrapes.
+
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,39 +12,42 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
-use crate::Node;
 use crate::applications::ApplicationMetrics;
 use crate::base::metrics::{Family, Metrics, gauge_value};
 use crate::base::supervisor::WorkMetrics;
 use crate::node::health::disk_space::free_disk_bytes;
-use crate::node::health::memory::Memory;
-use crate::node::health::processor::processor_seconds;
+use crate::node::health::memory::ProcessMemory;
+use crate::node::health::processor::ProcessorSeconds;
+use crate::{Node, SubscriberState};
 
-/// Returns the fill level of a table; none once the table no longer exists.
-type Table = Box<dyn Fn() -> Option<FillLevel> + Send + Sync>;
+/// Returns the fill level of a bounded table outside the node; none once the table no longer exists.
+type ExternalTable = Box<dyn Fn() -> Option<FillLevel> + Send + Sync>;
 
-/// The metrics that are read from the state of the node, each time that they are asked for.
+/// The metrics that are read from the state of the node for each scrape. The help texts in [`new`](Self::new) say what
+/// each one measures.
 pub(crate) struct Gauges {
     work: WorkMetrics,
     applied: Gauge,
-    behind: Family<Gauge>,
-    checkpointed: Family<Gauge>,
+    projection_behind: Family<Gauge>,
+    projection_checkpointed: Family<Gauge>,
     view_size: Family<Gauge>,
-    throttled: Family<Counter>,
-    paused: Family<Gauge>,
-    owned: Family<Gauge>,
-    dead_letters: Family<Gauge>,
+    table_throttled: Family<Counter>,
+    subscriber_paused: Family<Gauge>,
+    subscriber_owned: Family<Gauge>,
+    subscriber_dead_letters: Family<Gauge>,
     subscriber_behind: Family<Gauge>,
-    parked: Family<Gauge>,
+    subscriber_parked: Family<Gauge>,
     held: Family<Gauge>,
     held_most: Family<Gauge>,
     processor: Family<Counter<f64, AtomicU64>>,
-    /// External tables.
-    pub(crate) tables: Mutex<Vec<Table>>,
+    /// The bounded tables that were added by [`Node::register_table`].
+    external_tables: Mutex<Vec<ExternalTable>>,
+
+    // Not every node has the following metrics. Each is registered at the first scrape that has a value for it.
     /// Registered if the node has a data directory.
     disk_free: OnceLock<Gauge>,
-    /// The resident memory and its limit. Registered if the system reports them.
-    memory: OnceLock<[Gauge; 2]>,
+    /// Registered if the operating system reports the memory of the process.
+    memory: OnceLock<MemoryMetrics>,
     /// Registered if the log is on the disk of the node.
     slow_syncs: OnceLock<Family<Counter>>,
     /// Registered if the node has a certificate.
@@ -48,6 +56,13 @@ pub(crate) struct Gauges {
     applications: OnceLock<ApplicationMetrics>,
 }
 
+/// The resident memory of the process, and its limit.
+struct MemoryMetrics {
+    resident: Gauge,
+    limit: Gauge,
+}
+
+/// The state of the certificate with which this node connects to its peers.
 struct CertificateMetrics {
     expires: Gauge,
     refused: Gauge,
@@ -58,8 +73,11 @@ impl Gauges {
         let family = |name, help| metrics.add(name, help, None);
         Self {
             applied: metrics.add("applied_offset", "Effects applied on this node", None),
-            behind: family("projection_behind", "Effects that a projection has not folded yet"),
-            checkpointed: family(
+            projection_behind: family(
+                "projection_behind",
+                "Effects that a projection has not folded yet",
+            ),
+            projection_checkpointed: family(
                 "projection_checkpointed_offset",
                 "Offset of the last checkpoint of a projection: a start folds only the effects after it",
             ),
@@ -68,17 +86,20 @@ impl Gauges {
                 "Size of the last checkpoint of a projection, or of the files of a table",
                 Some(Unit::Bytes),
             ),
-            throttled: metrics.add(
+            table_throttled: metrics.add(
                 "table_throttled",
                 "Commands that have waited or were rejected because a table was too far behind",
                 None,
             ),
-            paused: family(
+            subscriber_paused: family(
                 "subscriber_paused",
                 "1 if a subscriber is paused because of a failed event",
             ),
-            owned: family("subscriber_owned", "1 if this node delivers the events of a subscriber"),
-            dead_letters: family(
+            subscriber_owned: family(
+                "subscriber_owned",
+                "1 if this node delivers the events of a subscriber",
+            ),
+            subscriber_dead_letters: family(
                 "subscriber_dead_letters",
                 "Dead letters of a subscriber, as reported by its owner",
             ),
@@ -86,7 +107,7 @@ impl Gauges {
                 "subscriber_behind",
                 "Effects that a subscriber has not processed, or messages that an inbox has not taken, on its owner",
             ),
-            parked: family(
+            subscriber_parked: family(
                 "subscriber_parked",
                 "Events that wait behind the dead letters of a subscriber, as reported by its owner",
             ),
@@ -98,7 +119,7 @@ impl Gauges {
                 Some(Unit::Seconds),
             ),
             work: metrics.register(WorkMetrics::new),
-            tables: Mutex::default(),
+            external_tables: Mutex::default(),
             disk_free: OnceLock::new(),
             memory: OnceLock::new(),
             slow_syncs: OnceLock::new(),
@@ -107,104 +128,150 @@ impl Gauges {
         }
     }
 
-    pub(crate) fn tables(&self) -> Vec<FillLevel> {
-        let mut all = Vec::new();
-        self.tables.lock().retain(|table| {
-            let held = table();
-            all.extend(held);
-            held.is_some()
-        });
-        all
+    pub(super) fn add_external_table(&self, table: ExternalTable) {
+        self.external_tables.lock().push(table);
     }
 
-    fn update_resources(&self, node: &Node) {
+    /// Returns the fill levels of the external tables, and forgets the tables that no longer exist.
+    pub(super) fn external_fill_levels(&self) -> Vec<FillLevel> {
+        let mut levels = Vec::new();
+        self.external_tables.lock().retain(|read_level| {
+            let Some(level) = read_level() else { return false };
+            levels.push(level);
+            true
+        });
+        levels
+    }
+
+    /// Reads the current values from `node`, and returns all metrics of the node as OpenMetrics text.
+    pub(super) fn text(&self, node: &Node) -> String {
+        self.applied.set(gauge_value(node.position().offset.0));
+        self.work.update(&node.0.context.supervisor, &node.health().findings);
+        self.update_views(node);
+        self.update_processor(node);
+        self.update_memory(node);
+        self.update_subscribers(node);
+        self.update_fill_levels(node);
+        self.update_disk(node);
+        self.update_certificate(node);
+
+        let metrics = &node.0.monitoring.metrics;
+        if node.exports().has_calls() {
+            let gauges = self.applications.get_or_init(|| ApplicationMetrics::new(metrics));
+            gauges.update(&node.0.applications);
+        }
+        metrics.text(&*node.0.context.journal)
+    }
+
+    fn update_views(&self, node: &Node) {
+        for projection in node.projections() {
+            let labels = &[("name", projection.name)];
+            self.projection_behind.set(labels, projection.behind);
+            if let Some(offset) = projection.checkpointed {
+                self.projection_checkpointed.set(labels, offset.0);
+            }
+        }
+
         for (name, bytes) in node.0.projections.sizes() {
             self.view_size.set(&[("kind", "projection"), ("name", name)], bytes);
         }
         for (name, bytes) in node.0.tables.sizes() {
             self.view_size.set(&[("kind", "table"), ("name", name)], bytes);
         }
-        for (state, seconds) in processor_seconds(node) {
-            let Some(seconds) = seconds else { continue };
-            let counter = self.processor.get_or_create(&[("state", state)]);
-            counter.inner().fetch_max(seconds.to_bits(), Ordering::Relaxed);
+
+        for table in &node.0.tables.0 {
+            let labels = &[("name", table.definition.name)];
+            self.table_throttled.raise_to(labels, table.gate.throttled());
         }
-        let Some(memory) = Memory::of(node) else { return };
-        let add = |name, help| node.0.monitoring.metrics.add(name, help, Some(Unit::Bytes));
-        let [resident, limit] = self.memory.get_or_init(|| {
-            [
-                add("memory_resident", "Resident memory of the process"),
-                add(
-                    "memory_limit",
-                    "Memory limit of its container, or else the memory of the machine",
-                ),
-            ]
-        });
-        resident.set(gauge_value(memory.resident));
-        limit.set(gauge_value(memory.limit));
     }
 
-    pub(crate) fn text(&self, node: &Node) -> String {
-        let metrics = &node.0.monitoring.metrics;
-        self.applied.set(gauge_value(node.position().offset.0));
-        self.work.update(&node.0.commands.node.supervisor, &node.health().findings);
-        for projection in node.projections() {
-            let name = &[("name", projection.name)];
-            self.behind.set(name, projection.behind);
-            if let Some(offset) = projection.checkpointed {
-                self.checkpointed.set(name, offset.0);
-            }
+    fn update_processor(&self, node: &Node) {
+        let ProcessorSeconds { used, waiting } = ProcessorSeconds::of(node);
+        for (state, seconds) in [("used", used), ("waiting", waiting)] {
+            let Some(seconds) = seconds else { continue };
+            let counter = self.processor.get_or_create(&[("state", state)]);
+            // A counter must never fall, even if two scrapes race. The counter stores the bits of an `f64`, and the
+            // bits of non-negative floats have the same order as their values.
+            counter.inner().fetch_max(seconds.to_bits(), Ordering::Relaxed);
         }
-        self.update_resources(node);
-        for table in &node.0.tables.0 {
-            self.throttled.raise_to(&[("name", table.definition.name)], table.gate.throttled());
-        }
+    }
+
+    fn update_memory(&self, node: &Node) {
+        let Some(memory) = ProcessMemory::of(node) else { return };
+        let add = |name, help| node.0.monitoring.metrics.add(name, help, Some(Unit::Bytes));
+        let gauges = self.memory.get_or_init(|| MemoryMetrics {
+            resident: add("memory_resident", "Resident memory of the process"),
+            limit: add(
+                "memory_limit",
+                "Memory limit of its container, or else the memory of the machine",
+            ),
+        });
+        gauges.resident.set(gauge_value(memory.resident));
+        gauges.limit.set(gauge_value(memory.limit));
+    }
+
+    fn update_subscribers(&self, node: &Node) {
         for subscriber in node.subscribers() {
-            let paused = matches!(subscriber.state, crate::SubscriberState::Paused { .. });
-            let name = &[("name", subscriber.name)];
-            self.paused.set(name, paused.into());
-            self.owned.set(name, subscriber.is_owner.into());
-            // Zero on other nodes, so that the values can be summed over the cluster.
-            let known = |count: usize| if subscriber.is_owner { count as u64 } else { 0 };
-            self.dead_letters.set(name, known(subscriber.dead_letters));
-            self.subscriber_behind.set(name, subscriber.behind);
-            self.parked.set(name, known(subscriber.parked));
+            let labels = &[("name", subscriber.name)];
+            let is_paused = matches!(subscriber.state, SubscriberState::Paused { .. });
+            self.subscriber_paused.set(labels, is_paused.into());
+            self.subscriber_owned.set(labels, subscriber.is_owner.into());
+            self.subscriber_behind.set(labels, subscriber.behind);
+
+            // Only the node that runs the subscriber reports these counts, so that their sum over the cluster is right.
+            let if_owner = |count: usize| if subscriber.is_owner { count as u64 } else { 0 };
+            self.subscriber_dead_letters.set(labels, if_owner(subscriber.dead_letters));
+            self.subscriber_parked.set(labels, if_owner(subscriber.parked));
         }
-        for held in node.held() {
-            let what = &[("what", held.what)];
-            self.held.set(what, held.count as u64);
-            if let Some(most) = held.most {
-                self.held_most.set(what, most as u64);
+    }
+
+    fn update_fill_levels(&self, node: &Node) {
+        for level in node.held() {
+            let labels = &[("what", level.what)];
+            self.held.set(labels, level.count as u64);
+            if let Some(most) = level.most {
+                self.held_most.set(labels, most as u64);
             }
         }
+    }
+
+    fn update_disk(&self, node: &Node) {
+        let metrics = &node.0.monitoring.metrics;
         if let Some(bytes) = free_disk_bytes(node) {
             let add =
                 || metrics.add("disk_free", "Free space for the data directory", Some(Unit::Bytes));
             self.disk_free.get_or_init(add).set(gauge_value(bytes));
         }
+
         for (threshold, count) in node.0.context.journal.slow_syncs() {
             let add = || metrics.add("disk_slow_syncs", "Syncs of the log that took long", None);
             let family = self.slow_syncs.get_or_init(add);
             family.raise_to(&[("at_least", &format!("{threshold:?}"))], count);
         }
-        if let Some(certificate) =
-            node.0.commands.node.peers.as_ref().and_then(|it| it.certificate())
-        {
-            let gauges = self.certificate.get_or_init(|| CertificateMetrics {
-                expires: metrics.add("certificate_expires_in", "Time until this node's certificate expires", Some(Unit::Seconds)),
-                refused: metrics.add(
-                    "certificate_refused",
-                    "1 if the newest TLS files cannot be loaded and the node still uses the previous ones",
-                    None,
-                ),
-            });
-            gauges.expires.set(gauge_value(certificate.valid_for.as_secs()));
-            gauges.refused.set(i64::from(certificate.refused.is_some()));
-        }
-        if node.exports().has_calls() {
-            let gauges = self.applications.get_or_init(|| ApplicationMetrics::new(metrics));
-            gauges.update(&node.0.applications);
-        }
-        metrics.text(&*node.0.context.journal)
+    }
+
+    fn update_certificate(&self, node: &Node) {
+        let Some(peers) = &node.0.context.peers else { return };
+        let Some(certificate) = peers.certificate() else { return };
+        let metrics = &node.0.monitoring.metrics;
+        let gauges = self.certificate.get_or_init(|| CertificateMetrics::new(metrics));
+        gauges.expires.set(gauge_value(certificate.valid_for.as_secs()));
+        gauges.refused.set(i64::from(certificate.refused.is_some()));
+    }
+}
+
+impl CertificateMetrics {
+    fn new(metrics: &Metrics) -> Self {
+        let expires = metrics.add(
+            "certificate_expires_in",
+            "Time until this node's certificate expires",
+            Some(Unit::Seconds),
+        );
+        let refused = metrics.add(
+            "certificate_refused",
+            "1 if the newest TLS files cannot be loaded and the node still uses the previous ones",
+            None,
+        );
+        Self { expires, refused }
     }
 }

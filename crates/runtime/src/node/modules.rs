@@ -1,11 +1,13 @@
-//! Maps the parts of a node to their modules, for health reports.
+//! Reports the health of each module of a program.
+//!
+//! A module is a named group of services. The builder notes which subscribers, views and outside systems belong to each
+//! module. When the subscriber `charge` fails, the health can then say that the module `billing` is degraded.
 
 use std::collections::HashSet;
 
 use catga_core::sorted::VecSet;
 
-use crate::{Finding, FindingCode};
-use crate::{Node, Wiring};
+use crate::{Finding, FindingCode, Node, Wiring};
 
 /// The status of a [module](crate::Builder::module).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,7 +15,7 @@ use crate::{Node, Wiring};
 pub struct ModuleStatus {
     /// The name of the module.
     pub name: &'static str,
-    /// Its parts that have a problem, such as ``subscriber `charge` ``. [`Node::health`] has the details.
+    /// The parts of the module that have a problem, such as ``subscriber `charge` ``. [`Node::health`] has the details.
     pub degraded: Vec<String>,
 }
 
@@ -21,13 +23,17 @@ pub struct ModuleStatus {
 pub(crate) struct ModuleParts {
     pub(crate) name: &'static str,
     subscribers: VecSet<&'static str>,
-    /// Projections and tables. If several modules read one, it belongs to the first module.
+    /// The projections and the tables. A view that several modules read belongs to the first of these modules.
     projections: VecSet<&'static str>,
+    /// The outside systems that the module calls. One system may belong to several modules.
     dependencies: VecSet<&'static str>,
 }
 
 impl ModuleParts {
-    /// Collects all subscribers and projections so far, and the dependencies requested since the last call.
+    /// Collects all subscribers and views that the builder has so far, and the dependencies that services have
+    /// requested since the previous call.
+    ///
+    /// The builder calls this before and after it adds a module, and takes the [difference](Self::without).
     pub(crate) fn of(
         name: &'static str,
         subscribers: &HashSet<&'static str>,
@@ -43,6 +49,7 @@ impl ModuleParts {
         }
     }
 
+    /// Removes the subscribers and views that existed `before` the module was added.
     pub(crate) fn without(self, before: &Self) -> Self {
         Self {
             subscribers: self.subscribers.difference(&before.subscribers).copied().collect(),
@@ -51,20 +58,24 @@ impl ModuleParts {
         }
     }
 
+    /// The status of this module on `node`.
     pub(crate) fn status(&self, node: &Node) -> ModuleStatus {
-        let projections = node.projections().into_iter();
-        let projections = projections
-            .filter(|it| self.projections.contains(it.name) && it.quarantined.is_some())
-            .map(|it| format!("projection `{}`", it.name));
-        let subscribers = node.subscribers().into_iter();
-        let subscribers = subscribers
-            .filter(|it| self.subscribers.contains(it.name) && !it.warnings().is_empty())
-            .map(|it| format!("subscriber `{}`", it.name));
-        let dependencies = self.dependencies.iter();
-        let dependencies = dependencies
-            .filter(|name| node.0.dependencies.is_degraded(name))
-            .map(|name| format!("the calls of `{name}`"));
-        let degraded = projections.chain(subscribers).chain(dependencies).collect();
+        let mut degraded = Vec::new();
+        for projection in node.projections() {
+            if self.projections.contains(projection.name) && projection.quarantined.is_some() {
+                degraded.push(format!("projection `{}`", projection.name));
+            }
+        }
+        for subscriber in node.subscribers() {
+            if self.subscribers.contains(subscriber.name) && !subscriber.warnings().is_empty() {
+                degraded.push(format!("subscriber `{}`", subscriber.name));
+            }
+        }
+        for name in self.dependencies.iter() {
+            if node.0.dependencies.is_degraded(name) {
+                degraded.push(format!("the calls of `{name}`"));
+            }
+        }
         ModuleStatus { name: self.name, degraded }
     }
 }

@@ -46,8 +46,8 @@ impl Node {
             Box::new(&*inner.jobs.sends),
             // After the views, so that a crash while they close still counts as one.
             Box::new(&*context.supervisor),
-            // After the supervisor, since a pause replaces the finding that its work fails.
-            Box::new(check(pauses::report)),
+            // After the supervisor, since the finding of a pause replaces the supervisor's finding that the work fails.
+            Box::new(check(pauses::update_findings)),
             Box::new(&commands.clock),
             Box::new(&*commands.releases),
             Box::new(&context.findings),

@@ -1,7 +1,8 @@
-//! Stores the passes of the dashboard, so that each works at every node: `catga.agenda/pass/ID`.
+//! Stores the passes with which operators log in to the dashboard. Each pass is a record of the journal,
+//! `catga.agenda/pass/ID`, so that it works at every node.
 //!
-//! A record has only the hash of its secret. A revoked or expired pass stays until its place is needed, so that its
-//! holder learns why it has ended.
+//! A record has only the hash of the pass's secret. A revoked or expired pass is not deleted until a new pass needs its
+//! place, so that the holder can be told why the pass no longer works.
 
 use std::time::Duration;
 
@@ -21,16 +22,17 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 const PREFIX: &str = "catga.agenda/pass/";
 
-/// An empty record that each new pass rewrites, so that concurrent additions cannot exceed the limit.
+/// The key of an empty record that each addition rewrites, on condition that the record is unchanged. So concurrent
+/// additions conflict, and cannot together exceed [`PassRecord::COUNT_MAX`].
 const GUARD: &str = "catga.agenda/passes";
 
-/// How long an addition may take. It covers an election.
+/// How long an addition may take. That is long enough for an election.
 const ADD_WAIT: Duration = Duration::from_secs(3);
 
-/// How long a node waits for a pass that another node may just have added.
+/// How long a node tries to catch up with the leader, since another node may just have added a pass.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
 
-/// For `catga-http`: one pass.
+/// For `catga-http`: the stored form of one pass.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PassRecord {
     /// The SHA-256 of its secret.
@@ -42,10 +44,10 @@ pub struct PassRecord {
     /// The name of its holder.
     #[prost(string, tag = "3")]
     pub name: String,
-    /// The incarnation of the journal in which it counts.
+    /// The incarnation of the journal in which it was created. It is valid only there, so a restore ends all passes.
     #[prost(fixed64, tag = "4")]
     pub incarnation: u64,
-    /// Its end, in milliseconds since the Unix epoch.
+    /// When it expires, in milliseconds since the Unix epoch.
     #[prost(uint64, tag = "5")]
     pub expires_ms: u64,
     /// True once an operator has revoked it.
@@ -54,17 +56,22 @@ pub struct PassRecord {
 }
 
 impl PassRecord {
-    /// The most passes of a journal, and of the memory of a node.
+    /// The maximum number of passes in a journal. The same limit applies to the passes that a node keeps in memory.
     pub const COUNT_MAX: usize = 256;
 
-    /// The beginning of `hash`, in hexadecimal.
+    /// The id of the pass with `hash`: the first 8 bytes of the hash, in hexadecimal.
     pub fn id_of(hash: &[u8]) -> String {
-        format!("{:016x}", hash.first_chunk().copied().map_or(0, u64::from_be_bytes))
+        let first_bytes = hash.first_chunk().copied();
+        format!("{:016x}", first_bytes.map_or(0, u64::from_be_bytes))
     }
 
-    /// Orders passes so that the first one gives way to a new pass: ended ones, and then by their expiry.
+    /// A sort key by which the lowest pass is the first to be removed for a new pass.
+    ///
+    /// Passes that are revoked or do not belong to `incarnation` are lowest. Within each group, the earliest expiry is
+    /// lowest.
     pub fn rank(&self, incarnation: u64) -> (bool, u64) {
-        (self.incarnation == incarnation && !self.is_revoked, self.expires_ms)
+        let is_in_force = self.incarnation == incarnation && !self.is_revoked;
+        (is_in_force, self.expires_ms)
     }
 }
 
@@ -73,49 +80,61 @@ impl PassRecord {
 pub struct PassRecords(pub Node);
 
 impl PassRecords {
-    /// Records `pass`, and removes others beyond [`PassRecord::COUNT_MAX`].
+    /// Records `pass`. If the journal would then have more than [`PassRecord::COUNT_MAX`] passes, those with the lowest
+    /// [rank](PassRecord::rank) are removed.
     ///
     /// # Errors
     /// When it was not recorded within three seconds.
     pub async fn add(&self, pass: &PassRecord) -> Result<(), Fault> {
-        let added = async {
+        let adding = async {
             loop {
                 match self.try_add(pass).await {
+                    // Another addition has come first, so the passes must be counted again.
                     Err(fault) if fault.code() == FaultCode::Contention => {}
                     added => return added,
                 }
             }
         };
-        let added = timeout(&**self.0.host(), ADD_WAIT, Box::pin(added)).await;
-        added.map_err(|_| not_reached("a quorum"))?
+        let added = timeout(&**self.0.host(), ADD_WAIT, Box::pin(adding)).await;
+        added.map_err(|_elapsed| not_reached("a quorum"))?
     }
 
+    /// One attempt of [`add`](Self::add). Fails with `Contention` if another pass is added meanwhile.
     async fn try_add(&self, pass: &PassRecord) -> Result<(), Fault> {
-        let journal = self.0.0.context.current_journal().await?;
+        let node = &*self.0.0;
+        let journal = node.context.current_journal().await?;
         let mut writes = Writes::default();
+
+        // The guard is read before the passes, so that any addition that the list below misses causes a conflict.
         let guard = StreamName::from_stored(GUARD);
-        writes.require(guard.clone(), journal.record(&guard).await?.map(|head| head.offset));
+        let guard_offset = journal.record(&guard).await?.map(|record| record.offset);
+        writes.require(guard.clone(), guard_offset);
         writes.put(guard, Bytes::new());
-        let mut others = all(journal).await?;
+
+        // Keep the passes with the highest ranks, and leave one place for the new pass.
+        let mut others = read_all(journal).await?;
         sort_by_key(&mut others, |other| other.record.rank(pass.incarnation));
-        for ended in others.iter().rev().skip(PassRecord::COUNT_MAX - 1) {
-            writes.delete(key(&ended.name));
+        for surplus in others.iter().rev().skip(PassRecord::COUNT_MAX - 1) {
+            writes.delete(key(&surplus.name));
         }
+
         writes.put(key(&PassRecord::id_of(&pass.hash)), encode(pass));
-        self.0.0.commands.request_writes(writes).await
+        node.commands.request_writes(writes).await
     }
 
-    /// Finds the pass with `hash`. It needs no quorum.
+    /// Finds the pass whose secret has `hash`. This needs no quorum.
     ///
     /// # Errors
     /// When the record cannot be read.
     pub async fn find(&self, hash: &[u8]) -> Result<Option<PassRecord>, Fault> {
         let context = &self.0.0.context;
         let id = PassRecord::id_of(hash);
-        let mut found = current(&*context.journal, &id).await?;
+        let mut found = read_pass(&*context.journal, &id).await?;
+        // Another node may just have added the pass, so catch up and look again.
         if found.is_none() && Box::pin(context.confirmed_head(CATCH_UP_WAIT)).await.is_ok() {
-            found = current(&*context.journal, &id).await?;
+            found = read_pass(&*context.journal, &id).await?;
         }
+        // The id is only the beginning of the hash, so the whole hash must be compared.
         Ok(found.map(|(_, pass)| pass).filter(|pass| pass.hash == hash))
     }
 
@@ -126,7 +145,8 @@ impl PassRecords {
     pub async fn list(&self) -> Result<Vec<PassRecord>, Fault> {
         let context = &self.0.0.context;
         let _ = Box::pin(context.confirmed_head(CATCH_UP_WAIT)).await;
-        let passes = all(&*context.journal).await?.into_iter().map(|it| it.record);
+        let stored = read_all(&*context.journal).await?;
+        let passes = stored.into_iter().map(|scanned| scanned.record);
         Ok(passes.filter(|pass| pass.incarnation == context.journal.incarnation()).collect())
     }
 
@@ -135,19 +155,23 @@ impl PassRecords {
     /// # Errors
     /// `not-found`, or when the change was not recorded.
     pub async fn revoke(&self, id: &str) -> Result<(), Fault> {
+        let node = &*self.0.0;
         loop {
-            let journal = self.0.0.context.current_journal().await?;
-            let Some((offset, pass)) = current(journal, id).await? else {
+            let journal = node.context.current_journal().await?;
+            let Some((offset, pass)) = read_pass(journal, id).await? else {
                 let message = format!("there is no pass with the id `{id}`; `passes` lists them");
                 return Err(Fault::new(FaultCode::NotFound, message));
             };
+            // A repeated request succeeds, and writes nothing.
             if pass.is_revoked {
                 return Ok(());
             }
+
             let mut writes = Writes::default();
             writes.require(key(id), Some(offset));
             writes.put(key(id), encode(&PassRecord { is_revoked: true, ..pass }));
-            match Box::pin(self.0.0.commands.request_writes(writes)).await {
+            match Box::pin(node.commands.request_writes(writes)).await {
+                // The record has changed or was removed meanwhile, so it must be read again.
                 Err(fault) if fault.code() == FaultCode::Contention => {}
                 revoked => return revoked,
             }
@@ -159,17 +183,18 @@ fn key(id: &str) -> StreamName {
     StreamName::from_stored([PREFIX, id].concat())
 }
 
-/// Reads the pass `id`, unless it is from before a restore.
-async fn current(journal: &dyn Journal, id: &str) -> Result<Option<(Offset, PassRecord)>, Fault> {
+/// Reads the pass `id` and the offset of its record. A pass from before a restore counts as missing.
+async fn read_pass(journal: &dyn Journal, id: &str) -> Result<Option<(Offset, PassRecord)>, Fault> {
     let found = read::<PassRecord>(journal, &key(id)).await?;
-    let outlives = Failpoint::PassOutlivesRestore.is_active();
-    Ok(found.filter(|(_, pass)| pass.incarnation == journal.incarnation() || outlives))
+    let outlives_restore = Failpoint::PassOutlivesRestore.is_active();
+    Ok(found.filter(|(_, pass)| pass.incarnation == journal.incarnation() || outlives_restore))
 }
 
-async fn all(journal: &dyn Journal) -> Result<Vec<ScannedRecord<PassRecord>>, Fault> {
+/// Reads all passes, including those from before a restore.
+async fn read_all(journal: &dyn Journal) -> Result<Vec<ScannedRecord<PassRecord>>, Fault> {
     let mut scan = RecordScan::new(journal, PREFIX, "");
     let mut all = Vec::new();
-    // A journal without journal time reads no ranges of records, and stores no passes.
+    // A journal without journal time cannot read ranges of records, and stores no passes.
     while journal.time_ms().is_some()
         && let Some(scanned) = scan.next().await?
     {

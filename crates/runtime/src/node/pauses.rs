@@ -1,4 +1,11 @@
-//! Records the pauses of operators, and has each member apply them.
+//! Lets operators pause and resume a schedule, a subscriber or the sends of a command, on all nodes of the cluster.
+//!
+//! All pauses are in one record of the journal, of which each node keeps a copy in its `PauseGate`. A pause takes three
+//! steps:
+//!
+//! 1. Ask all members the [`QUESTION`], to check that the work exists and that no member is too old to obey a pause.
+//! 2. Write the record.
+//! 3. Ask all members again. Each updates its copy before it answers, so the pause is in force when the call returns.
 
 use std::time::Duration;
 
@@ -11,7 +18,7 @@ use parking_lot::Mutex;
 
 use super::NodeInner;
 use crate::command::commit::Writes;
-use crate::command::pause_gate::{KEY, StoredPause};
+use crate::command::pause_gate::{KEY, KnownPauses, PauseRecord, StoredPause};
 use crate::command::stored::encode;
 use crate::scheduler::Tasks;
 use crate::scheduler::conflicts::Conflicts;
@@ -19,14 +26,19 @@ use crate::sends::schedules::Schedules;
 use crate::subscribers::apply_pauses;
 use crate::{Finding, FindingCode, Node, Pausable, Question, Questions, Unanswered};
 
-/// With the body `KIND/NAME`, a member applies the current pauses, wakes the subscriber `NAME` if there is one, and
-/// answers with its names of that kind. The wait is short, since a member may be down during an outage.
+/// The question that makes a member apply the current pauses.
+///
+/// The body is `KIND/NAME`, where `NAME` may be empty. The member also wakes the subscriber `NAME`, if it has one. The
+/// answer lists the names of the member's work of the kind `KIND`, one a line.
+///
+/// The wait is short, since operators pause work during outages, when a member may well be down.
 pub(crate) const QUESTION: Question =
     Question { name: "pauses", bytes_max: 1 << 20, wait: Duration::from_secs(2) };
 
+/// The maximum length of the name of an operator, and of the reason for a pause.
 const TEXT_CHARS_MAX: usize = 500;
 
-/// Pauses, resumes and runs work of the whole cluster, from [`Node::pauses`]. It works on any node.
+/// Pauses, resumes and runs background work in the whole cluster. [`Node::pauses`] returns it, on any node.
 #[derive(Clone, Copy, Debug)]
 pub struct Pauses<'n>(pub(crate) &'n Node);
 
@@ -38,12 +50,19 @@ pub struct Pause {
     pub kind: Pausable,
     /// The name of the schedule, the subscriber or the command.
     pub name: String,
-    /// The operator.
+    /// The operator who has paused the work.
     pub by: String,
-    /// Empty if the operator has given none.
+    /// The reason for the pause; empty if the operator has given none.
     pub reason: String,
-    /// When it began.
+    /// When the pause began.
     pub since: Timestamp,
+}
+
+/// What an operator does to one piece of work.
+#[derive(Clone, Copy)]
+enum Change<'a> {
+    Pause { by: &'a str, reason: &'a str },
+    Resume,
 }
 
 impl<'a> Pauses<'a> {
@@ -52,18 +71,22 @@ impl<'a> Pauses<'a> {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn list(self) -> Result<Vec<Pause>, Fault> {
-        catch_up(&self.0.0).await.map(|()| applied(&self.0.0))
+        catch_up(self.inner()).await?;
+        Ok(active_pauses(self.inner()))
     }
 
-    /// True if this node knows of such a pause. Unlike [`list`](Self::list), it needs no leader.
+    /// True if this node knows that the work `name` is paused. Unlike [`list`](Self::list), this needs no leader.
     pub fn contains(self, kind: Pausable, name: &str) -> bool {
-        self.0.0.commands.pauses.is_paused(kind, name)
+        self.inner().commands.pauses.is_paused(kind, name)
     }
 
-    /// Pauses work until it is resumed. When this returns, no reachable node begins an attempt. An earlier pause stays.
+    /// Pauses work until it is resumed. When this returns, no reachable node begins a further attempt.
+    ///
+    /// If the work is already paused, the earlier pause stays as it is.
     ///
     /// # Errors
-    /// `not-found` if no running member has the name, and `upgrade-pending` if one would ignore the pause.
+    /// `not-found` if no running member has work of that name, and `upgrade-pending` if a member would ignore the
+    /// pause.
     pub async fn pause(
         self,
         kind: Pausable,
@@ -76,17 +99,23 @@ impl<'a> Pauses<'a> {
                 format!("an operator or a reason has at most {TEXT_CHARS_MAX} characters");
             return Err(Fault::invalid(message).of_call());
         }
-        self.ask_members(kind, name, "").await?;
-        self.record(kind, name, Some((by, reason.trim()))).await.map(drop)
+
+        self.ask_members(kind, name, None).await?;
+        self.record(kind, name, Change::Pause { by, reason: reason.trim() }).await?;
+        Ok(())
     }
 
-    /// Ends a pause, also of work that the program no longer has. Returns false if there was none.
+    /// Ends a pause, also of work that the program no longer has. Returns false if the work was not paused.
     ///
     /// # Errors
-    /// Without a pause, as [`pause`](Self::pause).
+    /// If the work was not paused, the errors of [`pause`](Self::pause).
     pub async fn resume(self, kind: Pausable, name: &str) -> Result<bool, Fault> {
-        Ok(self.record(kind, name, None).await?
-            || self.ask_members(kind, name, "").await.map(|()| false)?)
+        let was_paused = self.record(kind, name, Change::Resume).await?;
+        if !was_paused {
+            // The name may be mistyped, which the operator should learn from an error.
+            self.ask_members(kind, name, None).await?;
+        }
+        Ok(was_paused)
     }
 
     /// Fires a schedule one extra time, lets a subscriber retry at once, or [runs](crate::Sends::run_now) the one send
@@ -98,131 +127,203 @@ impl<'a> Pauses<'a> {
         if kind == Pausable::Sends {
             return self.0.sends().run_now(name, None).await;
         }
-        self.ask_members(kind, name, if kind == Pausable::Subscriber { name } else { "" }).await?;
-        self.0.0.commands.pauses.check_unpaused(kind, name)?;
-        match kind {
-            Pausable::Schedule => Schedules(&self.0.0.jobs.sends).request_extra(name).await,
-            _ => Ok(()),
+
+        // The question itself wakes a subscriber, on whichever member runs it.
+        let subscriber_to_wake = (kind == Pausable::Subscriber).then_some(name);
+        self.ask_members(kind, name, subscriber_to_wake).await?;
+        self.inner().commands.pauses.check_unpaused(kind, name)?;
+        if kind == Pausable::Schedule {
+            Schedules(&self.inner().jobs.sends).request_extra(name).await?;
         }
+        Ok(())
     }
 
-    /// Records a `pause` by an operator for a reason, or else its end. Returns false if nothing changes.
+    fn inner(self) -> &'a NodeInner {
+        &self.0.0
+    }
+
+    /// Writes `change` to the record of pauses, and has the members apply it. Returns false if nothing changes.
     fn record(
         self,
         kind: Pausable,
         name: &'a str,
-        pause: Option<(&'a str, &'a str)>,
+        change: Change<'a>,
     ) -> BoxFuture<'a, Result<bool, Fault>> {
         Box::pin(async move {
-            let node = &*self.0.0;
+            let node = self.inner();
             let mut conflicts = Conflicts::default();
+            // Repeated if another operator changes the record between the read and the write.
             loop {
                 catch_up(node).await?;
-                let (offset, mut record) = node.commands.pauses.record.lock().clone();
-                let since_ms = record.since_ms(kind, name);
+                let KnownPauses { offset, mut record } = node.commands.pauses.known.lock().clone();
                 let now_ms = node.context.host.wall_ms();
-                if since_ms.is_some() == pause.is_some() {
+                let has_changed = change.apply(&mut record, kind, name, now_ms);
+                if !has_changed {
                     return Ok(false);
                 }
-                record.pauses.retain(|it| it.kind != kind.as_str() || it.name != name);
-                let [by, reason] = <[_; 2]>::from(pause.unwrap_or_default()).map(str::to_owned);
-                record.pauses.push(StoredPause {
-                    kind: kind.as_str().into(),
-                    name: name.into(),
-                    by,
-                    reason,
-                    since_ms: since_ms.unwrap_or(now_ms),
-                    resumed_ms: pause.is_none().then_some(now_ms),
-                });
+
                 let mut writes = Writes::default();
                 writes.require(StreamName::from_stored(KEY), offset);
                 writes.put(StreamName::from_stored(KEY), encode(&record));
-                if !conflicts.must_repeat(node.commands.request_writes(writes).await)? {
-                    // A member that does not answer finds the record by itself.
-                    let _ = self.ask_members(kind, name, "").await;
+                let written = node.commands.request_writes(writes).await;
+                if !conflicts.must_repeat(written)? {
+                    // The change is recorded, whatever the members say. A member that does not answer finds the record
+                    // by itself.
+                    let _ = self.ask_members(kind, name, None).await;
                     return Ok(true);
                 }
             }
         })
     }
 
-    /// Asks all members the [`QUESTION`]. Fails unless one has `name`, and none is too old.
+    /// Asks all members the [`QUESTION`], so that they apply the current pauses.
+    ///
+    /// Fails if no member that answers has the work `name`, or if a member is too old to know pauses.
     fn ask_members(
         self,
         kind: Pausable,
         name: &'a str,
-        woken: &'a str,
+        subscriber_to_wake: Option<&'a str>,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            let context = &self.0.0.context;
-            let kind = kind.as_str();
-            catch_up(&self.0.0).await?;
-            let members = context.peers.iter().flat_map(|it| it.members()).map(|it| it.name);
-            let members: VecSet<_> = members.chain([context.name.clone()]).collect();
-            let known = &Mutex::new(VecSet::new());
-            let mut asked = Tasks::new();
+            let context = &self.inner().context;
+            catch_up(self.inner()).await?;
+
+            // This node is added, since a node that runs alone has no list of members.
+            let listed = context.peers.iter().flat_map(|peers| peers.members());
+            let members: VecSet<_> =
+                listed.map(|member| member.name).chain([context.name.clone()]).collect();
+
+            let known_names = &Mutex::new(VecSet::new());
+            let mut questions = Tasks::new();
             for member in members {
-                asked.push(Box::pin(async move {
+                questions.push(Box::pin(async move {
+                    let woken = subscriber_to_wake.unwrap_or_default();
+                    let kind = kind.as_str();
                     let body = format!("{kind}/{woken}").into();
                     match Questions::of(self.0).ask(&member, QUESTION, body).await {
-                        Ok(names) => known
-                            .lock()
-                            .extend(String::from_utf8_lossy(&names).lines().map(str::to_owned)),
+                        Ok(answer) => {
+                            let names = String::from_utf8_lossy(&answer);
+                            known_names.lock().extend(names.lines().map(str::to_owned));
+                        }
+                        // An older build passes the question to its operator routes, which do not know it or are
+                        // missing.
                         Err(Unanswered::OlderBuild | Unanswered::NoOperatorRoutes) => {
                             let message =
                                 format!("{member} would ignore this request: upgrade it first");
                             return Err(Fault::new(FaultCode::UpgradePending, message).of_call());
                         }
+                        // A member that is down or stopping must not keep an operator from pausing work.
                         Err(_) => {}
                     }
                     Ok(())
                 }));
             }
-            while asked.next().await.transpose()?.is_some() {}
-            let known = known.lock();
-            if known.contains(name) {
+            while let Some(asked) = questions.next().await {
+                asked?;
+            }
+
+            let known_names = known_names.lock();
+            if known_names.contains(name) {
                 return Ok(());
             }
-            let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-            let kind = if kind == Pausable::Sends.as_str() { "command" } else { kind };
-            let message = format!("no running node has the {kind} `{name}`; they have {known}");
-            Err(Fault::new(FaultCode::NotFound, message).of_call())
+            Err(unknown_work(kind, name, &known_names))
         })
     }
 }
 
+impl Change<'_> {
+    /// Applies this change to the entry of the work `name` in `record`. Returns false if the work is already paused or
+    /// resumed as the operator wants it.
+    fn apply(self, record: &mut PauseRecord, kind: Pausable, name: &str, now_ms: u64) -> bool {
+        let mut entry =
+            StoredPause { kind: kind.as_str().into(), name: name.into(), ..StoredPause::default() };
+        match (self, record.since_ms(kind, name)) {
+            (Self::Pause { by, reason }, None) => {
+                entry.by = by.to_owned();
+                entry.reason = reason.to_owned();
+                entry.since_ms = now_ms;
+            }
+            // An ended pause keeps its times, since schedules and retries must know when they were paused.
+            (Self::Resume, Some(since_ms)) => {
+                entry.since_ms = since_ms;
+                entry.resumed_ms = Some(now_ms);
+            }
+            (Self::Pause { .. }, Some(_)) | (Self::Resume, None) => return false,
+        }
+
+        record.pauses.retain(|other| other.kind != entry.kind || other.name != entry.name);
+        record.pauses.push(entry);
+        true
+    }
+}
+
+/// The fault for a `name` that is not among the `known` names of this `kind` of work.
+fn unknown_work(kind: Pausable, name: &str, known: &VecSet<String>) -> Fault {
+    let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+    // Sends are paused by the name of their command.
+    let kind = if kind == Pausable::Sends { "command" } else { kind.as_str() };
+    let message = format!("no running node has the {kind} `{name}`; they have {known}");
+    Fault::new(FaultCode::NotFound, message).of_call()
+}
+
+/// Answers the [`QUESTION`] on this node.
 pub(crate) fn answer(node: &NodeInner, body: Bytes) -> BoxFuture<'_, Result<Bytes, Unanswered>> {
     Box::pin(async move {
         catch_up(node).await.map_err(|_| Unanswered::Silent)?;
+
         let body = String::from_utf8_lossy(&body);
-        let (kind, woken) = body.split_once('/').unwrap_or_default();
-        node.subscriptions.wake(woken);
-        let names: Vec<_> = match Pausable::named(kind).ok_or(Unanswered::OlderBuild)? {
-            Pausable::Schedule => node.jobs.sends.schedules.iter().map(|it| &*it.name).collect(),
-            Pausable::Subscriber => node.subscriptions.all().iter().map(|it| it.name()).collect(),
-            Pausable::Sends => node.jobs.scheduler.catalog.handlers().map(|it| it.0).collect(),
-        };
-        Ok(names.join("\n").into())
+        let (kind, subscriber_to_wake) = body.split_once('/').unwrap_or_default();
+        node.subscriptions.wake(subscriber_to_wake);
+
+        // An unknown kind comes from a newer build.
+        let kind = Pausable::named(kind).ok_or(Unanswered::OlderBuild)?;
+        Ok(names_of_work(node, kind).join("\n").into())
     })
 }
 
-/// Replaces the failures of paused work by one finding for each pause, which the leader reports.
-pub(crate) fn report(node: &Node, findings: &mut Vec<Finding>) {
+/// The names by which an operator can pause the work of this `kind` that the program of `node` has.
+fn names_of_work(node: &NodeInner, kind: Pausable) -> Vec<&str> {
+    match kind {
+        Pausable::Schedule => {
+            node.jobs.sends.schedules.iter().map(|schedule| &*schedule.name).collect()
+        }
+        Pausable::Subscriber => {
+            node.subscriptions.all().iter().map(|subscription| subscription.name()).collect()
+        }
+        Pausable::Sends => {
+            node.jobs.scheduler.catalog.handlers().map(|(command, _)| command).collect()
+        }
+    }
+}
+
+/// Shows the pauses in the health. Each node removes its findings that paused work is failing, and the leader adds one
+/// finding for each pause.
+pub(crate) fn update_findings(node: &Node, findings: &mut Vec<Finding>) {
     let node = &*node.0;
-    for Pause { kind, name, by, reason, since } in applied(node) {
+    for Pause { kind, name, by, reason, since } in active_pauses(node) {
         let kind = kind.as_str();
         let colon = if reason.is_empty() { "" } else { ": " };
         let message = format!(
             "{by} has paused the {kind} `{name}` at {since}{colon}{reason}; see `{kind}s resume`"
         );
         let paused = FindingCode::WorkPaused.finding(message).with("kind", kind).with("name", name);
-        findings.retain(|it| {
-            it.code != FindingCode::WorkFailing.as_str() || it.parameters != paused.parameters
-        });
-        findings.extend(node.context.runs_here().then_some(Finding { since, ..paused }));
+
+        // Both findings name their work by the parameters `kind` and `name`.
+        let is_failure_of_paused_work = |finding: &Finding| {
+            finding.code == FindingCode::WorkFailing.as_str()
+                && finding.parameters == paused.parameters
+        };
+        findings.retain(|finding| !is_failure_of_paused_work(finding));
+
+        if node.context.runs_here() {
+            findings.push(Finding { since, ..paused });
+        }
     }
 }
 
+/// Waits until this node has applied all acknowledged writes. Then updates the node's copy of the pauses, and applies
+/// the pauses to its subscribers.
 fn catch_up(node: &NodeInner) -> BoxFuture<'_, Result<(), Fault>> {
     Box::pin(async move {
         node.context.current_journal().await?;
@@ -230,10 +331,19 @@ fn catch_up(node: &NodeInner) -> BoxFuture<'_, Result<(), Fault>> {
     })
 }
 
-fn applied(node: &NodeInner) -> Vec<Pause> {
-    let shown = |StoredPause { kind, name, by, reason, since_ms, resumed_ms }| {
-        let kind = Pausable::named(&kind).filter(|_| resumed_ms.is_none())?;
-        Some(Pause { kind, name, by, reason, since: Timestamp::from_millis(since_ms) })
-    };
-    node.commands.pauses.record.lock().1.pauses.iter().cloned().filter_map(shown).collect()
+/// The pauses in this node's copy that have not ended. A kind of work that this build does not know is left out.
+fn active_pauses(node: &NodeInner) -> Vec<Pause> {
+    let record = &node.commands.pauses.known.lock().record;
+    let mut pauses = Vec::new();
+    for stored in record.pauses.iter().filter(|stored| stored.resumed_ms.is_none()) {
+        let Some(kind) = Pausable::named(&stored.kind) else { continue };
+        pauses.push(Pause {
+            kind,
+            name: stored.name.clone(),
+            by: stored.by.clone(),
+            reason: stored.reason.clone(),
+            since: Timestamp::from_millis(stored.since_ms),
+        });
+    }
+    pauses
 }

@@ -1,14 +1,23 @@
+//! Handles the requests that other nodes send to this one: decodes each request, passes it to the part of the node that
+//! it concerns, and encodes the response.
+//!
+//! Most requests are work for the leader, such as a forwarded command or an effect to commit, and they may arrive in a
+//! batch. Any member answers the requests for its wall clock, its release and its announcement, and [`questions`].
+//! The sending side and the format of the requests are in `command::forward`.
+
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::BoxFuture;
+use catga_journal::Role;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
 use crate::PeerRequests;
 use crate::base::lifecycle::shutting_down;
+use crate::command::balance::Announcement;
 use crate::command::forward::question::question_response;
 use crate::command::forward::release::release_response;
 use crate::command::forward::request::{
@@ -19,11 +28,14 @@ use crate::command::forward::wall_clock::wall_clock_response;
 use crate::command::forward::{ForwardResponse, Placement};
 use crate::node::{NodeInner, questions};
 
-/// How long the response to a batch waits for its last command. One log entry usually completes all of
-/// them, and the sender also completes a recorded command when it applies the effect.
+/// How long the response to a batch waits for the slowest command of the batch.
+///
+/// A short wait is enough, since one log entry usually completes all commands. Besides, the sender does not need the
+/// response for a recorded command: the sender also completes that command when it applies the effect.
 const BATCH_RESPONSE_WAIT: Duration = Duration::from_millis(25);
 
-/// Handles the requests of peers until the node is dropped.
+/// Handles the requests of peers until the node is dropped. The reference is weak, since the node owns the connection
+/// to its peers, which owns this handler.
 pub(crate) struct PeerRequestHandler(pub(crate) Weak<NodeInner>);
 
 impl PeerRequests for PeerRequestHandler {
@@ -39,9 +51,10 @@ impl PeerRequests for PeerRequestHandler {
                     node.handle_request(&from, request).await.encode()
                 }
                 Ok(IncomingRequest::WallClock) => wall_clock_response(node.context.host.wall_ms()),
-                Ok(IncomingRequest::Release) => node.announce_release(),
+                Ok(IncomingRequest::Release) => node.describe_release(),
                 Ok(IncomingRequest::Question(question)) => {
-                    question_response(Box::pin(questions::answer(&node, question)).await)
+                    let answer = Box::pin(questions::answer(&node, question)).await;
+                    question_response(answer)
                 }
                 Ok(IncomingRequest::Batch(requests)) => node.handle_batch(from, requests).await,
                 Err(error) => ForwardResponse::failed(unreadable(&from, &error)).encode(),
@@ -51,35 +64,32 @@ impl PeerRequests for PeerRequestHandler {
 }
 
 impl NodeInner {
-    /// A stopping node announces no release, so that it does not block new event schemas.
-    fn announce_release(&self) -> Bytes {
-        match self.context.lifecycle.is_running() && self.context.journal.failure().is_none() {
-            true => {
-                let subscribers = self.subscriptions.cluster_wide_names().map(Into::into).collect();
-                release_response(
-                    &self.commands.releases.own,
-                    self.reason_to_yield(),
-                    subscribers,
-                    self.table_watch.report(),
-                )
-            }
-            false => ForwardResponse::retry(shutting_down()).encode(),
+    /// The response to a peer that asks what this node's release contains.
+    fn describe_release(&self) -> Bytes {
+        // A node that is stopping or has failed reports no release, so that its release does not block new event
+        // schemas.
+        if !self.context.lifecycle.is_running() || self.context.journal.failure().is_some() {
+            return ForwardResponse::retry(shutting_down()).encode();
         }
+        let subscribers = self.subscriptions.cluster_wide_names().map(Into::into).collect();
+        release_response(
+            &self.commands.releases.own,
+            self.reason_to_yield(),
+            subscribers,
+            self.table_watch.report(),
+        )
     }
 
-    /// Handles the requests at the same time. A command that takes longer than [`BATCH_RESPONSE_WAIT`]
-    /// continues in a task of its own, and the sender asks for its answer again.
+    /// Handles the requests of a batch concurrently, and returns their responses in the order of the requests.
+    ///
+    /// A command that takes longer than [`BATCH_RESPONSE_WAIT`] continues in a background task. Its response is
+    /// `Running`, and the sender asks for the answer again.
     async fn handle_batch(self: Arc<Self>, from: NodeName, requests: Vec<Bytes>) -> Bytes {
         let mut responses = vec![None; requests.len()];
         let decode = |request| PeerRequest::decode(request, self.context.limits.command_bytes);
         let requests: Vec<_> = requests.into_iter().map(decode).collect();
-        // Wait for ordered effects until their deadlines: a resent effect would be logged again. They wait only for
-        // the log.
-        let effect_wait = |request: &Result<PeerRequest, _>| match request {
-            Ok(PeerRequest { body: RequestBody::Order(_), remaining }) => *remaining,
-            _ => Duration::ZERO,
-        };
-        let wait = requests.iter().map(effect_wait).fold(BATCH_RESPONSE_WAIT, Duration::max);
+        let wait = requests.iter().map(min_wait_for).fold(BATCH_RESPONSE_WAIT, Duration::max);
+
         let mut running: FuturesUnordered<_> = requests
             .into_iter()
             .enumerate()
@@ -95,44 +105,50 @@ impl NodeInner {
                 }
             })
             .collect();
+
         let until = self.context.host.now().saturating_add(wait);
-        let all = async {
+        let collect_responses = async {
             while let Some((index, response)) = running.next().await {
                 responses[index] = Some(response);
             }
         };
-        if self.commands.node.deadlines.by(until, all).await.is_err() {
-            let rest = async move { while running.next().await.is_some() {} };
-            drop(self.context.host.spawn("forwarded", Box::pin(rest)));
+        if self.context.deadlines.by(until, collect_responses).await.is_err() {
+            // Dropping `running` would cancel the unfinished requests, so a detached task runs them to their end.
+            let finish_rest = async move { while running.next().await.is_some() {} };
+            drop(self.context.host.spawn("forwarded", Box::pin(finish_rest)));
         }
-        let responses = responses.into_iter();
-        batch_response(
-            responses.map(|it| it.unwrap_or_else(|| ForwardResponse::Running.encode())).collect(),
-        )
+
+        let responses = responses
+            .into_iter()
+            .map(|response| response.unwrap_or_else(|| ForwardResponse::Running.encode()));
+        batch_response(responses.collect())
     }
 
+    /// Handles one request, which has come alone or in a batch.
     async fn handle_request(&self, from: &NodeName, request: PeerRequest) -> ForwardResponse {
-        let commands = &self.commands;
-        // Answered even while the node drains, since it still runs its workloads.
+        // An announcement is answered throughout a shutdown, since a draining node still runs its workloads.
         if let RequestBody::Announce(announcement) = request.body {
-            commands
-                .balancer
-                .note_announcement(from, announcement.map(|announcement| *announcement));
-            let own =
-                commands.balancer.balance.as_ref().and_then(|balance| balance.directory.own());
-            let head = commands.balancer.own_head(false);
-            return ForwardResponse::Announced { announcement: own.map(Box::new), head };
+            return self.exchange_announcement(from, announcement);
         }
-        // A draining leader may wait 30 s for its jobs, and no other node can commit meanwhile.
+
+        // This check still passes in the first part of a shutdown. A draining leader may wait 30 s for its jobs, and it
+        // must commit for its peers meanwhile, since no other node can.
         if let Err(leaving) = self.context.lifecycle.check_peer() {
             return ForwardResponse::retry(leaving);
         }
+
+        // All other requests need the leader, except a command that a balanced peer has placed on this node on purpose.
+        let balancer = &self.commands.balancer;
         let leadership = self.context.journal.leadership();
-        let runs_anywhere = commands.balancer.balance.is_some()
-            && matches!(&request.body, RequestBody::Command(it) if it.placement != Placement::Leader);
-        if leadership.role != catga_journal::Role::Leader && !runs_anywhere {
+        let runs_anywhere = balancer.balance.is_some()
+            && matches!(
+                &request.body,
+                RequestBody::Command(command) if command.placement != Placement::Leader
+            );
+        if leadership.role != Role::Leader && !runs_anywhere {
             return ForwardResponse::not_leader(leadership);
         }
+
         match request.body {
             RequestBody::Effect(effect) => {
                 Box::pin(self.peer_effects.commit_forwarded(*effect, request.remaining)).await
@@ -141,15 +157,17 @@ impl NodeInner {
                 Box::pin(self.peer_effects.order_for_peer(from, *order, request.remaining)).await
             }
             RequestBody::Head(command) => {
-                let head =
-                    commands.balancer.own_head(self.remote_handlers.contains_key(command.as_str()));
+                let has_handler = self.remote_handlers.contains_key(command.as_str());
+                let head = balancer.own_head(has_handler);
                 head.map_or_else(|| ForwardResponse::not_leader(leadership), ForwardResponse::Head)
             }
             RequestBody::Announce(_) => unreachable!("it is answered above"),
             RequestBody::Command(command) => {
                 match self.remote_handlers.get(command.name.as_str()) {
                     Some(handler) => handler.run(command).await,
-                    // This node reserved the stream for a different command, and lacks this handler.
+                    // The command has come here only because its stream is reserved for this node, which had a
+                    // different command for that stream. The sender has the handler, and can run the command itself
+                    // after `retry`.
                     None if command.placement == Placement::Queue => {
                         ForwardResponse::retry(no_handler(&self.context.name, &command.name))
                     }
@@ -157,6 +175,34 @@ impl NodeInner {
                 }
             }
         }
+    }
+
+    /// Stores the `announcement` of the peer `from`, and responds with this node's announcement. A leader adds its
+    /// head.
+    fn exchange_announcement(
+        &self,
+        from: &NodeName,
+        announcement: Option<Box<Announcement>>,
+    ) -> ForwardResponse {
+        let balancer = &self.commands.balancer;
+        balancer.note_announcement(from, announcement.map(|announcement| *announcement));
+
+        let own = balancer.balance.as_ref().and_then(|balance| balance.directory.own());
+        // This request asks about no command.
+        let has_handler = false;
+        let head = balancer.own_head(has_handler);
+        ForwardResponse::Announced { announcement: own.map(Box::new), head }
+    }
+}
+
+/// How long the response to a batch must wait for `request`, if the request is still running.
+///
+/// An order is an effect whose handler has run on the sender. The batch waits for an order until its deadline, since an
+/// order that is sent again would be written to the log again. An order waits only for the log, never for a handler.
+fn min_wait_for(request: &Result<PeerRequest, ReadRequestError>) -> Duration {
+    match request {
+        Ok(PeerRequest { body: RequestBody::Order(_), remaining }) => *remaining,
+        _ => Duration::ZERO,
     }
 }
 
@@ -171,6 +217,7 @@ fn no_handler(leader: &NodeName, name: &str) -> Fault {
     )
 }
 
+/// The fault for a request of the peer `from` that this node cannot decode.
 #[cold]
 fn unreadable(from: &NodeName, error: &ReadRequestError) -> Fault {
     let code = match error {

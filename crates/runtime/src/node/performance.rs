@@ -1,4 +1,5 @@
-//! What a node records about its recent calls, for the operator routes.
+//! Gives the operator routes access to a node's measurements of its recent calls: the slow and failed commands, the
+//! streams with the most contention ("hot streams"), and the profiler. `base::telemetry` takes the measurements.
 
 use std::time::Duration;
 
@@ -16,12 +17,12 @@ use crate::base::telemetry::{
 pub struct Performance<'n>(&'n NodeContext);
 
 impl<'n> Performance<'n> {
-    /// Reads what `node` has recorded.
+    /// The measurements of `node`.
     pub fn of(node: &'n Node) -> Self {
         Self(&node.0.context)
     }
 
-    /// Lets the node record slow and failed commands, and hot streams.
+    /// Makes the node record slow and failed commands, and hot streams. Before this call, it records none of them.
     pub fn start_recording(self) {
         self.0.recorder.start(self.0.host.now());
     }
@@ -31,38 +32,49 @@ impl<'n> Performance<'n> {
         self.0.tracer.is_some()
     }
 
-    /// The time from which a command is slow.
+    /// A command that takes at least this long counts as slow.
     pub fn slow_threshold(self) -> Duration {
         SlowCommands::threshold(self.0.tracer.as_deref())
     }
 
-    /// The last `most` slow and failed commands, of one `message` or of all. Their texts must not be stored or logged.
+    /// Returns the last `most` slow commands, and the last `most` failed ones. With a `message`, the lists have only
+    /// the commands of that name.
+    ///
+    /// The texts of their errors are decrypted for an operator, so they must not be stored or logged.
     pub fn slow_and_failed(self, message: Option<&str>, most: usize) -> [NotedCommands; 2] {
         SlowCommands::read(self.0, message, most)
     }
 
-    /// An error as it may be kept, of a call that began after the offset `since` was applied.
+    /// Converts the `text` of an error to the form that may be stored: shortened, and encrypted if the node has root
+    /// keys.
+    ///
+    /// `since` is the offset that was applied when the failed call began. If a person is erased after that offset, the
+    /// text is no longer shown, since it may quote that person's data.
     pub fn kept_error(self, since: Offset, text: &str) -> String {
-        shortened(&self.0.error_texts.clean(ErrorWatch(since), text))
+        let cleaned = self.0.error_texts.clean(ErrorWatch(since), text);
+        shortened(&cleaned)
     }
 
-    /// A kept error for an operator. It must not be stored or logged.
+    /// Decrypts a text from [`kept_error`](Self::kept_error) for an operator. The result must not be stored or logged.
     pub fn shown_error(self, mut text: String) -> String {
         self.0.error_texts.show(&mut text);
         text
     }
 
-    /// The time that the counts of the last minute cover.
+    /// The period that the counts of [`hot_streams`](Self::hot_streams) cover: about a minute, or less if recording has
+    /// just begun.
     pub fn covered(self) -> Duration {
         self.0.recorder.covered(self.0.host.now())
     }
 
-    /// The contention of all streams in the last minute, and that of the `most` hottest. An erasure restarts the count.
+    /// Returns the contention of all streams together in the last minute, and a list of the `most` hottest streams. The
+    /// erasure of a person restarts the counts.
     pub fn hot_streams(self, most: usize) -> (Contention, Vec<HotStream>) {
         HotStreams::read(self.0, most)
     }
 
-    /// Times the calls that begin within `length`. False if a profile with another `id` is running.
+    /// Starts the profile `id`, which times the calls that begin within the next `length`. Returns false if a profile
+    /// with another id is running.
     pub fn start_profile(self, id: u64, length: Duration) -> bool {
         self.0.supervisor.profiler.start(&self.0.host, id, length)
     }

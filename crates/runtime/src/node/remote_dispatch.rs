@@ -1,4 +1,8 @@
-//! Dispatches a command whose handler is on other nodes.
+//! Dispatches a command that this node knows but has no handler for, because its service runs on other nodes of a
+//! balanced cluster. A program declares such a command with [`Builder::remote`](crate::Builder::remote).
+//!
+//! The edge layers run on this node. Inside them, the command is validated, admitted and forwarded to a node with the
+//! handler, and the answer of that node is decoded.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,15 +20,20 @@ use crate::base::telemetry::{Stage, Stopwatch};
 use crate::command::durable::CommandVersions;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload};
+use crate::command::forward::CommandParts;
 use crate::command::releases::peer_fields;
 use crate::command::views::Views;
 use crate::sagas::{SagaRuntime, call_saga};
 
+/// Stands in the registry in place of the handler of one remote command.
 pub(crate) struct RemoteDispatch<E> {
+    /// Needed since the remote handler may be a saga. It also leads to the rest of the node.
     pub(crate) sagas: Arc<SagaRuntime>,
+    /// The layers that run on the node that is called, wherever the handler runs.
     pub(crate) edge: Arc<E>,
     /// All views of the node, since no local service declares which views the callers read.
     pub(crate) views: Views,
+    /// The schemas of the command and of its answer, since the peer may run another build.
     pub(crate) versions: CommandVersions,
     pub(crate) metrics: HandlerMetrics,
 }
@@ -41,6 +50,7 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
             let node = &*self.sagas.scheduler.node;
             let observed = ObservedCall::begin(&self.metrics, node, &mut envelope);
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
+
             let mut report = None;
             let call = RemoteCall {
                 dispatch: self,
@@ -50,19 +60,23 @@ impl<M: Request, E: Layer> Dispatch<M> for RemoteDispatch<E> {
                 stopwatch: observed.stopwatch.as_deref(),
             };
             let answer = CatchPanic::new(within_layers(&*self.edge, call)).await;
-            let answer =
-                answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
-            observed.finish::<M>((&self.metrics, node), &answer, report, envelope.as_deref());
+            let answer = answer.unwrap_or_else(|panic| {
+                let is_admitted = report.is_some();
+                layer_panicked::<M>(&panic, is_admitted)
+            });
+
+            observed.finish::<M>(&self.metrics, node, &answer, report, envelope.as_deref());
             answer
         })
     }
 }
 
-/// The call inside the edge layers.
+/// The innermost part of the call, which the edge layers wrap: it forwards the command.
 struct RemoteCall<'a, E, M> {
     dispatch: &'a RemoteDispatch<E>,
     message: M,
     context: &'a Context,
+    /// Set once the command is admitted. From then on, the command may get recorded.
     report: &'a mut Option<Report>,
     stopwatch: Option<&'a Stopwatch>,
 }
@@ -80,41 +94,46 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
     }
 
     async fn proceed(self) -> Self::Outcome {
-        let Self {
-            dispatch: RemoteDispatch { sagas, views, versions, .. },
-            message,
-            context,
-            report,
-            stopwatch,
-        } = self;
+        let Self { dispatch, message, context, report, stopwatch } = self;
+        let RemoteDispatch { sagas, views, versions, .. } = dispatch;
         let commands = &sagas.scheduler.commands;
-        if commands
-            .balancer
-            .balance
-            .as_ref()
-            .is_some_and(|balance| balance.directory.is_saga(M::NAME))
-        {
-            stopwatch.inspect(|stopwatch| stopwatch.set_saga());
+
+        // Only the announcements of the peers tell whether the handler is a saga. A saga is not forwarded: this node
+        // begins or joins it in the journal.
+        let balance = commands.balancer.balance.as_ref();
+        if balance.is_some_and(|balance| balance.directory.is_saga(M::NAME)) {
+            if let Some(stopwatch) = stopwatch {
+                stopwatch.set_saga();
+            }
             return call_saga(sagas, views, message, context, report).await;
         }
+
         check(&message)?;
         if let Some(seen) = context.after {
             check_incarnation(&*commands.node.journal, seen)?;
         }
-        let Payload { bytes: payload, hashes, has_private } = payload(&mut Some(message), true)?;
+        let has_peers = true;
+        let Payload { bytes: payload, hashes, has_private } =
+            payload(&mut Some(message), has_peers)?;
+
         let mut call = commands.admission.admit_call(M::NAME, &payload, hashes, context).await?;
         if has_private {
+            // A plain hash of the command would let a reader of the journal test guesses of its private fields.
             Box::pin(commands.admission.use_keyed_hashes(&mut call)).await?;
         }
         let report = report.insert(Report::new(call.id));
         call.stopwatch = stopwatch;
+
         call.enter(Stage::Forward);
         let build = versions.build(&commands.node);
-        let command = (M::NAME, versions.sent(&payload, build), &payload, context);
+        let version = versions.sent(&payload, build);
+        let command = CommandParts { name: M::NAME, version, payload: &payload, context };
         let answer = Box::pin(commands.forwarder.pass_on(&mut call, command)).await;
+
         call.enter(Stage::Show);
         let answer = answer.inspect_err(|fault| commands.ids.check_expired(call.id, fault))?;
         commands.forwarder.report_answer(&answer, views, report).await;
+        // Another build may have renamed a field of the answer, which decoding alone might not notice.
         if !versions.is_own_build(&commands.node, answer.build) {
             peer_fields::check_answer::<M>(&commands.node, &answer.outcome);
         }

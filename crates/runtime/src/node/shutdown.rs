@@ -18,8 +18,8 @@ impl Node {
     ///
     /// 1. The node rejects new calls. Calls, sends and steps in flight and deliveries with `each = "cluster"` have
     ///    [`Limits::drain_wait`](crate::Limits::drain_wait) to complete; those subscribers then record their cursors.
-    ///    These sends, steps and deliveries can still call the node, and its sagas in the first half of that time.
-    ///    While it waits for sends, steps and deliveries, it still commits the commands of its peers.
+    ///    These sends, steps and deliveries can still call the node. In the first half of that time, they can also call
+    ///    its sagas. While the node waits for them, it still commits the commands of its peers.
     ///    Singletons are dropped at once, and the other leases are lost and released at the end of this step.
     /// 2. A leader transfers its leadership within 5 s.
     /// 3. Deliveries to subscribers with `each = "node"` have the rest of that time to complete. They can still call
@@ -41,11 +41,11 @@ impl Node {
     async fn drain_and_stop(&self) -> bool {
         let node = &*self.0.context;
         let mut shutdown = Shutdown::new(node);
-        // While the node still takes calls, since the handlers of exports may call it.
+        // The exports stop while the node still accepts calls, since their handlers may call the node.
         if self.is_running() {
             self.stop_parts(Phase::StopExports, &shutdown).await;
         }
-        // Another call shuts the node down.
+        // Only the first of several calls carries out the shutdown.
         if !node.lifecycle.drain() {
             return true;
         }
@@ -65,7 +65,8 @@ impl Node {
         node.lifecycle.leave();
         self.stop_parts(Phase::Release, shutdown).await;
 
-        // Last, so that they get the latest events and a slow delivery delays nothing else.
+        // The subscribers with `each = "node"` end last, so that they get the latest events and a slow delivery delays
+        // nothing else.
         let stopped = async {
             self.stop_parts(Phase::FinishNodeDeliveries, shutdown).await;
             self.stop_parts(Phase::CloseAdmission, shutdown).await;

@@ -1,4 +1,5 @@
-//! Starts a node on its open journal. The start is a list of steps, since their order protects data.
+//! Starts a node on its open journal. The start is written as a fixed list of steps, since the order of the steps
+//! protects data.
 //!
 //! | stage | what it does | after a failure |
 //! |---|---|---|
@@ -35,16 +36,19 @@ pub(super) struct Starting {
     pub(super) limits: Limits,
     /// True if no job may begin an attempt in this process.
     pub(super) is_held: bool,
+    /// The salt for the ids of sagas, if the builder has chosen one.
     pub(super) saga_id_salt: Option<u64>,
     pub(super) backups: Option<BackupSchedule>,
+    /// The handlers, views and subscribers that the builder has collected.
     pub(super) assembly: Assembly,
+    /// The journal, the stores and the peers that the backend has opened.
     pub(super) parts: Parts,
     /// The tasks that the start has spawned so far. The node takes them over.
     pub(super) tasks: Vec<Task>,
 }
 
 impl Starting {
-    /// Boxed, since the future is large.
+    /// Runs all stages. This future and that of the launch are boxed, since both are large.
     pub(super) fn run(mut self) -> BoxFuture<'static, Result<Node, StartError>> {
         Box::pin(async move {
             match self.prepare().await {
@@ -64,7 +68,8 @@ impl Starting {
         self.resume(commands, restored).await
     }
 
-    /// Stops what a start has begun that fails before its launch. `Drop` cannot do so, since it cannot wait.
+    /// Aborts the tasks and closes the journal after a failure before the launch. `Drop` cannot do this, since closing
+    /// the journal must be awaited.
     async fn abandon(&mut self) {
         for task in &self.tasks {
             task.abort();

@@ -1,18 +1,24 @@
-//! What operators ask of subscribers and tables: their state, dead letters, pauses and handovers.
+//! The methods of [`Node`] by which operators manage subscribers: they show the status, resume a paused subscriber,
+//! retry or discard dead letters, and remove or hand over a subscriber that the program no longer has.
+//!
+//! A table has dead letters too, so the methods for dead letters also accept the name of a table. The work itself is
+//! done by [`SubscriberAdmin`] and [`TableAdmin`].
 
-use catga_core::{Fault, Position};
+use catga_core::{Fault, FaultCode, Position};
 use catga_host::BoxFuture;
 
 use super::Node;
+use crate::base::dead_letter::{DeadLetterRequest, ExpectedDeadLetter};
 use crate::calls::origin;
-use crate::subscribers::{DeadLetterRequest, Expected, SubscriberAdmin};
-use crate::views::tables::TableRequests;
+use crate::subscribers::SubscriberAdmin;
+use crate::views::tables::TableAdmin;
 use crate::{DeadLetter, HistoryCursor, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
 
 impl Node {
     /// The status of each subscriber.
     pub fn subscribers(&self) -> Vec<SubscriberStatus> {
         let mut all = self.0.subscriptions.status(&self.0.commands);
+        // The errors may be stored encrypted.
         for status in &mut all {
             if let SubscriberState::Retrying { error, .. } | SubscriberState::Paused { error } =
                 &mut status.state
@@ -23,37 +29,39 @@ impl Node {
         all
     }
 
-    /// Resumes a paused subscriber. Returns false if none of that name is paused on this node, or if the jobs of this
-    /// node are held.
+    /// Resumes a paused subscriber. Returns false if no subscriber of that name is paused on this node, or if the jobs
+    /// of this node are held.
     pub fn resume_subscriber(&self, name: &str) -> bool {
-        !self.0.commands.node.supervisor.is_held() && self.0.subscriptions.resume(name)
+        !self.0.context.supervisor.is_held() && self.0.subscriptions.resume(name)
     }
 
-    /// As [`resume_subscriber`](Self::resume_subscriber), but only if it is [paused at](SubscriberStatus::paused_at)
-    /// `event`.
+    /// As [`resume_subscriber`](Self::resume_subscriber), but only if the subscriber is
+    /// [paused at](SubscriberStatus::paused_at) `event`.
     pub fn resume_subscriber_at(&self, name: &str, event: HistoryCursor) -> bool {
-        !self.0.commands.node.supervisor.is_held() && self.subscriber_admin().resume_at(name, event)
+        !self.0.context.supervisor.is_held() && self.subscriber_admin().resume_at(name, event)
     }
 
-    /// Resumes a subscriber that is paused at an event, without delivering that event. Returns false if none of that
-    /// name is paused at an event on this node.
+    /// Resumes a subscriber that is paused at an event, without delivering that event. Returns false if no subscriber
+    /// of that name is paused at an event on this node.
     ///
     /// With `each = "cluster"` the event becomes a dead letter. With `each = "node"` this node never gets it.
     ///
-    /// A bridge need not be paused: a message or an event that it retries becomes a dead letter at its next failure.
-    /// Neither need a subscriber whose event waits for an open breaker.
+    /// This also works on a bridge that is not paused: the message or event that the bridge is retrying becomes a dead
+    /// letter at its next failure. The same holds for a subscriber whose event waits for an open breaker.
     pub fn skip_event(&self, subscriber: &str) -> bool {
         self.subscriber_admin().skip_event(subscriber)
     }
 
-    /// As [`skip_event`](Self::skip_event), but only if it is [paused at](SubscriberStatus::paused_at) `event`. So a
-    /// repeated call skips no further event.
+    /// As [`skip_event`](Self::skip_event), but only if the subscriber is [paused at](SubscriberStatus::paused_at)
+    /// `event`. So a repeated call skips no further event.
     pub fn skip_event_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
         self.subscriber_admin().skip_event_at(subscriber, event)
     }
 
-    /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. No node needs to run it. If none does,
-    /// the list also has the events that it was still retrying. The name of a table works too.
+    /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. The name of a table works too.
+    ///
+    /// The subscriber need not run on any node. If no node runs it, the list also has the events that the subscriber
+    /// was still retrying.
     ///
     /// # Errors
     /// When there is no such subscriber, or no leader confirms the head of the journal.
@@ -62,14 +70,17 @@ impl Node {
             Some(table) => table.list().await?,
             None => self.subscriber_admin().dead_letters(subscriber).await?,
         };
-        letters.iter_mut().for_each(|it| self.0.context.error_texts.show(&mut it.error));
+        // The errors may be stored encrypted.
+        for letter in &mut letters {
+            self.0.context.error_texts.show(&mut letter.error);
+        }
         Ok(letters)
     }
 
     /// Requests another delivery of the dead letter at `position` and `index`, with as many attempts as a
     /// new event has. After a success the events that wait behind it are delivered, in order.
     ///
-    /// When this returns, the request is durable. The owner of the subscriber handles it later.
+    /// When this returns, the request is durable. The node that runs the subscriber carries it out later.
     ///
     /// # Errors
     /// When there is no such dead letter, or the request was not recorded.
@@ -82,7 +93,7 @@ impl Node {
         position: Position,
         index: u32,
     ) -> Result<(), Fault> {
-        self.request(subscriber, (position, index), DeadLetterRequest::Retry, None).await
+        self.record_request(subscriber, position, index, DeadLetterRequest::Retry, None).await
     }
 
     /// Requests that the dead letter at `position` and `index` is discarded. The events that wait behind it
@@ -102,14 +113,14 @@ impl Node {
         position: Position,
         index: u32,
     ) -> Result<(), Fault> {
-        self.request(subscriber, (position, index), DeadLetterRequest::Discard, None).await
+        self.record_request(subscriber, position, index, DeadLetterRequest::Discard, None).await
     }
 
     /// As [`retry_dead_letter`](Self::retry_dead_letter), but only if the dead letter still has this number of
     /// [`attempts`](DeadLetter::attempts), and no other request for it is unfinished. So a repeated call retries once.
     ///
     /// # Errors
-    /// Also `WrongState` if that does not hold.
+    /// Also `WrongState` if one of these conditions does not hold.
     pub async fn retry_idle_dead_letter(
         &self,
         subscriber: &str,
@@ -117,15 +128,15 @@ impl Node {
         index: u32,
         attempts: u32,
     ) -> Result<(), Fault> {
-        let expected = Some(Expected { attempts: Some(attempts) });
-        self.request(subscriber, (position, index), DeadLetterRequest::Retry, expected).await
+        let expected = Some(ExpectedDeadLetter { attempts: Some(attempts) });
+        self.record_request(subscriber, position, index, DeadLetterRequest::Retry, expected).await
     }
 
     /// As [`discard_dead_letter`](Self::discard_dead_letter), but only if the dead letter is not being
     /// [retried](DeadLetter::is_retried), and still has the number of `attempts`, if one is given.
     ///
     /// # Errors
-    /// Also `WrongState` if that does not hold.
+    /// Also `WrongState` if one of these conditions does not hold.
     pub async fn discard_idle_dead_letter(
         &self,
         subscriber: &str,
@@ -133,12 +144,12 @@ impl Node {
         index: u32,
         attempts: Option<u32>,
     ) -> Result<(), Fault> {
-        let expected = Some(Expected { attempts });
-        self.request(subscriber, (position, index), DeadLetterRequest::Discard, expected).await
+        let expected = Some(ExpectedDeadLetter { attempts });
+        self.record_request(subscriber, position, index, DeadLetterRequest::Discard, expected).await
     }
 
-    /// Lists the dead letters whose discard is among the last 1,000 requests for `subscriber`, as positions with
-    /// indexes. A table discards whole effects, which have no index.
+    /// Lists the dead letters that were discarded by one of the last 1,000 requests for `subscriber`. Each is given by
+    /// its position and its index. A table discards whole effects, so its entries have no index.
     ///
     /// # Errors
     /// When no leader confirms the head of the journal.
@@ -149,14 +160,15 @@ impl Node {
         let position = |offset| self.0.context.position(offset);
         if let Some(table) = self.table_requests(subscriber) {
             let effects = table.discarded().await?;
-            return Ok(effects.iter().map(|it| (position(*it), None)).collect());
+            return Ok(effects.iter().map(|&offset| (position(offset), None)).collect());
         }
         let events = self.subscriber_admin().discarded(subscriber).await?;
         Ok(events.iter().map(|&(offset, index)| (position(offset), Some(index))).collect())
     }
 
-    /// Lists the subscribers and bridges that have a cursor, and that neither this node nor a running balanced node
-    /// has. [Remove](Self::remove_subscriber) each, or [hand it over](Self::hand_over_subscriber).
+    /// Lists the subscribers and bridges that have a cursor, but are missing from the program of this node and of all
+    /// running balanced nodes. [Remove](Self::remove_subscriber) each, or
+    /// [hand it over](Self::hand_over_subscriber).
     ///
     /// # Errors
     /// When no leader confirms the head of the journal.
@@ -165,13 +177,13 @@ impl Node {
     }
 
     /// Deletes the cursor and the dead letters of a subscriber or a bridge that the program no longer has. The events
-    /// that it has not processed are never delivered. For one with `each = "node"`, call this on each node.
+    /// that it has not processed are never delivered. For a subscriber with `each = "node"`, call this on each node.
     ///
     /// A cluster-wide subscriber that returns under this name gets no event from before its removal.
     ///
     /// # Errors
-    /// `NotFound` without such a cursor. `WrongState` if a member has the subscriber, or does not say whether it has,
-    /// and while a module waits for its [hand-over](crate::ImportHandle::hand_over).
+    /// `NotFound` without such a cursor. `WrongState` if a member still has the subscriber, or does not say whether it
+    /// has. Also `WrongState` while a module waits for its [hand-over](crate::ImportHandle::hand_over).
     ///
     /// # Cancel safety
     /// After dropping the future, the subscriber may or may not be removed.
@@ -181,7 +193,7 @@ impl Node {
                 "`{name}` may belong to the module that moves to `{application}`, whose work would be lost; run \
                  `imports hand-over` first"
             );
-            return Err(Fault::new(catga_core::FaultCode::WrongState, message));
+            return Err(Fault::new(FaultCode::WrongState, message));
         }
         self.subscriber_admin().remove_subscriber(name).await
     }
@@ -189,8 +201,8 @@ impl Node {
     /// Hands a subscriber or a bridge that the program no longer has over to `successor`, which this node must have.
     ///
     /// With `each = "cluster"`, the successor gets the dead letters with the events behind them, and the events that
-    /// neither of the two has processed. When this returns, the request is durable, and the successor's owner handles
-    /// it later. If a rollback runs `name` again, it takes the work back.
+    /// neither of the two has processed. When this returns, the request is durable, and the node that runs the
+    /// successor carries it out later. If a rollback runs `name` again, that subscriber takes its work back.
     ///
     /// With `each = "node"`, the successor continues at the cursor of `name`. Call this on each node.
     ///
@@ -204,17 +216,22 @@ impl Node {
         self.subscriber_admin().hand_over_subscriber(name, successor).await
     }
 
-    fn request<'a>(
+    /// Records a `request` for one dead letter of the subscriber or table `name`. With `expected`, the request is
+    /// rejected unless the dead letter is still as the operator has seen it.
+    fn record_request<'a>(
         &'a self,
         name: &'a str,
-        event: (Position, u32),
+        position: Position,
+        index: u32,
         request: DeadLetterRequest,
-        expected: Option<Expected>,
+        expected: Option<ExpectedDeadLetter>,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
             match self.table_requests(name) {
-                Some(table) => table.record(event, request, expected).await,
-                None => self.subscriber_admin().request(name, event, request, expected).await,
+                Some(table) => table.record(position, index, request, expected).await,
+                None => {
+                    self.subscriber_admin().request(name, position, index, request, expected).await
+                }
             }
         })
     }
@@ -223,13 +240,16 @@ impl Node {
         SubscriberAdmin { commands: &self.0.commands, subscriptions: &self.0.subscriptions }
     }
 
-    /// The table `name`. A subscriber with that name comes first; `table:NAME` always means the table.
-    fn table_requests(&self, name: &str) -> Option<TableRequests<'_>> {
-        let name = match name.strip_prefix("table:") {
-            _ if self.0.subscriptions.has_cluster_wide(name) => return None,
-            stripped => stripped.unwrap_or(name),
-        };
+    /// The handle for the dead letters of the table `name`; none if `name` means no table.
+    ///
+    /// If a subscriber and a table are both called `orders`, then `orders` means the subscriber, and `table:orders`
+    /// means the table.
+    fn table_requests(&self, name: &str) -> Option<TableAdmin<'_>> {
+        if self.0.subscriptions.has_cluster_wide(name) {
+            return None;
+        }
+        let name = name.strip_prefix("table:").unwrap_or(name);
         let table = self.0.tables.0.iter().find(|table| table.definition.name == name)?;
-        Some(TableRequests { commands: &self.0.commands, table })
+        Some(TableAdmin { commands: &self.0.commands, table })
     }
 }

@@ -1,4 +1,7 @@
-//! Fault injection into sagas, for `catga-testkit`. This is not a stable interface.
+//! The hook by which `catga-testkit` injects faults into sagas. This is not a stable interface.
+//!
+//! For example, a test makes the third step fail, or crashes the saga just after an effect, and then checks that the
+//! right steps were compensated.
 
 use catga_core::Fault;
 use catga_core::saga::{AttemptError, StepResult};
@@ -9,19 +12,24 @@ pub type AttemptFuture = BoxFuture<'static, Result<StepResult, AttemptError>>;
 
 /// Injects faults into the sagas of a node.
 pub trait SagaHook: Send + Sync + 'static {
-    /// Returns a future to run in place of an attempt. It may be called again for a queued command with a `Tx`.
-    /// `detach` returns the real attempt of an external step, which may outlive the saga.
+    /// Returns a future to run in place of `attempt`, or none to let the real attempt run.
+    ///
+    /// Commands with a `Tx` run one at a time. For such a command that waits for its turn, this method may be called
+    /// more than once.
+    ///
+    /// For an external step, `detach` returns the real attempt as a separate future. That future may outlive the saga,
+    /// like a request that reaches the other system late.
     fn attempt(
         &self,
         attempt: &DueAttempt<'_>,
         detach: &dyn Fn() -> Option<AttemptFuture>,
     ) -> Option<AttemptFuture>;
 
-    /// Called around each effect. An error discards the saga's unrecorded state, as a crash does.
+    /// Called before and after each effect of a saga. An error discards the saga's unrecorded state, as a crash does.
     fn at(&self, moment: Moment) -> BoxFuture<'_, Result<(), Fault>>;
 }
 
-/// A moment in the work of a saga.
+/// A moment at which [`SagaHook::at`] is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
     /// An effect is about to be committed.
@@ -33,7 +41,7 @@ pub enum Moment {
 /// An attempt that is about to begin.
 #[derive(Clone, Copy, Debug)]
 pub struct DueAttempt<'a> {
-    /// `COMMAND/KEY[/PRINCIPAL]`.
+    /// The name of the saga: `COMMAND/KEY[/PRINCIPAL]`.
     pub saga: &'a str,
     /// How often the saga has called `again`.
     pub run: u64,
@@ -41,12 +49,12 @@ pub struct DueAttempt<'a> {
     pub step: u32,
     /// The name of the step, or that of its command.
     pub label: &'a str,
-    /// True if it is the compensation of the step.
+    /// True if the attempt is at the compensation of the step, and not at the step itself.
     pub is_compensation: bool,
-    /// False for a command with a `Tx`.
+    /// True if the attempt may have an effect outside of the journal. False for a command with a `Tx`.
     pub is_external: bool,
     /// True if the step has a compensation.
     pub has_compensation: bool,
-    /// True if the step has a `within`.
+    /// True if the step has a time limit from `within`.
     pub has_time_limit: bool,
 }

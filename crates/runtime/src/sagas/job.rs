@@ -1,4 +1,7 @@
-//! Sagas as a kind of job: tells the scheduler how to run them, what runs beside them, and how to count them.
+//! Makes sagas a kind of [`Job`] for the scheduler.
+//!
+//! When the pointer of a saga is due, the scheduler calls [`Job::run`], which starts a [`worker`]. This file also lists
+//! the background tasks that wake sagas, and counts the open sagas for metrics and health findings.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -22,6 +25,7 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::scheduler::runner::Runner;
 use crate::scheduler::workers::Mailbox;
 
+/// The queue of the pointers of sagas, `catga.agenda/saga/…`.
 pub(crate) const QUEUE: Queue = Queue {
     name: "saga",
     records: &[PREFIX],
@@ -33,6 +37,7 @@ pub(crate) const QUEUE: Queue = Queue {
     is_awaited: true,
 };
 
+// The problems that a count reports as findings, gravest first.
 const STUCK: Problem = Problem { code: FindingCode::SagasStuck, jobs: "stuck sagas" };
 const PAUSED: Problem = Problem { code: FindingCode::SagasPaused, jobs: "paused sagas" };
 const FAILING: Problem =
@@ -42,7 +47,7 @@ const LARGE: Problem = Problem {
     jobs: "sagas past half of the limits of a run (use `saga.again`)",
 };
 
-/// The sagas of one owner.
+/// The state that is valid only while this node owns the sagas. Each change of the ownership makes a new value.
 pub(crate) struct SagaJob {
     sagas: Arc<SagaRuntime>,
     event_waits: EventWaits,
@@ -58,9 +63,11 @@ impl SagaJob {
         }
     }
 
+    /// Adds the open sagas and their problems to `counts`, and sets the gauge of open sagas.
     async fn count_open(&self, counts: &mut JobCounts) -> Result<(), Fault> {
         let scheduler = &*self.sagas.scheduler;
-        // Before the first count, so that a leader does not report the sagas that its own code can run.
+        // A new leader may run a release that can continue the blocked sagas. It retries them before its first count,
+        // so that it does not report them as blocked.
         if counts.is_first
             && scheduler.commands.balancer.owns(Workload::Sagas)
             && !scheduler.node.supervisor.is_held()
@@ -77,6 +84,7 @@ impl SagaJob {
             *by_command_and_state.entry(group).or_default() += 1;
         }
 
+        // Clearing removes the values of the commands and states that have no sagas any more.
         let gauges = &self.sagas.metrics.open;
         gauges.clear();
         for ((command, state), count) in &by_command_and_state {
@@ -99,16 +107,18 @@ impl Job for SagaJob {
 
         let follow_events = || self.event_waits.run(sagas);
         let mut tasks =
-            vec![scheduler.supervise((WorkKind::Task, "waits for events"), follow_events)];
+            vec![scheduler.supervise(WorkKind::Task, "waits for events", follow_events)];
         if scheduler.catalog.sagas().next().is_some() {
             let wake = || wake_stranded(scheduler);
-            tasks.push(scheduler.supervise((WorkKind::Task, "changed waits"), wake));
+            tasks.push(scheduler.supervise(WorkKind::Task, "changed waits", wake));
         }
-        // The leader does this in its first count.
+        // A leader retries the blocked sagas in its first count. A follower does not count, so it needs a task.
         if !scheduler.node.runs_here() {
             let retry = || retry_blocked_by_code(scheduler);
-            tasks.push(scheduler.supervise((WorkKind::Task, "blocked sagas"), retry));
+            tasks.push(scheduler.supervise(WorkKind::Task, "blocked sagas", retry));
         }
+
+        // During a drain, sagas go on while an attempt waits for one of them. So events must still wake sagas then.
         Background { tasks, in_drain: Some(Box::new(move || Box::pin(follow_events()))) }
     }
 

@@ -1,4 +1,15 @@
-//! What a hand-over does to an open saga: it holds it, lets it run in another incarnation, or ends it.
+//! Changes the open sagas of a module that moves to another application.
+//!
+//! The other application starts from a backup of this journal, so both journals then have each open saga. Only one of
+//! them may run the saga. `applications/module_move.rs` directs the move, and applies these changes to a moving saga:
+//!
+//! | journal | change | the saga |
+//! |---|---|---|
+//! | the old one, before the backup | `Move::Mark` with `HANDED_OVER` | is held, and does not run |
+//! | the old one, after the backup | `Move::End` | ends without compensations |
+//! | the new one | `Move::Mark` with that journal's incarnation | goes on |
+//!
+//! A saga that stays in the old application gets `Move::End` in the new journal.
 
 use catga_core::{Fault, FaultCode};
 
@@ -11,44 +22,59 @@ use crate::command::Commands;
 use crate::scheduler::restore::Move;
 use crate::scheduler::time::Now;
 
-/// The command of the saga `job`.
+/// The command of the saga with the name `job`.
 pub(crate) fn command_of(job: &str) -> String {
-    SagaId::of_job(job).parts().0
+    SagaId::of_job(job).parts().command
 }
 
-/// The job of the saga that waits for the saga `job`.
+/// The name of the parent of the open saga `job`; none if that saga is no child, or is not open.
 pub(crate) async fn parent_of(commands: &Commands, job: &str) -> Result<Option<String>, Fault> {
-    Ok(open(commands, job).await?.and_then(|saga| saga.history.began.parent))
+    Ok(load_if_open(commands, job).await?.and_then(|saga| saga.history.began.parent))
 }
 
+/// Commits `change` to the saga `job`, unless the saga has ended. After a conflict, the caller must call this again.
 pub(crate) async fn apply(commands: &Commands, job: &str, change: Move<'_>) -> Result<(), Fault> {
-    let Some(mut saga) = open(commands, job).await? else { return Ok(()) };
+    let Some(mut saga) = load_if_open(commands, job).await? else { return Ok(()) };
     match change {
-        Move::Mark(incarnation, there) => mark(&mut saga, incarnation, there, Now::of(commands)),
+        Move::Mark(incarnation, application) => {
+            mark(&mut saga, incarnation, application, Now::of(commands));
+        }
         Move::End(there) => end(&mut saga, commands, there),
     }
     commands.request_writes(saga.take_writes()).await
 }
 
+/// Gives `saga` the `incarnation` that decides whether it may run. `application` is where the module moves to.
 fn mark(saga: &mut Instance, incarnation: u64, application: &str, now: Now) {
     saga.record.incarnation = incarnation;
+
+    // A compensation may already be bound to `application`, which cannot have received it before the move. Settling
+    // that call as not run lets the compensation start anew.
     for step in 0..saga.history.steps.len() as u32 {
-        let undo = saga.history.step(step).remote.as_ref().and_then(|it| it.undo.as_ref());
-        if undo.is_some_and(|job| job.application == application) {
-            saga.push(now.wall, step, SagaChange::Settled(Settlement::new(false, true)));
+        let remote = saga.history.step(step).remote.as_ref();
+        let compensation_job = remote.and_then(|remote| remote.compensation.as_ref());
+        if compensation_job.is_some_and(|job| job.application == application) {
+            let has_run = false;
+            let is_compensation = true;
+            let settlement = Settlement::new(has_run, is_compensation);
+            saga.push(now.wall, step, SagaChange::Settled(settlement));
         }
     }
 }
 
-/// Its callers learn that it goes on `there`, unless it has answered.
+/// Ends `saga` in this journal without compensations, since it goes on in the application `there`.
 fn end(saga: &mut Instance, commands: &Commands, there: &str) {
     let now = Now::of(commands);
+
+    // No worker will clean up after this saga, so its waits and any request to cancel it are removed here.
     for (step, number) in saga.history.steps.iter().zip(0..) {
         if step.plan.kind() == StepKind::Event && step.is_open() {
             saga.pending.delete(wait_key(&step.plan.target, number, &saga.id));
         }
     }
     saga.pending.delete(saga.id.cancel_key());
+
+    // A caller that waits for the answer learns where to ask.
     if saga.history.answer().is_none() {
         let why = format!("the saga goes on in `{there}`; ask there");
         let answer = StoredResult::of_fault(FaultCode::InDoubt, &why);
@@ -57,7 +83,7 @@ fn end(saga: &mut Instance, commands: &Commands, there: &str) {
     saga.end(commands, now);
 }
 
-async fn open(commands: &Commands, job: &str) -> Result<Option<Instance>, Fault> {
+async fn load_if_open(commands: &Commands, job: &str) -> Result<Option<Instance>, Fault> {
     let saga = Instance::load(&*commands.node.journal, &SagaId::of_job(job)).await?;
     Ok(saga.filter(|saga| !saga.has_ended()))
 }

@@ -1,18 +1,51 @@
-//! The operators.
+//! What operators and programs can ask about sagas, and how they repair or cancel them.
+//!
+//! The command line and the dashboard use the same methods as a program. For example, an operator groups the paused
+//! sagas by their error, reads the status of one saga, and then retries the whole group. The methods work on any node,
+//! since they read and write only the journal. `docs/operate/operating-sagas.md` is the guide for operators.
+//!
+//! Begin with [`handle`], which has the two entry types: `Sagas` for all sagas, and `SagaHandle` for one.
+//!
+//! Reading one saga:
+//!
+//! - [`summary`] has what the record of a saga says, without its events.
+//! - [`status`] adds the input and the answer, and [`step_status`] the steps.
+//! - [`decoding`] shows a single event of a saga as JSON.
+//!
+//! Changing one saga:
+//!
+//! - [`repair`] lets a paused or stuck saga go on.
+//! - [`settling`] lets an operator answer a step in place of another application.
+//!
+//! Finding sagas:
+//!
+//! - [`filter`] says which sagas are wanted, and [`search`] returns pages of them.
+//! - [`record_scan`] finds open sagas by their records, and [`history_scan`] also ended ones, by their events.
+//! - [`awaited`] says what a listed saga waits for.
+//! - [`groups`] groups the blocked and failing sagas by their error.
+//! - [`seen`] keeps the repair of a group from reaching sagas that have joined the group later.
+//!
+//! For other tools:
+//!
+//! - [`run_export`] exports a run and replays it in a test, and [`incident`] is the file that carries the run.
+//! - [`causation`] has the facts about a saga for the tree of causes and consequences.
+//! - [`outlines`] has the outline of a saga's function, which the dashboard draws.
 
-pub(crate) mod awaited;
+mod awaited;
 pub(crate) mod causation;
 pub(crate) mod decoding;
 pub(crate) mod filter;
+pub(crate) mod groups;
 pub(crate) mod handle;
-pub(crate) mod history_scan;
+mod history_scan;
 pub(crate) mod incident;
 pub(crate) mod outlines;
+mod record_scan;
 pub(crate) mod repair;
 pub(crate) mod run_export;
 pub(crate) mod search;
 pub(crate) mod seen;
-pub(crate) mod settling;
+mod settling;
 pub(crate) mod status;
 pub(crate) mod step_status;
 pub(crate) mod summary;

@@ -1,4 +1,25 @@
-//! The replay.
+//! Runs the function of a saga against its recorded steps, to find out where the saga stands.
+//!
+//! A node does not store the state of the function. It starts the function from its beginning, and gives it the
+//! recorded result of each step that it asks for. The requests that are left over are the steps to run next.
+//!
+//! A release may have changed the function since the steps were recorded. So most of this module decides whether a
+//! request is a recorded step or a new one. A wrong decision could run a step twice, or give a step the result of
+//! another, so in doubt the saga pauses. `docs/reference/saga-rules.md` has the rules under "Changes of the function".
+//!
+//! The words of this module:
+//! - A **request** is a step as the function asks for it. It **claims** the recorded step to which it is matched.
+//! - A request is **new** if it has claimed no step. A recorded step is **unclaimed** until a request claims it.
+//! - A **stand-in** is a recorded step that a request has claimed although their inputs differ.
+//! - A **trial** is an extra replay with a made-up or withheld result. It shows what the function would do then, and
+//!   neither runs nor records a step.
+//!
+//! The modules:
+//! - [`function`] is the replay itself.
+//! - [`unclaimed`] finds the recorded step with the name or the input of a request.
+//! - [`stand_ins`] decides whether a timer, deadline or compensation with another input was changed or added.
+//! - [`id_names`] tracks the names in `saga.id(…)`.
+//! - [`check`] replays a saga without running a step, for the rehearsal of a release.
 
 pub(crate) mod check;
 pub(crate) mod function;

@@ -1,55 +1,68 @@
-//! Keeps waiting sagas with many steps in memory, without a worker.
+//! Keeps waiting sagas with many steps in memory while they have no worker. Such a saga is *resting*.
 //!
-//! A replay costs as much as the run has steps. With one at each wake-up, a run would cost the square of its steps.
+//! A saga that is loaded from the journal replays all steps of its run. If it did so at each wake-up, a run of n steps
+//! would cost n² replayed steps. This is only a cache: a saga that is dropped from it is loaded again.
 
 use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
 use super::machine::Machine;
 
-/// The most memory of all resting sagas. The one that has rested longest is dropped first.
+/// The limit on the estimated memory of all resting sagas. Above it, the saga that has rested longest is dropped first.
 const BYTES_MAX: usize = 128 << 20;
 
 /// The estimated memory of a step, besides its events.
 const STEP_BYTES: usize = 1 << 10;
 
-/// The resting sagas of one owner.
+/// The resting sagas of one owner of the scheduler.
 #[derive(Default)]
 pub(crate) struct RestingSagas(Mutex<Table>);
 
 #[derive(Default)]
 struct Table {
-    /// Each saga with its key in `by_age`.
-    by_job: VecMap<String, (u64, Box<Machine>)>,
-    by_age: VecMap<u64, String>,
+    /// The sagas, by their names `COMMAND/KEY[/PRINCIPAL]`.
+    by_job: VecMap<String, RestingSaga>,
+    /// The names of the sagas, in the order in which they were added.
+    by_arrival: VecMap<u64, String>,
+    /// The estimated memory of all sagas in the table.
     bytes: usize,
 }
 
+struct RestingSaga {
+    /// The key of this saga in [`Table::by_arrival`].
+    arrival: u64,
+    machine: Box<Machine>,
+}
+
 impl RestingSagas {
-    /// Adds a saga whose worker has taken it before, if it was resting.
+    /// Adds a saga. It must not be resting already: a worker [takes](Self::take) its saga before it runs it.
     pub(super) fn put(&self, machine: Box<Machine>) {
-        // Declared before the lock, so that the functions are dropped outside of it.
-        let mut dropped = Vec::new();
+        // Dropping a machine drops the saga's function, which runs code of the program. This list is declared before
+        // the guard, so that it is dropped after the lock is released.
+        let mut evicted = Vec::new();
         let mut table = self.0.lock();
-        let age = table.by_age.keys().next_back().map_or(0, |last| last + 1);
+
+        let arrival = table.by_arrival.keys().next_back().map_or(0, |last| last + 1);
         let job = machine.run.saga.id.job().to_owned();
-        table.bytes += bytes_of(&machine);
-        table.by_age.insert(age, job.clone());
-        table.by_job.insert(job, (age, machine));
+        table.bytes += estimated_bytes(&machine);
+        table.by_arrival.insert(arrival, job.clone());
+        table.by_job.insert(job, RestingSaga { arrival, machine });
+
         while table.bytes > BYTES_MAX
-            && let Some((_, oldest)) = table.by_age.pop_first()
+            && let Some((_, oldest)) = table.by_arrival.pop_first()
         {
-            dropped.push(table.remove(&oldest));
+            evicted.push(table.remove(&oldest));
         }
     }
 
-    /// Takes a saga. Its record may have changed meanwhile.
+    /// Removes and returns a saga. The caller must check that the saga's record has not changed while it was resting.
     pub(super) fn take(&self, job: &str) -> Option<Box<Machine>> {
         self.0.lock().remove(job)
     }
 
     /// Drops all sagas, so that they are loaded again.
     pub(crate) fn clear(&self) {
+        // Two statements, so that the functions of the sagas are dropped after the lock is released.
         let table = std::mem::take(&mut *self.0.lock());
         drop(table);
     }
@@ -57,13 +70,14 @@ impl RestingSagas {
 
 impl Table {
     fn remove(&mut self, job: &str) -> Option<Box<Machine>> {
-        let (age, machine) = self.by_job.remove(job)?;
-        self.by_age.remove(&age);
-        self.bytes -= bytes_of(&machine);
+        let RestingSaga { arrival, machine } = self.by_job.remove(job)?;
+        self.by_arrival.remove(&arrival);
+        self.bytes -= estimated_bytes(&machine);
         Some(machine)
     }
 }
 
-fn bytes_of(machine: &Machine) -> usize {
-    machine.run.saga.history.bytes + STEP_BYTES * machine.run.saga.history.steps.len()
+fn estimated_bytes(machine: &Machine) -> usize {
+    let history = &machine.run.saga.history;
+    history.bytes + STEP_BYTES * history.steps.len()
 }

@@ -1,4 +1,4 @@
-//! What the callers, the workers and the operators of sagas share on one node, for as long as the node runs.
+//! Holds the state that the callers, the workers and the operators of sagas share on one node, and the sagas' metrics.
 
 use std::sync::{Arc, OnceLock};
 
@@ -13,24 +13,31 @@ use crate::base::metrics::{Family, Metrics};
 use crate::calls::Calls;
 use crate::scheduler::Scheduler;
 
-/// The state of a node's sagas that outlives a change of their owner. A [`SagaJob`](super::SagaJob) has the rest.
+/// The state of sagas that lasts as long as the node runs.
+///
+/// What is valid only while this node owns the sagas is in [`SagaJob`](super::SagaJob).
 pub(crate) struct SagaRuntime {
     pub(crate) scheduler: Arc<Scheduler>,
-    /// For the steps that other applications run.
+    /// Calls other applications, for the steps that run there.
     pub(crate) calls: Arc<Calls>,
-    /// Set only in the test of a saga.
+    /// Injects faults. Set only in the test of a saga.
     pub(crate) hook: Option<Arc<dyn SagaHook>>,
     pub(super) sends: Arc<dyn SendPort>,
     pub(super) metrics: SagaMetrics,
+    /// The new sagas that callers on this node have offered to their workers.
     pub(super) local_starts: LocalStarts,
+    /// Keeps several child sagas from repeating the same costly check for a dropped event.
     pub(super) long_checks: LongChecks,
-    /// Set when a wait for an event first needs it.
+    /// The id of this build in the records of waits. It is computed at the first call of
+    /// [`build_of_waits`](super::waits::event_waits::build_of_waits).
     pub(super) build_of_waits: OnceLock<u64>,
 }
 
+/// The metrics of a node's sagas.
 pub(super) struct SagaMetrics {
-    /// Only the leader reports open sagas, so that the values can be summed over the cluster.
+    /// The open sagas by command and state. Only the leader reports them, so the values can be summed over the cluster.
     pub(super) open: Family<Gauge>,
+    /// The attempts at steps and compensations, by outcome.
     steps: Family<Counter>,
 }
 
@@ -58,6 +65,7 @@ impl SagaRuntime {
 }
 
 impl SagaMetrics {
+    /// Counts one attempt at a step or a compensation.
     pub(super) fn count_step(&self, outcome: &'static str) {
         self.steps.get_or_create(&[("outcome", outcome)]).inc();
     }

@@ -1,6 +1,7 @@
-//! What sagas need from sends and schedules.
+//! The trait through which sagas use sends and schedules.
 //!
-//! A send begins sagas, so the module `sends` imports this module. It implements this trait for the other direction.
+//! A send can begin a saga, so the module `sends` imports `sagas`. But sagas also need sends, as when a compensation is
+//! repeated a day later. To avoid a cycle of imports, `sagas` defines [`SendPort`], and `sends` implements it.
 
 use catga_core::Fault;
 use catga_host::BoxFuture;
@@ -11,7 +12,8 @@ use crate::scheduler::time::Time;
 
 /// The sends and schedules of a node, as its sagas see them.
 pub(crate) trait SendPort: Send + Sync {
-    /// Adds a new send of `command` to `writes`. Its name is derived from `origin`.
+    /// Adds a new send of `command` to `writes`. The name of the send is derived from `origin`, which identifies the
+    /// step that makes the send.
     fn send(
         &self,
         origin: &str,
@@ -21,7 +23,7 @@ pub(crate) trait SendPort: Send + Sync {
         writes: &mut Writes,
     );
 
-    /// True if a send that was due at once will begin the saga of `command` with `key`.
+    /// True if a pending send will begin the saga of `command` with `key`. A send for a later time does not count.
     fn will_begin<'a>(
         &'a self,
         command: &'a str,
@@ -31,7 +33,8 @@ pub(crate) trait SendPort: Send + Sync {
     /// True if a schedule of this program sends `command`.
     fn has_schedule(&self, command: &str) -> bool;
 
-    /// Finds the schedule that has begun the saga of `command` with `key`. That saga must not have ended.
+    /// Finds the schedule that has begun the saga of `command` with `key`, and returns the function that reports the
+    /// saga's answer to that schedule. Call this before the saga ends.
     fn find_schedule<'a>(
         &'a self,
         command: &'a str,
@@ -39,5 +42,5 @@ pub(crate) trait SendPort: Send + Sync {
     ) -> BoxFuture<'a, Result<Option<ReportAnswer<'a>>, Fault>>;
 }
 
-/// Tells a schedule whether its saga has succeeded, since no caller gets the answer.
+/// Tells a schedule how its saga has answered, since no caller gets that answer. The argument is true for a success.
 pub(crate) type ReportAnswer<'a> = Box<dyn FnOnce(bool) -> BoxFuture<'a, ()> + Send + 'a>;

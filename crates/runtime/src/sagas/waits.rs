@@ -1,5 +1,30 @@
-//! The waits.
+//! Waits for events: decides which events a saga gets from `saga.next`, and wakes the saga when one is recorded.
+//!
+//! Suppose a saga waits for `Paid` in the stream of its order. The saga commits a record of that wait, and then
+//! searches the stream. If it finds no payment, it leaves its worker, and a later `Paid` wakes it. The search itself is
+//! part of the [`machine`](super::machine). `docs/reference/saga-rules.md` has the rules as a program sees them.
+//!
+//! Waking a saga:
+//!
+//! - [`event_waits`] defines the record of a wait, and follows the journal to wake the waiting sagas.
+//! - [`wait_index`] finds the waits that an event concerns, in a stream with many waits.
+//! - [`stranded`] wakes the sagas whose waits a new release has changed.
+//!
+//! Choosing the event:
+//!
+//! - [`cursors`] says after which event a wait begins, so that a saga does not get one event twice.
+//! - [`causes`] tells the sagas that a step leads to from where on they get events.
+//! - [`receipts`] records which saga has received an event, if a chain of work repeats itself.
+//! - [`searched`] remembers the parts of a stream that have no matching event.
+//! - [`unread_events`] keeps retention from forgetting an event that a waiting saga has not read yet.
+//!
+//! Warning about likely mistakes of the program:
+//!
+//! - [`dropped_events`] tracks the events that a function may have received in a future that it then dropped.
+//! - [`dropped_children`] reports an event that was lost with a dropped child saga.
+//! - [`early_events`] reports a copied event that is much older than the saga that receives it.
 
+mod causes;
 pub(crate) mod cursors;
 pub(crate) mod dropped_children;
 pub(crate) mod dropped_events;
@@ -9,4 +34,4 @@ pub(crate) mod receipts;
 pub(crate) mod searched;
 pub(crate) mod stranded;
 pub(crate) mod unread_events;
-pub(crate) mod wait_index;
+mod wait_index;

@@ -1,46 +1,59 @@
+//! Remembers the due jobs that a [scanner](super::scanner) has passed without starting them, because their command had
+//! no free slot or its limiter was full.
+//!
+//! Such jobs wait in the journal. Only the first and the last key of their pointers are in memory, so a backlog of a
+//! million jobs takes no more memory than a backlog of two.
+
 use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// The commands whose due jobs a scanner has passed, because they had no slot.
-///
-/// The jobs wait in the journal. Only the range of their pointers is in memory.
+/// The backlogs of one scanner, at most one for each command.
 pub(super) struct Backlogs {
-    /// None while the command's last range is being dispatched.
+    /// Has an entry for each command with a backlog. The value is `None` if the scanner has taken the range, and no
+    /// pointer was added since.
     ranges: Mutex<VecMap<String, Option<PointerRange>>>,
+    /// Announces each command whose backlog begins. It needs no bound, since a command has at most one backlog.
     begun: UnboundedSender<String>,
 }
 
-/// The first and the last key. Pointers of other commands may lie between them.
-pub(super) type PointerRange = (String, String);
+/// The keys of the first and the last pointer of a backlog. Pointers of other commands may lie between them.
+pub(super) struct PointerRange {
+    pub(super) first: String,
+    pub(super) last: String,
+}
 
 impl Backlogs {
-    /// The receiver gets each command whose backlog begins.
+    /// Also returns a receiver, which gets the name of each command whose backlog begins.
     pub(crate) fn new() -> (Self, UnboundedReceiver<String>) {
-        let (begun, commands) = unbounded_channel();
-        (Self { ranges: Mutex::default(), begun }, commands)
+        let (begun, new_backlogs) = unbounded_channel();
+        (Self { ranges: Mutex::default(), begun }, new_backlogs)
     }
 
+    /// True if `command` has a backlog.
     pub(super) fn contains(&self, command: &str) -> bool {
         self.ranges.lock().contains_key(command)
     }
 
+    /// Widens the backlog of `command` so that it includes `pointer`, or begins a backlog.
     pub(crate) fn add(&self, command: &str, pointer: &str) {
         let mut ranges = self.ranges.lock();
         let range = ranges.entry(command.to_owned()).or_insert_with(|| {
-            // The receiver ends only with the scanner.
+            // The send fails only if the scanner has ended.
             let _ = self.begun.send(command.to_owned());
             None
         });
         match range {
-            Some((first, _)) if pointer < first.as_str() => pointer.clone_into(first),
-            Some((_, last)) if pointer > last.as_str() => pointer.clone_into(last),
+            Some(range) if pointer < range.first.as_str() => pointer.clone_into(&mut range.first),
+            Some(range) if pointer > range.last.as_str() => pointer.clone_into(&mut range.last),
             Some(_) => {}
-            None => *range = Some((pointer.to_owned(), pointer.to_owned())),
+            None => {
+                *range = Some(PointerRange { first: pointer.to_owned(), last: pointer.to_owned() });
+            }
         }
     }
 
-    /// Takes the pointers that were added since the last call. Ends the backlog if there are none.
+    /// Takes the range of the pointers that were added since the last call. Ends the backlog if there are none.
     pub(crate) fn take(&self, command: &str) -> Option<PointerRange> {
         let mut ranges = self.ranges.lock();
         let range = ranges.get_mut(command)?.take();

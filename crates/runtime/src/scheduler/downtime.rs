@@ -1,8 +1,15 @@
-//! Lets timers count the time in which no node ran, while journal time stood still.
+//! Brings timers forward by a *downtime*: the time in which no node ran, and journal time therefore stood still.
 //!
-//! Each effect that sets a timer records a reading of both clocks. A node that leads from its start compares the last
-//! reading with its own clocks, and records the difference as a downtime. The timers that were set before that reading
-//! are then due so much earlier. No timer is rewritten, so an older build fires them all by journal time.
+//! Suppose a timer of 5 minutes is set, and then all nodes are off for an hour. The timer should fire right after the
+//! restart, although no journal time has passed.
+//!
+//! 1. Each effect that sets a timer also records a [`Reading`] of the journal time and the wall clock.
+//! 2. A node that leads from its start compares the last reading with its own clocks. If the wall clock has advanced
+//!    further than the journal time, the node adds the difference to the record [`Downtimes`].
+//! 3. The timers that were set up to that reading are then due earlier by this difference.
+//!
+//! No timer is rewritten, so an older build still fires them all by journal time. [`uncounted`] warns if a downtime was
+//! not recorded.
 
 mod uncounted;
 
@@ -25,21 +32,25 @@ use crate::command::stored::{encode, read};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::agenda::downtime";
 
+/// The key of the last [`Reading`].
 const READING: &str = "catga.agenda/clocks";
+
+/// The key of the [`Downtimes`].
 pub(super) const DOWNTIMES: &str = "catga.agenda/downtimes";
 
 /// The most downtimes that are kept. Each costs a new owner one pass over the timers.
 const DOWNTIMES_MAX: usize = 8;
 
-/// A shorter difference may be the skew between two machines.
+/// The shortest downtime that is recorded. A shorter difference may be the skew between the clocks of two machines.
 const DOWNTIME_MIN_MS: u64 = 1000;
 
-/// Subtracted from a downtime, since all four readings are rounded and a timer must not fire early.
+/// Subtracted from a downtime, so that no timer fires early. A downtime is computed from four rounded values.
 const ROUNDING_MS: u64 = 4;
 
-/// How long jobs wait for the members to confirm the wall clock.
+/// How long a new leader waits for the members to confirm its wall clock. It starts no job during this wait.
 const CONFIRMATION_WAIT: Duration = Duration::from_secs(5);
 
+/// The journal time and the wall clock at one moment.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Reading {
     #[prost(uint64, tag = "1")]
@@ -55,36 +66,44 @@ pub(crate) struct Downtimes {
     all: Vec<Downtime>,
 }
 
+/// One period in which no node ran.
 #[derive(Clone, Copy, PartialEq, Message)]
 struct Downtime {
-    /// The offset of the last reading before it. Exactly the timers that count it were set after a lower offset.
+    /// The offset of the last reading before the downtime. The downtime applies to exactly the timers whose
+    /// [`set_after`](Time::set_after) is lower.
     #[prost(uint64, tag = "1")]
     offset: u64,
+    /// The length of the downtime.
     #[prost(uint64, tag = "2")]
     ms: u64,
 }
 
-/// The timers that were set between two downtimes, and the downtime that they count.
+/// The timers that were set between two consecutive downtimes. They are all brought forward by the same amount, so
+/// their pointers keep their order.
 #[derive(Clone, Debug)]
 pub(crate) struct Cohort {
+    /// The range in which the [`set_after`](Time::set_after) of these timers lies.
     pub(super) set_after: Range<u64>,
+    /// The sum of all downtimes since these timers were set.
     pub(super) downtime_ms: u64,
 }
 
-/// The reading that a node has found at its start.
+/// The reading that a node has found in the journal at its start.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastReading {
+    /// The offset at which the reading was recorded.
     offset: Offset,
     reading: Reading,
+    /// The term of the journal when the node started.
     term: u64,
-    /// True if a timer with a duration was pending.
+    /// True if a job had a pointer on the journal's clock when the node started.
     had_timers: bool,
 }
 
-/// Adds a reading of the clocks to an effect, unless it has one.
+/// Adds a reading of the clocks to `writes`, unless they have one already.
 pub(crate) fn record_clocks(now: Now, writes: &mut Writes) {
     if let Some(index) = writes.records.iter().rposition(|write| write.key.as_str() == READING) {
-        // Moved to the end, so that the search for the next timer is short.
+        // An effect may set many timers. With the reading at the end, the search of the next call is short.
         writes.records[index..].rotate_left(1);
     } else {
         let reading = Reading { journal_ms: now.journal_ms, wall_ms: now.wall.as_millis() };
@@ -93,35 +112,45 @@ pub(crate) fn record_clocks(now: Now, writes: &mut Writes) {
 }
 
 impl Downtimes {
+    /// Reads the recorded downtimes. There are none if the record is missing.
     pub(crate) async fn read(journal: &dyn Journal) -> Result<Self, Fault> {
-        Ok(read(journal, &StreamName::from_stored(DOWNTIMES)).await?.unwrap_or_default().1)
+        let found = read(journal, &StreamName::from_stored(DOWNTIMES)).await?;
+        let (_, downtimes) = found.unwrap_or_default();
+        Ok(downtimes)
     }
 
-    /// The journal time at which a timer is due after these downtimes. The result counts only later ones.
+    /// Brings a timer forward by the downtimes since it was set.
+    ///
+    /// The result counts as set after these downtimes, so applying them a second time changes nothing.
     pub(crate) fn apply(&self, mut time: Time) -> Time {
         for downtime in &self.all {
             if time.set_after.is_some_and(|offset| offset < downtime.offset) {
                 let below_zero_ms = downtime.ms.saturating_sub(time.ms);
                 time.below_zero_ms = time.below_zero_ms.saturating_add(below_zero_ms);
-                (time.ms, time.set_after) =
-                    (time.ms.saturating_sub(downtime.ms), Some(downtime.offset));
+                time.ms = time.ms.saturating_sub(downtime.ms);
+                time.set_after = Some(downtime.offset);
             }
         }
         time
     }
 
+    /// One cohort for each downtime: the timers that were set before it, and after the previous downtime.
     pub(crate) fn cohorts(&self) -> Vec<Cohort> {
-        let cohort = |index: usize| Cohort {
-            set_after: self.all[..index].last().map_or(0, |former| former.offset)
-                ..self.all[index].offset,
-            downtime_ms: self.all[index..].iter().fold(0, |sum: u64, it| sum.saturating_add(it.ms)),
+        let cohort_before = |index: usize| {
+            let (earlier, from_here) = self.all.split_at(index);
+            let first_offset = earlier.last().map_or(0, |previous| previous.offset);
+            let downtime_ms =
+                from_here.iter().fold(0, |sum: u64, downtime| sum.saturating_add(downtime.ms));
+            Cohort { set_after: first_offset..self.all[index].offset, downtime_ms }
         };
-        (0..self.all.len()).map(cohort).collect()
+        (0..self.all.len()).map(cohort_before).collect()
     }
 }
 
 impl LastReading {
-    /// Must be called before this node runs handlers, since their timers replace the reading.
+    /// Reads the last reading. This must be done before the node runs handlers, since their timers replace the reading.
+    ///
+    /// Returns `None` if the journal has no clock or no reading. A failed read also gives `None`, and a finding.
     pub(crate) async fn read(node: &NodeContext, queues: &[&Queue]) -> Option<Self> {
         let journal = &*node.journal;
         journal.time_ms()?;
@@ -134,38 +163,52 @@ impl LastReading {
         found.await.inspect_err(|fault| uncounted::report_unread(node, fault)).ok()?
     }
 
-    /// Records the downtime since the reading, if this node has led since its start. Otherwise another node was running.
-    pub(super) async fn count(self, commands: &Commands, queues: &[&Queue]) -> Result<(), Fault> {
+    /// Records the downtime since this reading, if this node has led since its start.
+    ///
+    /// In any other case another node was running, so the difference between the clocks need not be a downtime.
+    pub(super) async fn record_downtime(
+        self,
+        commands: &Commands,
+        queues: &[&Queue],
+    ) -> Result<(), Fault> {
         let journal = &*commands.node.journal;
         let is_first_leader = commands.node.runs_here()
             && journal.term() == self.term
             && !Failpoint::DowntimeNotCounted.is_active();
-        let Some(ms) = self.downtime_ms(commands).filter(|_| is_first_leader) else {
+        let Some(ms) = self.downtime_ms(commands) else { return Ok(()) };
+        if !is_first_leader {
             return Ok(());
-        };
+        }
         if !has_pointers(journal, queues, clocks_with_timers).await? {
             return uncounted::dismiss(commands, ms).await;
         }
-        if timeout(&*commands.node.host, CONFIRMATION_WAIT, commands.clock.confirm_wall())
-            .await
-            .is_err()
-        {
+
+        // A wall clock that is ahead looks like a downtime, and would make timers fire early.
+        let host = &*commands.node.host;
+        if timeout(host, CONFIRMATION_WAIT, commands.clock.confirm_wall()).await.is_err() {
             tracing::warn!(target: LOG_TARGET,
                 "timers do not count the downtime: the members do not confirm the wall clock"
             );
             return Ok(());
         }
+
         let key = StreamName::from_stored(DOWNTIMES);
-        let (written, downtimes) = read::<Downtimes>(journal, &key).await?.unzip();
+        let (written_at, downtimes) = read::<Downtimes>(journal, &key).await?.unzip();
         let mut all = downtimes.unwrap_or_default().all;
-        // A former try may have been recorded in spite of its fault.
-        let is_new = all.last().is_none_or(|last| last.offset < self.offset.0);
-        let Some(ms) = self.downtime_ms(commands).filter(|_| is_new) else { return Ok(()) };
+        // This function is repeated after a fault, and the effect of the failed call may have been committed.
+        let is_recorded = all.last().is_some_and(|last| last.offset >= self.offset.0);
+        // Measured again, since the wall clock may have been corrected before it was confirmed.
+        let Some(ms) = self.downtime_ms(commands) else { return Ok(()) };
+        if is_recorded {
+            return Ok(());
+        }
+
         all.push(Downtime { offset: self.offset.0, ms });
         all.drain(..all.len().saturating_sub(DOWNTIMES_MAX));
         let mut writes = Writes::default();
-        writes.require(key.clone(), written);
+        writes.require(key.clone(), written_at);
         writes.put(key, encode(&Downtimes { all }));
+        // The next downtime is measured from this new reading.
         record_clocks(Now::of(commands), &mut writes);
         if commands.committer.commit_writes(writes, &NO_CONTEXT).await?.is_some() {
             tracing::info!(target: LOG_TARGET, seconds = ms / 1000, "timers count the time in which no node ran");
@@ -173,16 +216,19 @@ impl LastReading {
         Ok(())
     }
 
+    /// How much further the wall clock has advanced than the journal time since this reading. Returns `None` if that is
+    /// less than [`DOWNTIME_MIN_MS`].
     fn downtime_ms(self, commands: &Commands) -> Option<u64> {
         let now = Now::of(commands);
-        let passed = now.wall.as_millis().saturating_sub(self.reading.wall_ms);
-        let counted = now.journal_ms.saturating_sub(self.reading.journal_ms);
-        Some(passed.saturating_sub(counted + ROUNDING_MS)).filter(|ms| *ms >= DOWNTIME_MIN_MS)
+        let wall_passed_ms = now.wall.as_millis().saturating_sub(self.reading.wall_ms);
+        let journal_passed_ms = now.journal_ms.saturating_sub(self.reading.journal_ms);
+        let downtime_ms = wall_passed_ms.saturating_sub(journal_passed_ms + ROUNDING_MS);
+        (downtime_ms >= DOWNTIME_MIN_MS).then_some(downtime_ms)
     }
 }
 
-/// The clocks on which a job of `queue` has a pointer while one of its timers is pending. A saga that runs, for
-/// example, has only a ready pointer.
+/// The clocks on which a job of `queue` can have its pointer while one of its timers is pending. For example, a saga
+/// has only a ready pointer while its steps run, even if it also has a timer.
 fn clocks_with_timers(queue: &Queue) -> &'static [Clock] {
     if queue.has_inner_timers { &Clock::ALL } else { &[Clock::Journal] }
 }

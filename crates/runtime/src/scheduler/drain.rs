@@ -1,8 +1,20 @@
-//! Stops the scheduler without cutting an attempt short.
+//! Stops the scheduler at shutdown without cutting an attempt short. This is called a *drain*.
 //!
-//! A draining node begins no attempt. But a running attempt, such as a delivery, may wait for the answer of a job, such
-//! as a saga, and would be repeated without that answer. So the jobs of an [awaited](super::job::Queue::is_awaited)
-//! kind go on while such a call waits.
+//! A draining node begins no attempt. But a running attempt, such as a delivery, may have called a job, such as a saga,
+//! and wait for the answer. Without that answer, the attempt would have to be repeated. So the jobs of an
+//! [awaited](super::job::Queue::is_awaited) kind go on while such a call waits.
+//!
+//! A drain is a sequence of signals:
+//!
+//! | signal | is given | effect |
+//! |---|---|---|
+//! | `callers_released` | at the start, or earlier on request | callers other than attempts stop waiting for jobs |
+//! | `begun` | at the start | no job begins an attempt, except those that an attempt waits for |
+//! | `delivered` | when the deliveries have ended, or at half time | the owner waits for its last workers |
+//! | `attempts_released` | at half time, or after `stopped` | attempts stop waiting for jobs too |
+//! | `stopped` | when the task of the scheduler has ended | [`Scheduler::stop`] returns |
+//!
+//! Half time is when half of `limits.drain_wait` has passed.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,6 +26,7 @@ use tokio::sync::Notify;
 
 use super::{SIGNALLED, Scheduler};
 
+/// The signals of a drain, which the table above describes, and the calls that keep jobs running during it.
 #[derive(Default)]
 pub(super) struct Drain {
     callers_released: Watermark,
@@ -22,13 +35,13 @@ pub(super) struct Drain {
     /// Signalled when no delivery needs a job any more.
     pub(super) delivered: Watermark,
     pub(super) stopped: Watermark,
-    /// The calls of jobs that attempts wait for.
+    /// The number of calls in which an attempt waits for the answer of a job.
     calls: AtomicUsize,
-    /// Notified when the first of these begins, and when the last ends.
+    /// Notified when `calls` leaves zero, and when it returns to zero.
     pub(super) calls_changed: Notify,
 }
 
-/// A call of a job by an attempt, until it is dropped.
+/// While this guard lives, an attempt waits for the answer of a job, and so awaited jobs go on during a drain.
 pub(crate) struct AwaitedCall<'a>(&'a Drain);
 
 impl Drain {
@@ -38,18 +51,22 @@ impl Drain {
 }
 
 impl Scheduler {
-    /// Stops starting attempts, and waits for `deliveries` and until the results of running attempts are recorded.
+    /// Drains the scheduler. Returns once `deliveries` has ended, and the results of all running attempts are recorded.
+    ///
+    /// `deliveries` is the future that stops the subscribers, whose deliveries may wait for jobs.
     pub(crate) async fn stop(&self, deliveries: impl Future<Output = ()>) {
         let drain = &self.drain;
         let node = &self.node;
         self.release_callers();
         drain.begun.advance(SIGNALLED);
+
         let mut ended = pin!(async {
             deliveries.await;
             drain.delivered.advance(SIGNALLED);
             drain.stopped.reach(SIGNALLED).await;
         });
-        // The other half is for the steps that have begun by then.
+        // Attempts may wait for jobs during only half of `drain_wait`. The other half is left for the steps that have
+        // begun by then, so that they can end.
         let has_ended = timeout(&*node.host, node.limits.drain_wait / 2, &mut ended).await.is_ok();
         drain.attempts_released.advance(SIGNALLED);
         drain.delivered.advance(SIGNALLED);
@@ -58,7 +75,13 @@ impl Scheduler {
         }
     }
 
-    /// Fails unless the current code may call a job and wait for its answer.
+    /// Admits a caller that is about to start a job and wait for its answer.
+    ///
+    /// An attempt is admitted even during a drain, until attempts are released. It gets a guard, which it must keep
+    /// while it waits. Any other caller gets no guard.
+    ///
+    /// # Errors
+    /// When a caller that gets no guard calls a node that is stopping.
     pub(crate) fn admit_caller(&self) -> Result<Option<AwaitedCall<'_>>, Fault> {
         let drain = &self.drain;
         if CallSite::current() != CallSite::Attempt || drain.attempts_released.get() >= SIGNALLED {
@@ -70,11 +93,12 @@ impl Scheduler {
         Ok(Some(AwaitedCall(drain)))
     }
 
+    /// Makes all callers other than attempts stop waiting for the answers of jobs.
     pub(crate) fn release_callers(&self) {
         self.drain.callers_released.advance(SIGNALLED);
     }
 
-    /// Ready once the current code must stop waiting for the answers of jobs.
+    /// Ready once the calling code must stop waiting for the answers of jobs. For an attempt, that is later.
     pub(crate) async fn callers_released(&self) {
         self.drain.callers_released.reach(SIGNALLED).await;
         if CallSite::current() == CallSite::Attempt {
@@ -82,12 +106,12 @@ impl Scheduler {
         }
     }
 
-    /// True if even awaited jobs begin nothing more: the node drains, and no attempt waits for a job.
+    /// True if even the awaited kinds of job must begin nothing more: the node drains, and no attempt waits for a job.
     pub(crate) fn is_draining(&self) -> bool {
         self.drain.has_begun() && self.drain.calls.load(Ordering::SeqCst) == 0
     }
 
-    /// Ready once the node drains.
+    /// Ready once the drain has begun, even if attempts still wait for jobs.
     pub(crate) async fn draining(&self) {
         self.drain.begun.reach(SIGNALLED).await;
     }
@@ -95,8 +119,9 @@ impl Scheduler {
 
 impl Drop for AwaitedCall<'_> {
     fn drop(&mut self) {
-        if self.0.calls.fetch_sub(1, Ordering::SeqCst) == 1 {
-            self.0.calls_changed.notify_one();
+        let Self(drain) = self;
+        if drain.calls.fetch_sub(1, Ordering::SeqCst) == 1 {
+            drain.calls_changed.notify_one();
         }
     }
 }

@@ -25,16 +25,19 @@ const QUEUE: Queue = Queue {
 fn pointers_round_trip_and_sort_by_time() {
     catga_fuzz::target!(5_000, 256, |input: &[u8]| {
         let mut choices = Choices::new(input);
-        let [one, other] = [(); 2].map(|()| {
+        let [(one_ms, one_key), (other_ms, other_key)] = [(); 2].map(|()| {
             let ms = choices.number();
             let job = choices.text(40);
             let nonce = choices.number();
             let key = QUEUE.pointer(Time::new(Clock::Journal, ms), nonce, &job);
             assert_eq!(nonce_of(key.as_str()), Some(nonce));
-            assert_eq!(parse(key.as_str()), Some((ms, job.as_str())));
+            assert_eq!(
+                parse(key.as_str()).map(|parsed| (parsed.due_ms, parsed.job)),
+                Some((ms, job.as_str()))
+            );
             (ms, key)
         });
-        assert!(one.0 == other.0 || one.0.cmp(&other.0) == one.1.cmp(&other.1));
+        assert!(one_ms == other_ms || one_ms.cmp(&other_ms) == one_key.cmp(&other_key));
     });
 }
 

@@ -1,4 +1,7 @@
-//! Records for how long jobs were held. Retention adds that time, so that the sagas have their time to get events.
+//! Records for how long jobs were held, as after a restore or a start with `CATGA_HOLD_JOBS`.
+//!
+//! A held saga cannot read the events that it waits for. So retention keeps events longer by the time of each hold, and
+//! the saga has as much time to get its events as it would have had without the hold.
 
 use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_journal::Journal;
@@ -8,64 +11,78 @@ use crate::command::Commands;
 use crate::command::commit::{Writes, changed_meanwhile};
 use crate::command::stored::{encode, read};
 
+/// The key of the [`HeldTime`].
 const KEY: &str = "catga.agenda/held-time";
 
-/// With more holds, the two oldest count as one.
+/// The most ended holds that are recorded. Beyond that, the two oldest are merged into one.
 const HOLDS_MAX: usize = 16;
 
+/// The record of the periods in which jobs were held.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct HeldTime {
-    /// The journal time at which the current hold began.
+    /// The journal time at which the current hold began; `None` if no jobs are held.
     #[prost(uint64, optional, tag = "1")]
     since_ms: Option<u64>,
+    /// The holds that have ended, oldest first.
     #[prost(message, repeated, tag = "2")]
     ended: Vec<Hold>,
 }
 
+/// A hold that has ended.
 #[derive(Clone, Copy, PartialEq, Message)]
 struct Hold {
     #[prost(uint64, tag = "1")]
     duration_ms: u64,
-    /// The last offset at its end.
+    /// The applied offset when the hold ended.
     #[prost(uint64, tag = "2")]
     upto: u64,
 }
 
 impl HeldTime {
     pub(crate) async fn read(journal: &dyn Journal) -> Result<Self, Fault> {
-        Ok(read(journal, &StreamName::from_stored(KEY)).await?.unwrap_or_default().1)
+        let found = read(journal, &StreamName::from_stored(KEY)).await?;
+        let (_, held_time) = found.unwrap_or_default();
+        Ok(held_time)
     }
 
-    /// Records the beginning or the end of a hold, if `is_held` is one.
+    /// Records that a hold begins or ends. Does nothing if the record agrees with `is_held` already.
     pub(crate) async fn record(commands: &Commands, is_held: bool) -> Result<(), Fault> {
         let journal = &*commands.node.journal;
         let key = StreamName::from_stored(KEY);
-        let (offset, time) = read::<Self>(journal, &key).await?.unzip();
-        let mut time = time.unwrap_or_default();
-        if time.since_ms.is_some() == is_held {
+        let (offset, held_time) = read::<Self>(journal, &key).await?.unzip();
+        let mut held_time = held_time.unwrap_or_default();
+        let was_held = held_time.since_ms.is_some();
+        if was_held == is_held {
             return Ok(());
         }
+
         let now_ms = commands.balancer.journal_time_ms();
-        if let Some(since_ms) = std::mem::replace(&mut time.since_ms, is_held.then_some(now_ms)) {
+        if let Some(since_ms) = held_time.since_ms.take() {
             let upto = journal.applied().get().0;
-            time.ended.push(Hold { duration_ms: now_ms.saturating_sub(since_ms), upto });
+            held_time.ended.push(Hold { duration_ms: now_ms.saturating_sub(since_ms), upto });
+        } else {
+            held_time.since_ms = Some(now_ms);
         }
-        if time.ended.len() > HOLDS_MAX {
-            let oldest = time.ended.remove(0);
-            time.ended[0].duration_ms += oldest.duration_ms;
+        if held_time.ended.len() > HOLDS_MAX {
+            let oldest = held_time.ended.remove(0);
+            held_time.ended[0].duration_ms += oldest.duration_ms;
         }
+
         let mut writes = Writes::default();
         writes.require(key.clone(), offset);
-        writes.put(key, encode(&time));
+        writes.put(key, encode(&held_time));
         let committed = commands.committer.commit_writes(writes, &NO_CONTEXT).await?;
         committed.map(drop).ok_or_else(changed_meanwhile)
     }
 
-    /// How much longer the events before `offset` are kept. It has no limit until the end of a hold is recorded.
+    /// How much longer the events before `offset` are kept: the sum of the holds that have ended since `offset`.
+    ///
+    /// During a hold, and until its end is recorded, the result is `u64::MAX`.
     pub(crate) fn delay_ms(&self, offset: Offset) -> u64 {
         if self.since_ms.is_some() {
             return u64::MAX;
         }
-        self.ended.iter().filter(|hold| offset.0 <= hold.upto).map(|hold| hold.duration_ms).sum()
+        let later_holds = self.ended.iter().filter(|hold| offset.0 <= hold.upto);
+        later_holds.map(|hold| hold.duration_ms).sum()
     }
 }

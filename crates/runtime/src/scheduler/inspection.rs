@@ -1,6 +1,9 @@
-//! Supervises the checks that only inspect a job, such as the replay of a saga in a rehearsal.
+//! Protects a node against crash loops in checks that only inspect a job. An example is the rehearsal, which replays
+//! the open sagas to find those that this build could not continue.
 //!
-//! Such a check runs the program's code. If that code ends the process, it must not do so again at each start.
+//! Such a check runs the program's code. If that code ends the process, for example by a stack overflow, it must not do
+//! so again at each start. So the supervisor counts each inspection as an attempt, and rejects a job whose attempts
+//! keep ending the process.
 
 use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
@@ -11,7 +14,9 @@ use crate::base::supervisor::{Interrupted, Work, WorkKind};
 /// The name under which the supervisor counts the attempts.
 const WORK: &str = "catga.rehearsal";
 
-/// The jobs whose inspection has ended former processes. The supervisor rejects each only once, so they are kept here.
+/// The jobs, by kind and name, whose inspection has ended earlier processes.
+///
+/// The supervisor rejects such a job only once, and would allow the next attempt. So its rejections are kept here.
 #[derive(Default)]
 pub(super) struct CrashedInspections(Mutex<VecMap<(WorkKind, String), Interrupted>>);
 
@@ -19,6 +24,7 @@ pub(super) struct CrashedInspections(Mutex<VecMap<(WorkKind, String), Interrupte
 pub(crate) struct Inspector<'a> {
     crashed: &'a CrashedInspections,
     kind: WorkKind,
+    /// The supervisor's handle for the inspections.
     work: Work,
 }
 
@@ -28,15 +34,21 @@ impl<'a> Inspector<'a> {
         Self { crashed: &scheduler.crashed_inspections, kind, work }
     }
 
-    /// Runs `inspect`, unless the job `name` has ended the process several times.
+    /// Runs `inspect` for the job `name`.
+    ///
+    /// # Errors
+    /// The reason why `inspect` was not run: inspections of this job have ended the process several times.
     pub(crate) fn run<T>(&self, name: &str, inspect: impl FnOnce() -> T) -> Result<T, String> {
         let job = (self.kind, name.to_owned());
         let mut crashed = self.crashed.0.lock();
         if let Some(why) = crashed.get(&job) {
             return Err(why.to_string());
         }
-        let begun = self.work.begin(name);
-        let _attempt = begun.map_err(|why| crashed.entry(job).or_insert(why).to_string())?;
+        // The attempt lasts until this function returns. If the process ends before, the next start suspects this job.
+        let _attempt = match self.work.begin(name) {
+            Ok(attempt) => attempt,
+            Err(why) => return Err(crashed.entry(job).or_insert(why).to_string()),
+        };
         drop(crashed);
 
         Ok(inspect())

@@ -22,11 +22,13 @@ use crate::{Finding, FindingCode};
 /// The name of this check in the store of findings.
 const CHECK: &str = "census";
 
+/// The shortest pause between two counts.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// The pause per counted record, so that counting takes a few percent of a core at most.
 const PAUSE_PER_RECORD: Duration = Duration::from_micros(50);
 
+/// The problem of a job that must not run until an operator resumes it: see [`restore`](super::restore).
 const HELD: Problem = Problem {
     code: FindingCode::RestoredJobsHeld,
     jobs: "sends, schedules and sagas of a restored backup, or of an interrupted hand-over that must be \
@@ -49,11 +51,12 @@ pub(crate) struct JobCounts {
     incarnation: u64,
     /// True if an operator has let the jobs of former incarnations run.
     is_resumed: bool,
+    /// The number of jobs that were counted. It determines the pause before the next count.
     records: u32,
     problems: VecMap<FindingCode, Affected>,
     /// The findings that are about a single job.
     findings: Vec<Finding>,
-    /// The reasons for the next count, besides a changed record.
+    /// Futures that cause the next count when one is ready, as a changed record does.
     triggers: Vec<BoxFuture<'static, ()>>,
 }
 
@@ -67,12 +70,13 @@ struct Affected {
     since: Option<Timestamp>,
 }
 
-/// Recounts the jobs after each change, until a read fails.
+/// Counts the jobs, and counts them again after each change of their records. Runs until a read or a commit fails.
 pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Result<(), Fault> {
     let commands = &scheduler.commands;
     let host = &scheduler.node.host;
     let journal = scheduler.journal();
-    // The kind that is registered last is counted first, and so gives the example of a held job.
+    // The finding about held jobs names the first one as its example. The reverse order takes that example from the
+    // kind that is registered last.
     let runners = || runners.iter().rev();
 
     let mut watches = Vec::new();
@@ -80,7 +84,7 @@ pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Resul
         watches.push(journal.watch_records(prefix));
     }
     let resumed = journal.watch_records(RESUMED);
-    commands.pauses.report_to(&resumed);
+    commands.pauses.notify_on_change(&resumed);
     watches.push(resumed);
 
     let mut is_first = true;
@@ -94,7 +98,8 @@ pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Resul
         let is_held = scheduler.node.supervisor.is_held() || counts.has_held_jobs();
         HeldTime::record(commands, is_held).await?;
 
-        let next = host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * counts.records);
+        // Wait for a change, and then for the rest of the pause.
+        let pause_end = host.now() + PAUSE_MIN.max(PAUSE_PER_RECORD * counts.records);
         let mut changes = Vec::<BoxFuture<'_, ()>>::new();
         for watch in &watches {
             changes.push(Box::pin(watch.changed()));
@@ -103,11 +108,11 @@ pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Resul
             changes.push(trigger);
         }
         first_of(changes).await;
-        host.sleep(next.saturating_sub(host.now())).await;
+        host.sleep(pause_end.saturating_sub(host.now())).await;
     }
 }
 
-/// Clears the warnings that this node reported as the leader.
+/// Clears the findings and the streaks of failures when an owner ends, since another node may run the jobs next.
 pub(super) fn clear(scheduler: &Scheduler) {
     scheduler.holds_no_jobs.store(false, Ordering::Release);
     scheduler.node.findings.replace(CHECK, Vec::new());
@@ -115,6 +120,7 @@ pub(super) fn clear(scheduler: &Scheduler) {
 }
 
 impl JobCounts {
+    /// Begins a count with no jobs.
     async fn begin(scheduler: &Scheduler, is_first: bool) -> Result<Self, Fault> {
         let is_resumed = scheduler.is_resumed().await?;
         Ok(Self {
@@ -131,7 +137,8 @@ impl JobCounts {
     /// Counts a job that was created in `incarnation`, and notes whether it is [held](super::restore).
     pub(crate) fn add_job(&mut self, name: &str, incarnation: u64) {
         self.records = self.records.saturating_add(1);
-        if incarnation == HANDED_OVER || (!self.is_resumed && incarnation != self.incarnation) {
+        let awaits_resume = !self.is_resumed && incarnation != self.incarnation;
+        if incarnation == HANDED_OVER || awaits_resume {
             self.note(HELD, name, "");
         }
     }
@@ -167,6 +174,7 @@ impl JobCounts {
         self.problems.contains_key(&HELD.code)
     }
 
+    /// Replaces the findings of the previous count with those of this one.
     fn publish(&mut self, scheduler: &Scheduler) {
         let mut findings = Vec::new();
         for Affected { problem, count, first, since } in self.problems.values() {

@@ -1,7 +1,8 @@
-//! Limits of concurrency by key, as far as the scanners know them.
+//! The interface through which the scanners apply limits of concurrency by key, such as "at most two exports for each
+//! customer at once".
 //!
 //! A scanner starts no worker for a pointer with a [`Limit`]. It passes the pointer to the [`Limiter`] of the job's
-//! kind, which starts the worker once the key has room.
+//! kind, which starts the worker once few enough jobs with that key are running.
 
 use std::sync::Arc;
 
@@ -11,10 +12,10 @@ use tokio::sync::Notify;
 
 use super::time::{Clock, Time};
 
-/// The limit of a job, in its record and in its pointers.
+/// The limit of concurrency of a job. It is stored in the job's record and in its pointers.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Limit {
-    /// The hash of the key.
+    /// The hash of the key that the program has chosen. The jobs with the same command and key form one *lane*.
     #[prost(fixed64, tag = "1")]
     pub(crate) lane: u64,
     /// The most jobs with this command and key that run at once.
@@ -28,13 +29,17 @@ pub(crate) trait Limiter: Sync {
     fn try_add(&self, command: &str, clock: Clock, pointer: &StreamName, limit: Limit) -> bool;
 
     /// Notified when a full queue may have room again.
-    fn has_room(&self) -> &Notify;
+    fn room_freed(&self) -> &Notify;
 
-    /// Notes that a scanner has yet to read the pointers from `next` on, until the result is dropped.
-    fn reading(&self, next: Time) -> Option<Arc<Time>>;
+    /// Tells the limiter that a scanner is between two pages, and has yet to read the pointers from the time `next` on.
+    ///
+    /// The limiter can then wait for these pointers before it chooses a job. The report ends when the scanner drops
+    /// the returned value.
+    fn report_cursor(&self, next: Time) -> Option<Arc<Time>>;
 }
 
 impl Limit {
+    /// A limit of `most` running jobs for `key`.
     pub(crate) fn new(key: &str, most: u32) -> Self {
         Self { lane: payload_hash(key.as_bytes()), most }
     }

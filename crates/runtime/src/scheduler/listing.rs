@@ -1,3 +1,8 @@
+//! Reads and decodes the records below a prefix, such as all sends, one page at a time.
+//!
+//! [`RecordScan`] is the iterator for the runtime's own code. [`Listing`] is a page of results for a program or an
+//! operator.
+
 use catga_core::{Fault, Offset, StreamName};
 use catga_engine::RecordHead;
 use catga_journal::Journal;
@@ -7,8 +12,10 @@ use serde::Serialize;
 use crate::base::race::yield_now;
 use crate::command::stored::decode;
 
-/// The number of records in the first read, since some scans need only one, and in each later read.
+/// The number of records in the first read. It is small, since some scans need only one record.
 const FIRST_PAGE: usize = 8;
+
+/// The number of records in each later read.
 const PAGE: usize = 256;
 
 /// The most items of a [`Listing`].
@@ -20,7 +27,7 @@ const ITEMS_MAX: usize = 1000;
 pub struct Listing<T> {
     /// At most 1,000 items.
     pub items: Vec<T>,
-    /// Where the next page begins; none after the last page.
+    /// The name at which the next page begins; `None` on the last page.
     pub next: Option<String>,
 }
 
@@ -28,8 +35,11 @@ pub struct Listing<T> {
 pub(crate) struct RecordScan<'a> {
     journal: &'a dyn Journal,
     prefix: &'a str,
+    /// The records of the current page that were not returned yet.
     page: std::vec::IntoIter<(StreamName, RecordHead)>,
-    next: Option<String>,
+    /// The key at which the next page begins; `None` once the last page is read.
+    next_page: Option<String>,
+    /// True until the first page is read.
     is_first: bool,
 }
 
@@ -37,17 +47,19 @@ pub(crate) struct RecordScan<'a> {
 pub(crate) struct ScannedRecord<T> {
     /// The key without the prefix.
     pub(crate) name: String,
+    /// The offset of the effect that wrote the record last.
     pub(crate) offset: Offset,
     pub(crate) record: T,
 }
 
 impl<'a> RecordScan<'a> {
-    /// Starts a scan at the name `from`.
+    /// Starts a scan at the name `from`, which is a key without the prefix. With `""`, all records are read.
     pub(crate) fn new(journal: &'a dyn Journal, prefix: &'a str, from: &str) -> Self {
-        let next = Some(format!("{prefix}{from}"));
-        Self { journal, prefix, page: Vec::new().into_iter(), next, is_first: true }
+        let next_page = Some(format!("{prefix}{from}"));
+        Self { journal, prefix, page: Vec::new().into_iter(), next_page, is_first: true }
     }
 
+    /// Reads and decodes the next record. Returns `None` after the last one.
     pub(crate) async fn next<T: Message + Default>(
         &mut self,
     ) -> Result<Option<ScannedRecord<T>>, Fault> {
@@ -57,29 +69,37 @@ impl<'a> RecordScan<'a> {
         Ok(Some(ScannedRecord { name, offset, record: decode(&key, &head.value)? }))
     }
 
+    /// The next record, not decoded.
     async fn next_head(&mut self) -> Result<Option<(StreamName, RecordHead)>, Fault> {
+        // A loop, since a page may be empty without being the last.
         while self.page.as_slice().is_empty()
-            && let Some(from) = &self.next
+            && let Some(from) = &self.next_page
         {
             let limit = if self.is_first { FIRST_PAGE } else { PAGE };
-            if !std::mem::take(&mut self.is_first) {
+            if self.is_first {
+                self.is_first = false;
+            } else {
                 yield_now().await;
             }
             let page = self.journal.records(self.prefix, from, limit).await?;
-            (self.page, self.next) = (page.records.into_iter(), page.next);
+            self.page = page.records.into_iter();
+            self.next_page = page.next;
         }
         Ok(self.page.next())
     }
 
-    /// Lists the first `limit` records for which `item` returns `Some`.
+    /// Lists the first `limit` records for which `to_item` returns `Some`. It gets the name, the offset and the record.
+    ///
+    /// `limit` is raised to 1 or lowered to [`ITEMS_MAX`] if it lies outside this range.
     pub(crate) async fn list<T: Message + Default, I>(
         mut self,
         limit: usize,
-        item: impl Fn(&str, Offset, T) -> Option<I>,
+        to_item: impl Fn(&str, Offset, T) -> Option<I>,
     ) -> Result<Listing<I>, Fault> {
         let mut items = Vec::new();
         while let Some(ScannedRecord { name, offset, record }) = self.next().await? {
-            let Some(item) = item(&name, offset, record) else { continue };
+            let Some(item) = to_item(&name, offset, record) else { continue };
+            // Checked only once a further item is found, so that the next page begins with an item.
             if items.len() == limit.clamp(1, ITEMS_MAX) {
                 return Ok(Listing { items, next: Some(name) });
             }

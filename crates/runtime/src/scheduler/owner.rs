@@ -1,12 +1,15 @@
-//! The tasks of the scheduler, which run while this node owns jobs.
+//! Runs the tasks of the scheduler for as long as this node owns jobs, for example while it is the leader.
+//!
+//! One such period is an [`Owner`]. It passes through three phases:
 //!
 //! | phase | what runs | ends when |
 //! |---|---|---|
-//! | prepare | catching up with the journal, and recording a downtime | both are done |
-//! | dispatch | the scanners, the background tasks of the jobs, and the count | the node drains |
+//! | prepare | catching up with the journal, reading releases and pauses, recording a downtime | these are done |
+//! | dispatch | the scanners, the background tasks of the jobs, and the job counts | the node drains |
 //! | drain | the workers that have begun, and the jobs that attempts wait for | no worker is left |
 //!
-//! A change of the ownership ends any phase at once. A new [`Owner`] then begins with the first phase.
+//! A change of the ownership ends any phase at once. If the node still owns jobs, a new [`Owner`] then begins with the
+//! first phase.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -32,20 +35,25 @@ use crate::command::commit::Writes;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::agenda::owner";
 
-/// How often the journal time is recorded while a timer waits. The effect has a reading of both
-/// clocks, so that a step of the wall clock before it does not count as a downtime.
+/// How often the owner records a reading of the journal time and the wall clock while a timer is pending.
+///
+/// A [downtime](super::downtime) is measured from the last reading. So if the wall clock was set forward before that
+/// reading, the step does not count as a downtime.
 const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Runs the jobs of this node. It is replaced when their ownership changes, and dropping it ends its workers.
+/// Runs the jobs of this node until their ownership changes. Dropping it ends all workers that it has started.
 struct Owner<'s> {
     scheduler: &'s Scheduler,
     /// One for each kind of job, in the order of their registration.
     runners: Vec<Arc<Runner>>,
+    /// Signalled on drop. The workers are tasks of their own, and end at this signal.
     ended: Arc<Watermark>,
 }
 
 impl Scheduler {
-    /// Runs an `Owner` of the `kinds` of job whenever this node owns jobs, until the node drains or is outdated.
+    /// Runs an `Owner` of the `kinds` of job whenever this node owns jobs.
+    ///
+    /// Returns once the node has drained, or its release is outdated. Returns at once if the journal has no clock.
     pub(crate) async fn run<State>(self: &Arc<Self>, kinds: &[Registration<State>], state: &State) {
         let _stopped = SignalOnDrop(&self.drain.stopped);
         let commands = &self.commands;
@@ -55,14 +63,18 @@ impl Scheduler {
             if commands.releases.outdated().is_some() {
                 break;
             }
-            // Read before the role, so that no change in between is missed.
+
+            // Read before the epoch, so that a change between the two reads is not missed.
             let mut seen = changes.get();
             let epoch = commands.balancer.scheduler_epoch();
             if epoch.is_none() {
+                // This node owns no jobs until the ownership changes.
                 unless(self.draining(), changes.reach(seen.next())).await;
                 continue;
             }
-            let deposed = async {
+
+            let ownership_changed = async {
+                // `reach` returns false once `changes` is closed, which ends the owner too.
                 while changes.reach(seen.next()).await {
                     seen = changes.get();
                     if commands.balancer.scheduler_epoch() != epoch {
@@ -70,7 +82,7 @@ impl Scheduler {
                     }
                 }
             };
-            let ended = unless(commands.releases.until_outdated(), deposed);
+            let ended = unless(commands.releases.until_outdated(), ownership_changed);
 
             let owner = Owner::new(self, kinds, state);
             unless(ended, Box::pin(owner.run())).await;
@@ -95,19 +107,21 @@ impl<'s> Owner<'s> {
         Self { scheduler, runners, ended }
     }
 
-    /// Runs until the node has drained.
+    /// Runs the three phases, and returns once the node has drained.
     async fn run(&self) {
         let scheduler = self.scheduler;
         self.prepare().await;
 
+        // The dispatch phase.
         let owned: Vec<_> = self.runners.iter().filter(|runner| runner.is_owned()).collect();
         let scanners = scanners_of(&owned);
         let tasks = FuturesUnordered::new();
         for scanner in &scanners {
-            tasks.push(scheduler.supervise((WorkKind::Task, &scanner.name), || scanner.run()));
+            tasks.push(scheduler.supervise(WorkKind::Task, &scanner.name, || scanner.run()));
         }
         let scan_cohorts = || self.scan_cohorts(&owned);
-        tasks.push(scheduler.supervise((WorkKind::Task, "timers after a downtime"), scan_cohorts));
+        tasks.push(scheduler.supervise(WorkKind::Task, "timers after a downtime", scan_cohorts));
+
         let mut tasks_in_drain = Vec::new();
         for runner in &owned {
             let background = runner.job.start(runner);
@@ -118,58 +132,70 @@ impl<'s> Owner<'s> {
                 tasks_in_drain.push(task);
             }
         }
+
+        // The leader counts the jobs of all kinds, also those that other nodes own.
         if scheduler.node.runs_here() {
             let count = || job_counts::run(scheduler, &self.runners);
-            tasks.push(scheduler.supervise((WorkKind::Task, "count of jobs"), count));
+            tasks.push(scheduler.supervise(WorkKind::Task, "count of jobs", count));
         }
-        let clock = async {
+
+        let record_times = async {
+            // A journal that survives no restart cannot have a downtime.
             while scheduler.node.journal.guarantees().survives != Survives::Nothing {
                 scheduler.node.host.sleep(RECORD_TIME_INTERVAL).await;
                 self.record_time(&scanners).await;
             }
         };
-        unless(scheduler.draining(), join(tasks.count(), clock)).await;
+        unless(scheduler.draining(), join(tasks.count(), record_times)).await;
 
-        unless(self.idle(), self.run_awaited_jobs(&owned, &tasks_in_drain)).await;
+        // The drain phase.
+        unless(self.until_idle(), self.run_awaited_jobs(&owned, &tasks_in_drain)).await;
         self.record_time(&scanners).await;
     }
 
-    /// Does what must precede the first job.
+    /// The prepare phase: brings this node up to date before it starts its first job.
     async fn prepare(&self) {
         let scheduler = self.scheduler;
         let commands = &scheduler.commands;
         if !commands.node.runs_here() {
             // Catch up first, so that jobs completed by the former owner do not run again.
             let catch_up = || async { scheduler.node.linearizable_head().await.map(drop) };
-            scheduler.supervise((WorkKind::Task, "catching up"), catch_up).await;
+            scheduler.supervise(WorkKind::Task, "catching up", catch_up).await;
         }
-        // The entries just applied may make this node outdated. It must start no job then.
-        let confirm_release = || commands.releases.confirm_release();
-        scheduler.supervise((WorkKind::Task, "registrations"), confirm_release).await;
-        let read_pauses = || commands.pauses.refresh(&commands.node);
-        scheduler.supervise((WorkKind::Task, "pauses"), read_pauses).await;
 
+        // The entries just applied may show that the release of this node is outdated. It must then start no job.
+        let confirm_release = || commands.releases.confirm_release();
+        scheduler.supervise(WorkKind::Task, "registrations", confirm_release).await;
+        let read_pauses = || commands.pauses.refresh(&commands.node);
+        scheduler.supervise(WorkKind::Task, "pauses", read_pauses).await;
+
+        // Taken, so that only the first owner of this process looks for a downtime.
         let last_reading = scheduler.last_reading.lock().take();
         if let Some(reading) = last_reading {
             let queues: Vec<_> = self.runners.iter().map(|runner| runner.queue).collect();
-            let count_downtime = || reading.count(commands, &queues);
-            scheduler.supervise((WorkKind::Task, "downtime"), count_downtime).await;
+            let record_downtime = || reading.record_downtime(commands, &queues);
+            scheduler.supervise(WorkKind::Task, "downtime", record_downtime).await;
         }
     }
 
-    /// Ready once the deliveries of a draining node have ended, and then its workers, one kind after the other.
-    async fn idle(&self) {
+    /// Waits until the deliveries of the draining node have ended, and then until each kind of job has no worker.
+    ///
+    /// The order matters: a delivery, or a job of an earlier kind, may still start a job of a later kind.
+    async fn until_idle(&self) {
         self.scheduler.drain.delivered.reach(SIGNALLED).await;
         for runner in &self.runners {
             runner.workers.idle().await;
         }
     }
 
-    /// Dispatches the awaited kinds of job while an attempt of the draining node waits for such a job. Never ends.
+    /// Runs the scanners and the `background` tasks of the [awaited](super::job::Queue::is_awaited) kinds of job during
+    /// a drain, but only while an attempt waits for such a job. Never returns.
     async fn run_awaited_jobs(&self, owned: &[&Arc<Runner>], background: &[Task<'_>]) {
         let mut awaited = owned.to_vec();
         awaited.retain(|runner| runner.queue.is_awaited);
         let scanners = scanners_of(&awaited);
+
+        // Each round lasts until the first call of a job begins, or until the last call ends.
         loop {
             let run = async {
                 if !self.scheduler.is_draining() {
@@ -180,7 +206,7 @@ impl<'s> Owner<'s> {
                     for task in background {
                         tasks.push(task());
                     }
-                    // After a fault, the next owner goes on.
+                    // A task that fails is not repeated. The next owner continues its jobs.
                     tasks.count().await;
                 }
                 pending::<()>().await;
@@ -189,15 +215,20 @@ impl<'s> Owner<'s> {
         }
     }
 
-    /// Dispatches the timers that a downtime has brought forward, until a read fails.
+    /// Dispatches the timers that a downtime has brought forward. Runs until a read fails.
+    ///
+    /// Such timers are due earlier than the keys of their pointers say. So each [cohort](super::downtime::Cohort) of
+    /// them gets scanners of its own, which are replaced whenever a downtime is recorded.
     async fn scan_cohorts(&self, owned: &[&Arc<Runner>]) -> Result<(), Fault> {
         let journal = self.scheduler.journal();
         let watch = journal.watch_records(DOWNTIMES);
         loop {
-            // A job counts a new downtime only when it is loaded.
+            // Downtimes are applied to the timers of a job when the job is loaded, so a cached job would miss a new
+            // one.
             for runner in owned {
                 runner.job.clear_cache();
             }
+
             let mut scans = Tasks::new();
             for cohort in Downtimes::read(journal).await?.cohorts() {
                 for runner in owned {
@@ -205,16 +236,20 @@ impl<'s> Owner<'s> {
                     scans.push(Box::pin(async move { scanner.run().await }));
                 }
             }
-            // A scan ends only with a fault.
+
             if let Some(ended) = unless(watch.changed(), scans.next()).await {
+                // A scan ends only with a fault. So if there is no fault, there were no scans: no downtime is recorded
+                // yet, and this waits for the first.
                 ended.transpose()?;
                 watch.changed().await;
             }
         }
     }
 
-    /// Records the journal time with an effect if a timer may be pending, in the journal or in a running job.
-    /// Streams that are scheduled to be forgotten wait for weeks, so they trigger this only at shutdown.
+    /// Commits an effect in order to record the journal time, if anything waits for that time.
+    ///
+    /// If a timer may be pending, in the journal or in a running job, the effect has a reading of both clocks. Streams
+    /// that are scheduled to be forgotten wait for weeks, so they cause an effect only at shutdown, and an empty one.
     async fn record_time(&self, scanners: &[Scanner<'_>]) {
         let scheduler = self.scheduler;
         let may_have_timers =
@@ -222,11 +257,14 @@ impl<'s> Owner<'s> {
         let mut writes = Writes::default();
         if scanners.iter().any(Scanner::has_timers) || self.runners.iter().any(may_have_timers) {
             record_clocks(scheduler.now(), &mut writes);
-        } else if !(scheduler.drain.has_begun()
-            && scheduler.waits_to_forget.load(Ordering::Relaxed))
-        {
-            return;
+        } else {
+            let is_needed_by_retention =
+                scheduler.drain.has_begun() && scheduler.waits_to_forget.load(Ordering::Relaxed);
+            if !is_needed_by_retention {
+                return;
+            }
         }
+
         if let Err(fault) = scheduler.commit(writes).await {
             tracing::debug!(target: LOG_TARGET, %fault, "cannot record the journal time");
         }
@@ -253,6 +291,7 @@ fn scanners_of<'r>(runners: &[&'r Arc<Runner>]) -> Vec<Scanner<'r>> {
     scanners
 }
 
+/// Signals a watermark however a function ends, even if its future is dropped.
 struct SignalOnDrop<'a>(&'a Watermark);
 
 impl Drop for SignalOnDrop<'_> {

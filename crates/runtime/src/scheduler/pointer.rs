@@ -1,4 +1,7 @@
-//! Pointers: records whose keys, `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`, say when a job is due.
+//! The keys and values of pointers. A pointer is a small record that says when a job is due.
+//!
+//! Its key is `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`. `TIME` has the milliseconds as 16 hexadecimal digits, so the
+//! journal lists the pointers of one kind and clock in the order in which they become due.
 
 use bytes::Bytes;
 use catga_core::StreamName;
@@ -9,23 +12,21 @@ use super::limiter::Limit;
 use super::time::{Clock, Time};
 use crate::base::hex::push_hex;
 
+/// The prefix of all pointers. Other records of the scheduler and its jobs have this prefix too.
 pub(crate) const PREFIX: &str = "catga.agenda/";
 
 impl Queue {
-    /// The prefix of the pointers on one clock. They sort by their time.
+    /// The prefix of this kind's pointers on `clock`. Below the prefix, they sort by their time.
     pub(crate) fn prefix(&self, clock: Clock) -> String {
         format!("{PREFIX}{}/{}/", self.name, clock.name())
     }
 
     /// The key of a pointer. `nonce` keeps pointers of the same job and time apart.
     pub(crate) fn pointer(&self, time: Time, nonce: u64, job: &str) -> StreamName {
-        let kind = self.name;
-        let clock = time.clock().name();
-        let ms = time.ms;
-        // Each job has several pointers, and `format!` is slow.
+        // Built by hand, since each job has several pointers and `format!` is slow.
         let mut key = String::with_capacity(64 + job.len());
-        key.extend([PREFIX, kind, "/", clock, "/"]);
-        push_hex(&mut key, ms, 16);
+        key.extend([PREFIX, self.name, "/", time.clock().name(), "/"]);
+        push_hex(&mut key, time.ms, 16);
         key.push('/');
         push_hex(&mut key, nonce, 1);
         key.extend(["/", job]);
@@ -33,40 +34,55 @@ impl Queue {
     }
 }
 
-/// What a scanner knows of a job without reading its record. Older builds leave it empty.
+/// The value of a pointer. It has what a scanner needs to dispatch the job without reading the job's record.
+///
+/// The pointers that older builds write have an empty value.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PointerValue {
-    /// Empty if [`Job::command_of`](super::job::Job::command_of) must be asked.
+    /// The job's command. If it is empty, the scanner asks [`Job::command_of`](super::job::Job::command_of).
     #[prost(string, tag = "1")]
     pub(crate) command: String,
     /// See [`Time::set_after`].
     #[prost(uint64, optional, tag = "2")]
     pub(super) set_after: Option<u64>,
+    /// The job's limit of concurrency, if it has one.
     #[prost(message, optional, tag = "3")]
     pub(crate) limit: Option<Limit>,
 }
 
 impl PointerValue {
+    /// Encodes the value for the pointer of a job that is due at `time`.
     pub(crate) fn of(time: Time, command: &str, limit: Option<Limit>) -> Bytes {
-        Self { command: command.to_owned(), set_after: time.set_after, limit }
-            .encode_to_vec()
-            .into()
+        let value = Self { command: command.to_owned(), set_after: time.set_after, limit };
+        value.encode_to_vec().into()
     }
 
-    /// A value that cannot be decoded counts as empty, which at most delays the job.
+    /// Decodes a value. An unreadable value counts as empty, which at most delays the job.
     pub(crate) fn read(value: &Bytes) -> Self {
         Self::decode(value.clone()).unwrap_or_default()
     }
 }
 
-/// The nonce in the key of a pointer.
+/// The nonce in the key of a pointer, or `None` if `key` is not that of a pointer.
 pub(crate) fn nonce_of(key: &str) -> Option<u64> {
-    u64::from_str_radix(key.strip_prefix(PREFIX)?.split('/').nth(3)?, 16).ok()
+    let nonce = key.strip_prefix(PREFIX)?.split('/').nth(3)?;
+    u64::from_str_radix(nonce, 16).ok()
 }
 
-/// The time in milliseconds and the job of a pointer; none for another key.
-pub(crate) fn parse(key: &str) -> Option<(u64, &str)> {
+/// What the key of a pointer says.
+pub(crate) struct ParsedPointer<'a> {
+    pub(crate) due_ms: u64,
+    /// The name of the job.
+    pub(crate) job: &'a str,
+}
+
+/// Returns `None` if `key` is not that of a pointer.
+pub(crate) fn parse(key: &str) -> Option<ParsedPointer<'_>> {
+    // The name of the job is the fifth part, and may contain slashes itself.
     let mut parts = key.strip_prefix(PREFIX)?.splitn(5, '/');
-    let ms = u64::from_str_radix(parts.nth(2)?, 16).ok()?;
-    Some((ms, parts.nth(1)?))
+    // Skips the kind and the clock.
+    let due_ms = u64::from_str_radix(parts.nth(2)?, 16).ok()?;
+    // Skips the nonce.
+    let job = parts.nth(1)?;
+    Some(ParsedPointer { due_ms, job })
 }

@@ -1,5 +1,9 @@
-//! The jobs of a restored backup are held until an operator resumes them, so that a test copy has no side effects,
-//! such as charging a customer.
+//! Holds the jobs of a restored backup until an operator resumes them. A restored copy for tests thus has no side
+//! effects, such as charging a customer.
+//!
+//! Each job records the *incarnation* of the journal in which it was created, and a restore gives the journal a new
+//! incarnation. So a job with another incarnation comes from a backup. The move of a module to another application uses
+//! the same field to hold the module's jobs: see [`HANDED_OVER`].
 
 use std::sync::atomic::Ordering;
 
@@ -11,42 +15,47 @@ pub(crate) use crate::command::lineage::RESUMED;
 use crate::command::lineage::{Lineage, is_resumed};
 use crate::command::stored::encode;
 
-/// Stands for the incarnation of a job that belongs to another application from now on.
+/// The incarnation of a job that moves to another application with its module. Such a job is held even after `resume`.
 pub(crate) const HANDED_OVER: u64 = u64::MAX;
 
-/// What a hand-over to an application does to a job.
+/// What the move of a module to another application does to one job. Each variant has the name of that application.
 #[derive(Clone, Copy)]
 pub(crate) enum Move<'a> {
-    /// Gives it this incarnation, and frees it from that application, which has never got it.
+    /// Gives the job this incarnation, which holds it or lets it run. If the job was bound to call the named
+    /// application, that binding is removed, since the application has never received the call.
     Mark(u64, &'a str),
-    /// Ends it here without a compensation, since it goes on there.
+    /// Ends the job in this journal without a compensation, since it goes on in the named application.
     End(&'a str),
 }
 
 impl Scheduler {
     /// True if a job that was created in `incarnation` must not run.
     pub(crate) async fn holds(&self, incarnation: u64) -> Result<bool, Fault> {
-        Ok(incarnation != self.node.journal.incarnation()
-            && (incarnation == HANDED_OVER || !self.is_resumed().await?))
+        if incarnation == self.node.journal.incarnation() {
+            return Ok(false);
+        }
+        Ok(incarnation == HANDED_OVER || !self.is_resumed().await?)
     }
 
-    /// True if jobs cannot run until an operator lets them, or if this node has not counted the jobs yet.
+    /// True if some jobs are held until an operator lets them run. Also true while this node has not counted the jobs.
     pub(crate) fn may_hold_jobs(&self) -> bool {
         self.node.supervisor.is_held() || !self.holds_no_jobs.load(Ordering::Acquire)
     }
 
+    /// Records that an operator lets the jobs of the restored backup run.
     pub(crate) async fn resume_restored(&self) -> Result<(), Fault> {
         let mut writes = Writes::default();
         writes.put(StreamName::from_stored(RESUMED), encode(&self.node.journal.incarnation()));
         self.commands.request_writes(writes).await
     }
 
-    /// True if the journal is a restored one that no operator has resumed. It may be a copy for tests.
+    /// True if the journal was restored from a backup, and no operator has resumed it. It may then be a copy for tests.
     pub(crate) async fn awaits_resume(&self) -> Result<bool, Fault> {
         let is_restored = !Lineage::read(self.journal()).await?.restores().is_empty();
         Ok(is_restored && !self.is_resumed().await?)
     }
 
+    /// True if an operator has resumed the current incarnation of the journal.
     pub(crate) async fn is_resumed(&self) -> Result<bool, Fault> {
         is_resumed(self.journal()).await
     }

@@ -1,4 +1,6 @@
-//! Runs the workers of one kind of job, for one [owner](super::owner).
+//! Spawns and runs the workers of one kind of job, for one [owner](super::owner).
+//!
+//! A worker is a task that calls [`Job::run`] for one job, until that job has no due pointer left.
 
 use std::sync::Arc;
 
@@ -9,7 +11,7 @@ use super::workers::{Mailbox, Workers};
 use super::{SIGNALLED, Scheduler};
 use crate::base::race::unless;
 
-/// One kind of job with its workers. Each worker is a task of its own, and shares this value.
+/// One kind of job with its workers. Each worker is a task of its own, and has an `Arc` of the runner.
 pub(crate) struct Runner {
     pub(crate) scheduler: Arc<Scheduler>,
     pub(crate) workers: Workers,
@@ -31,7 +33,7 @@ impl Runner {
         Arc::new(Self { scheduler: Arc::clone(scheduler), workers, queue, job, ended })
     }
 
-    /// True if this node runs all or some of these jobs.
+    /// True if this node runs all or some jobs of this kind. A node that was started with its jobs held runs none.
     pub(super) fn is_owned(&self) -> bool {
         let commands = &self.scheduler.commands;
         !commands.node.supervisor.is_held()
@@ -51,15 +53,17 @@ impl Runner {
     async fn work(&self, mailbox: &Mailbox) {
         let run = || self.job.run(mailbox);
         while !self.workers.release(mailbox) {
-            let _turns = mailbox.take_turns();
+            // Kept for this round, so that the job counts against its limit of concurrency while it runs.
+            let _limit_guards = mailbox.take_limit_guards();
             if self.is_draining() || self.scheduler.retrying(&mailbox.work, run).await.is_none() {
-                // The pointers stay in the journal, for the next owner.
+                // The node drains, so the mailbox is emptied in order to end this loop. The pointers stay in the
+                // journal, for the next owner.
                 mailbox.take();
             }
         }
     }
 
-    /// True if these jobs must begin nothing more.
+    /// True if the jobs of this kind must begin nothing more. An awaited kind goes on while an attempt waits for a job.
     fn is_draining(&self) -> bool {
         if self.queue.is_awaited {
             self.scheduler.is_draining()

@@ -1,3 +1,18 @@
+//! Reads the pointers of one kind of job on one clock, in the order of their times, and dispatches each when it is due.
+//!
+//! To dispatch a pointer is to do the first of these that applies:
+//!
+//! | if | the scanner |
+//! |---|---|
+//! | the job's command is paused | skips the pointer, and scans again after the pause |
+//! | the job has a limit of concurrency | passes the pointer to the [limiter](super::limiter) |
+//! | the job has a worker | puts the pointer into the mailbox of that worker |
+//! | the job's command has a free slot and no backlog | starts a worker |
+//! | none applies, or the limiter is full | adds the pointer to the command's [backlog](super::backlogs) |
+//!
+//! The scan never waits for a slot, so a slow command does not hold up the others. Each backlog is dispatched by a
+//! future of its own, which does wait.
+
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -5,13 +20,14 @@ use std::task::{Poll, ready};
 use std::time::Duration;
 
 use catga_core::{Fault, StreamName};
+use catga_journal::RecordWatch;
 use catga_journal::failpoints::Failpoint;
 use futures_util::StreamExt;
 
 use super::Tasks;
-use super::backlogs::Backlogs;
+use super::backlogs::{Backlogs, PointerRange};
 use super::downtime::Cohort;
-use super::pointer::{PointerValue, parse};
+use super::pointer::{ParsedPointer, PointerValue, parse};
 use super::restore::RESUMED;
 use super::runner::Runner;
 use super::slots::{Slot, Slots};
@@ -21,18 +37,21 @@ use crate::base::race::{unless, yield_now};
 /// The number of pointers per read.
 const PAGE: usize = 64;
 
-/// The longest sleep before the next pointer is read again, since it may have been deleted.
+/// The longest sleep before the scanner reads the next pointer again, since that pointer may have been deleted.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Reads the pointers of one kind and clock in order, and dispatches each when it is due.
+/// Dispatches the pointers of one kind of job on one clock.
 pub(super) struct Scanner<'r> {
     runner: &'r Arc<Runner>,
     clock: Clock,
+    /// The prefix of the keys of the pointers.
     prefix: String,
     /// The name in findings and logs.
     pub(crate) name: String,
+    /// See [`has_timers`](Self::has_timers).
     has_timers: AtomicBool,
-    /// Some if it dispatches only timers that count a downtime, and so earlier than their keys say.
+    /// If set, the scanner dispatches only the timers of this cohort. A downtime has made them due earlier than their
+    /// keys say.
     cohort: Option<Cohort>,
 }
 
@@ -44,74 +63,99 @@ impl<'r> Scanner<'r> {
         Self { runner, clock, prefix, name, has_timers, cohort: None }
     }
 
+    /// A scanner for the timers of `cohort` only.
     pub(super) fn of_cohort(runner: &'r Arc<Runner>, cohort: Cohort) -> Self {
         Self { cohort: Some(cohort), ..Self::new(runner, Clock::Journal) }
     }
 
-    /// Runs until a read fails.
+    /// Runs the scan, and beside it one future for each command that has a backlog. Ends with the first fault.
     pub(crate) async fn run(&self) -> Result<(), Fault> {
-        let (backlogs, mut commands) = Backlogs::new();
+        let (backlogs, mut new_backlogs) = Backlogs::new();
         let mut tasks = Tasks::new();
         let backlogs = &backlogs;
         tasks.push(Box::pin(self.scan(backlogs)));
+
         let run = poll_fn(move |cx| {
             loop {
-                while let Poll::Ready(Some(command)) = commands.poll_recv(cx) {
-                    tasks.push(Box::pin(self.drain(backlogs, command)));
+                while let Poll::Ready(Some(command)) = new_backlogs.poll_recv(cx) {
+                    tasks.push(Box::pin(self.dispatch_backlog(backlogs, command)));
                 }
                 let Some(ended) = ready!(tasks.poll_next_unpin(cx)) else {
                     return Poll::Ready(Ok(()));
                 };
+                // Without a fault, the future of a backlog has ended, and the others go on.
                 ended?;
             }
         });
         run.await
     }
 
+    /// Moves a cursor through the pointers, and sleeps whenever the next one is not due. Runs until a read fails.
     async fn scan(&self, backlogs: &Backlogs) -> Result<(), Fault> {
         let commands = &self.runner.scheduler.commands;
         let journal = &commands.node.journal;
         let pointers = match self.cohort {
-            // A pointer that is written after a downtime has counted it already.
+            // A cohort needs no watch: the key of a pointer that is written after a downtime includes that downtime.
             Some(_) => Arc::default(),
             None => journal.watch_records(&self.prefix),
         };
         let resumed = journal.watch_records(RESUMED);
         if self.runner.queue.pausable.is_some() {
-            commands.pauses.report_to(&resumed);
+            commands.pauses.notify_on_change(&resumed);
         }
+
         // All pointers below the cursor are dispatched. `None` means that no pointer is left.
         let mut cursor = Some(self.prefix.clone());
         loop {
-            let held_ones = resumed.take_lowest().map(|_| self.prefix.clone());
-            let is_missed = Failpoint::PointerBelowCursor.is_active() && cursor.is_some();
-            let written = pointers.take_lowest().filter(|_| !is_missed);
-            cursor = cursor.into_iter().chain(written).chain(held_ones).min();
+            cursor = self.rewind(cursor, &pointers, &resumed);
             let changed = unless(pointers.changed(), resumed.changed());
             let Some(from) = &cursor else {
                 self.has_timers.store(false, Ordering::Relaxed);
                 changed.await;
                 continue;
             };
+
             let wait = Now::of(commands).sleep_before(self.time_of(from));
             if wait.is_zero() {
                 cursor = self.dispatch_page(from, backlogs).await?;
-                let _reading = match (self.runner.job.limiter(), &cursor) {
-                    (Some(limiter), Some(next)) => limiter.reading(self.time_of(next)),
+                // While other tasks run, the limiter must know that more due pointers may follow.
+                let _reported = match (self.runner.job.limiter(), &cursor) {
+                    (Some(limiter), Some(next)) => limiter.report_cursor(self.time_of(next)),
                     _ => None,
                 };
                 yield_now().await;
                 continue;
             }
+
             self.has_timers.store(self.clock == Clock::Journal, Ordering::Relaxed);
-            if unless(changed, commands.node.host.sleep(wait.min(RECHECK_INTERVAL))).await.is_some()
-            {
+            let slept = unless(changed, commands.node.host.sleep(wait.min(RECHECK_INTERVAL))).await;
+            if slept.is_some() {
+                // If the pointer is not due yet, this only finds out whether it still exists.
                 cursor = self.dispatch_page(from, backlogs).await?;
             }
         }
     }
 
-    /// True if a pointer waits for a journal time.
+    /// Moves `cursor` back to the lowest pointer that was written since the last call.
+    ///
+    /// If an operator has `resumed` held or paused jobs, the cursor goes back to the beginning, since the scan has
+    /// passed their pointers.
+    fn rewind(
+        &self,
+        cursor: Option<String>,
+        pointers: &RecordWatch,
+        resumed: &RecordWatch,
+    ) -> Option<String> {
+        let beginning = resumed.take_lowest().map(|_| self.prefix.clone());
+        let misses_written = Failpoint::PointerBelowCursor.is_active() && cursor.is_some();
+        let mut lowest_written = pointers.take_lowest();
+        if misses_written {
+            lowest_written = None;
+        }
+        cursor.into_iter().chain(lowest_written).chain(beginning).min()
+    }
+
+    /// True if the scanner has found a pointer that waits for a journal time.
     pub(super) fn has_timers(&self) -> bool {
         self.has_timers.load(Ordering::Relaxed)
     }
@@ -128,13 +172,17 @@ impl<'r> Scanner<'r> {
         for (key, head) in page.records {
             let value = PointerValue::read(&head.value);
             let Some((time, job)) = self.parse(&key, &value) else { continue };
+
             let now = Now::of(commands);
             if !now.has_reached(time) {
+                // The date has come by this node's clock, but the other members have not confirmed that clock.
                 if now.sleep_before(time).is_zero() {
                     commands.clock.confirm_wall().await;
                 }
+                // The pointers sort by time, so no later one is due either.
                 return Ok(Some(key.to_string()));
             }
+
             if self.is_paused(&value.command) {
                 continue;
             }
@@ -149,48 +197,58 @@ impl<'r> Scanner<'r> {
             if workers.post(job, &key) {
                 continue;
             }
+
             let command = self.command_of(job, value).await;
             let slots = workers.slots(&command);
-            match (!backlogs.contains(&command)).then(|| slots.try_take()).flatten() {
-                Some(slot) => self.start(job, (&key, time), &slots, slot),
+            // A job must not overtake the backlog of its command.
+            let slot = if backlogs.contains(&command) { None } else { slots.try_take() };
+            match slot {
+                Some(slot) => self.start_worker(job, &key, time, &slots, slot),
                 None => backlogs.add(&command, key.as_str()),
             }
         }
         Ok(page.next)
     }
 
-    /// Dispatches the backlog of one command, as slots become free.
-    async fn drain(&self, backlogs: &Backlogs, command: String) -> Result<(), Fault> {
+    /// Dispatches the backlog of `command` as slots become free, and returns when the backlog is empty.
+    ///
+    /// A backlog is only a range of keys, so the pointers are read from the journal a second time.
+    async fn dispatch_backlog(&self, backlogs: &Backlogs, command: String) -> Result<(), Fault> {
         let commands = &self.runner.scheduler.commands;
         let workers = &self.runner.workers;
         let slots = workers.slots(&command);
         let _waiting = slots.waiting();
-        while let Some((first, last)) = backlogs.take(&command) {
+        while let Some(PointerRange { first, last }) = backlogs.take(&command) {
             let mut cursor = Some(first);
-            while let Some(from) = cursor.filter(|from| *from <= last && !self.is_paused(&command))
+            // A pause drops the rest of the range. The scan finds these pointers again after the pause.
+            while let Some(from) = cursor
+                && from <= last
+                && !self.is_paused(&command)
             {
                 let page = commands.node.journal.records(&self.prefix, &from, PAGE).await?;
                 for (key, head) in page.records {
                     let value = PointerValue::read(&head.value);
                     let Some((time, job)) = self.parse(&key, &value) else { continue };
                     let limit = value.limit;
-                    if key.as_str() > last.as_str() || self.command_of(job, value).await != command
-                    {
+                    let is_in_backlog = key.as_str() <= last.as_str()
+                        && self.command_of(job, value).await == command;
+                    if !is_in_backlog {
                         continue;
                     }
                     if !Now::of(commands).sleep_before(time).is_zero() {
-                        // The scanner begins again, and so waits for this pointer.
+                        // The scan had reached this time. The fault restarts the scanner, which then waits again.
                         return Err(Fault::internal("the clock was set back"));
                     }
+
                     if let Some(limit) = limit
                         && let Some(limiter) = self.runner.job.limiter()
                     {
                         while !limiter.try_add(&command, self.clock, &key, limit) {
-                            limiter.has_room().notified().await;
+                            limiter.room_freed().notified().await;
                         }
                     } else if !workers.post(job, &key) {
                         let slot = slots.take().await;
-                        self.start(job, (&key, time), &slots, slot);
+                        self.start_worker(job, &key, time, &slots, slot);
                     }
                 }
                 cursor = page.next;
@@ -200,38 +258,48 @@ impl<'r> Scanner<'r> {
         Ok(())
     }
 
-    /// Paused jobs wait only in the journal. The scan begins again when they are resumed.
+    /// True if an operator has paused the jobs of `command`.
+    ///
+    /// Paused jobs wait only in the journal, and take no memory. The scan begins again when they are resumed.
     fn is_paused(&self, command: &str) -> bool {
         let pauses = &self.runner.scheduler.commands.pauses;
         self.runner.queue.pausable.is_some_and(|pausable| pauses.is_paused(pausable, command))
     }
 
-    fn start(&self, job: &str, (pointer, time): (&StreamName, Time), slots: &Slots, slot: Slot) {
+    /// Starts a worker for `job` in `slot`, and records how long after its `due` time that happens.
+    fn start_worker(&self, job: &str, pointer: &StreamName, due: Time, slots: &Slots, slot: Slot) {
         let scheduler = &self.runner.scheduler;
         if let Some(mailbox) = self.runner.workers.open(job, pointer, &slots.work, slot, None) {
             self.runner.spawn_worker(mailbox);
         }
         if self.clock != Clock::Ready {
-            scheduler.lateness.observe(scheduler.now().since(time).as_secs_f64());
+            scheduler.lateness.observe(scheduler.now().since(due).as_secs_f64());
         }
     }
 
-    /// The time and the job of a pointer; none if it is not one of this scanner.
+    /// The due time and the job of a pointer. Returns `None` for an invalid key, and for a timer outside the cohort of
+    /// this scanner.
     fn parse<'k>(&self, key: &'k StreamName, value: &PointerValue) -> Option<(Time, &'k str)> {
-        let is_in =
-            |cohort: &Cohort| value.set_after.is_some_and(|it| cohort.set_after.contains(&it));
-        let (ms, job) = parse(key.as_str()).filter(|_| self.cohort.as_ref().is_none_or(is_in))?;
+        let ParsedPointer { due_ms: ms, job } = parse(key.as_str())?;
+        if let Some(cohort) = &self.cohort
+            && !cohort.set_after.contains(&value.set_after?)
+        {
+            return None;
+        }
         Some((self.time_at(ms), job))
     }
 
+    /// The command of `job`: from the `value` of its pointer, or else from its kind.
     async fn command_of(&self, job: &str, value: PointerValue) -> String {
         if value.command.is_empty() { self.runner.job.command_of(job).await } else { value.command }
     }
 
+    /// The due time of the pointer at `cursor`. A cursor that is no whole key, such as the prefix, is due at once.
     fn time_of(&self, cursor: &str) -> Time {
-        self.time_at(parse(cursor).map_or(0, |(ms, _)| ms))
+        self.time_at(parse(cursor).map_or(0, |pointer| pointer.due_ms))
     }
 
+    /// The due time of a pointer whose key has the time `ms`. For a cohort, it is earlier by the cohort's downtime.
     fn time_at(&self, ms: u64) -> Time {
         let downtime_ms = self.cohort.as_ref().map_or(0, |cohort| cohort.downtime_ms);
         Time::new(self.clock, ms.saturating_sub(downtime_ms))

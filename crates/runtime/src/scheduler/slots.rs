@@ -1,3 +1,8 @@
+//! Limits the number of jobs of one kind that run at once. A worker needs a slot of its job's command.
+//!
+//! All commands share as many slots as the limit says. Each command also has a small reserve. So if the jobs of one
+//! command hang in all 64 shared slots, each other command can still run 8 jobs.
+
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -7,27 +12,32 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::base::supervisor::Work;
 
-/// The limit of running jobs, divided by this, is the reserve of each command.
+/// The reserve of each command is the limit of running jobs divided by this number, rounded up.
 const RESERVE_DIVISOR: usize = 8;
 
 /// The slots in which the jobs of one command run.
-///
-/// All commands share the slots of the limit. Each also has a reserve, so that it goes on while the jobs of another
-/// command hang in all shared slots.
 #[derive(Debug)]
 pub(crate) struct Slots {
+    /// The supervisor's handle for the jobs of this command.
     pub(crate) work: Work,
-    /// Keeps the command within the limit, although it has a reserve.
+    /// Each job needs one of these permits. Without them, a command could exceed the limit by its reserve.
     own: Arc<Semaphore>,
+    /// The permits that all commands share.
     shared: Arc<Semaphore>,
+    /// The permits that only this command can use, when no shared one is free.
     reserve: Arc<Semaphore>,
+    /// The number of [`Waiting`] guards. Each scanner can have a backlog of this command.
     backlogs: Mutex<usize>,
 }
 
-/// The permission to run one job.
-pub(crate) type Slot = [OwnedSemaphorePermit; 2];
+/// The permission to run one job. Dropping it frees the slot.
+#[derive(Debug)]
+pub(crate) struct Slot {
+    _own: OwnedSemaphorePermit,
+    _shared_or_reserve: OwnedSemaphorePermit,
+}
 
-/// Reports that jobs wait for a slot, until it is dropped.
+/// While this guard lives, the supervisor knows that jobs of the command wait for a slot.
 pub(crate) struct Waiting<'a>(&'a Slots);
 
 impl Slots {
@@ -41,9 +51,12 @@ impl Slots {
         }
     }
 
+    /// Takes a slot if one is free.
     pub(crate) fn try_take(&self) -> Option<Slot> {
         let take = |permits: &Arc<Semaphore>| Arc::clone(permits).try_acquire_owned().ok();
-        Some([take(&self.own)?, take(&self.shared).or_else(|| take(&self.reserve))?])
+        let own = take(&self.own)?;
+        let shared_or_reserve = take(&self.shared).or_else(|| take(&self.reserve))?;
+        Some(Slot { _own: own, _shared_or_reserve: shared_or_reserve })
     }
 
     /// Waits for a slot. Slots are granted in FIFO order.
@@ -52,10 +65,14 @@ impl Slots {
         let own = take(&self.own).await;
         let shared = pin!(take(&self.shared));
         let reserve = pin!(take(&self.reserve));
-        let (other, _) = select(shared, reserve).await.factor_first();
-        [own, other].map(|permit| permit.expect("the semaphores are never closed"))
+        let (shared_or_reserve, _) = select(shared, reserve).await.factor_first();
+
+        let [own, shared_or_reserve] =
+            [own, shared_or_reserve].map(|permit| permit.expect("the semaphores are never closed"));
+        Slot { _own: own, _shared_or_reserve: shared_or_reserve }
     }
 
+    /// Tells the supervisor that jobs wait for a slot, so that it can detect a stall.
     pub(crate) fn waiting(&self) -> Waiting<'_> {
         self.count_backlogs(1);
         Waiting(self)

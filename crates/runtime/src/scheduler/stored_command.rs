@@ -1,17 +1,24 @@
-//! Checks a command that the program has made before the record of a job stores it, so that the job can run it later.
+//! Checks a command before it is stored in the record of a job, so that no job is recorded whose command is too large
+//! to run.
 
 use catga_core::EncodedCommand;
 
 use crate::command::Commands;
 use crate::command::stored::StoredCommand;
 
-/// Checks the type and the size of a command that the program has made, and converts it for a record.
+/// Converts a command that the program has made to its form in a record.
+///
+/// If this node has a handler of another Rust type for the command's name, that is only reported.
+///
+/// # Errors
+/// When the command is too large.
 pub(crate) fn to_stored(
     commands: &Commands,
     command: &EncodedCommand,
 ) -> Result<StoredCommand, String> {
     commands.check_type(command);
-    check_size(commands, command).map(|()| command.into())
+    check_size(commands, command)?;
+    Ok(command.into())
 }
 
 /// Rejects a command that would be too large to run.

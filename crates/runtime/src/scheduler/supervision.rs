@@ -1,4 +1,6 @@
-//! Puts the tasks and the commits of the scheduler under the supervisor.
+//! Repeats the tasks, reads and commits of the scheduler after a fault or a panic, with a backoff.
+//!
+//! Repeated failures are reported to the node's supervisor as an *outage*, which appears in the health of the node.
 
 use std::future::pending;
 use std::time::Duration;
@@ -10,17 +12,19 @@ use super::Scheduler;
 use crate::base::race::unless;
 use crate::base::supervisor::{BACKOFF, Work, WorkKind};
 
-/// The time limit of an attempt whose parts have their own limits.
+/// A time limit so long that it does not matter, for an attempt whose parts have time limits of their own.
 pub(crate) const NO_TIME_LIMIT: Duration = Duration::from_hours(365 * 24);
 
-/// The time without a fault after which the outage of a task is over.
-const RECOVERED: Duration = Duration::from_secs(5);
+/// The outage of a task is over once the task has run for this long without a fault.
+const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
-/// Makes the future of a task, for each try.
+/// Makes the future of a task. It is called again for each retry.
 pub(super) type Task<'a> = Box<dyn Fn() -> BoxFuture<'a, Result<(), Fault>> + Send + Sync + 'a>;
 
 impl Scheduler {
-    /// Repeats `operation` until it succeeds or the node drains. Its faults and panics are an outage of `work`.
+    /// Repeats `operation` until it succeeds, and returns its output. Returns `None` if the node drains first.
+    ///
+    /// From the second failure on, faults and panics are reported as an outage of `work`.
     pub(crate) async fn retrying<T, F: Future<Output = Result<T, Fault>>>(
         &self,
         work: &Work,
@@ -39,30 +43,34 @@ impl Scheduler {
                 Ok(Err(fault)) => fault.to_string(),
                 Err(panic) => format!("panicked: {panic}"),
             };
-            // One failure is no outage: each leader change fails all effects in flight.
-            let wait = match std::mem::replace(&mut has_failed, true) {
-                true => work.failed(&error),
-                false => BACKOFF.delay(0, host.random()),
-            };
+
+            // A single failure is no outage, since each change of the leader fails all effects that are in flight.
+            let wait =
+                if has_failed { work.failed(&error) } else { BACKOFF.delay(0, host.random()) };
+            has_failed = true;
             unless(self.draining(), host.sleep(wait)).await?;
         }
     }
 
-    /// As [`retrying`](Self::retrying), for a task that may never end.
+    /// As [`retrying`](Self::retrying), for a task that may run for ever. The supervisor reports the task under `kind`
+    /// and `name`.
     pub(crate) fn supervise<'a, F: Future<Output = Result<(), Fault>> + Send + 'a>(
         &'a self,
-        work: (WorkKind, &'a str),
+        kind: WorkKind,
+        name: &'a str,
         task: impl Fn() -> F + Send + Sync + 'a,
     ) -> BoxFuture<'a, Option<()>> {
-        Box::pin(self.supervise_boxed(work, Box::new(move || Box::pin(task()))))
+        Box::pin(self.supervise_boxed(kind, name, Box::new(move || Box::pin(task()))))
     }
 
-    async fn supervise_boxed(&self, (kind, name): (WorkKind, &str), task: Task<'_>) -> Option<()> {
+    /// The body of [`supervise`](Self::supervise). It is not generic, so that it is compiled only once.
+    async fn supervise_boxed(&self, kind: WorkKind, name: &str, task: Task<'_>) -> Option<()> {
         let work = &self.node.supervisor.work(kind, name);
-        let recovering = || {
+        let run_once = || {
+            // A task that runs for ever has no success that could end its outage, so a timer beside it does that.
             let recovery = async move {
                 if work.outage().is_some() {
-                    self.node.host.sleep(RECOVERED).await;
+                    self.node.host.sleep(RECOVERY_TIME).await;
                     work.recovered();
                 }
                 pending::<()>().await;
@@ -70,6 +78,6 @@ impl Scheduler {
             let task = unless(recovery, task());
             async move { task.await.expect("the recovery never ends") }
         };
-        self.retrying(work, recovering).await
+        self.retrying(work, run_once).await
     }
 }

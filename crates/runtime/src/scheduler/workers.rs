@@ -1,3 +1,8 @@
+//! Keeps track of the running workers of one kind of job, so that a job never has two workers.
+//!
+//! Each worker has a [`Mailbox`]. If another pointer of its job becomes due, as when an event wakes a saga that is
+//! running, the scanner puts that pointer into the mailbox. The worker ends once its mailbox is empty.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -11,32 +16,43 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 use super::slots::{Slot, Slots};
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 
-/// Counts a job against its limit of concurrency, until it is dropped.
-pub(super) type Turn = oneshot::Sender<()>;
+/// Counts a job against its limit of concurrency. Nothing is ever sent: the worker drops the guard when it has handled
+/// the pointer, and the [limiter](super::limiter), which has the receiver, notices that.
+pub(super) type LimitGuard = oneshot::Sender<()>;
 
 /// The running jobs of one kind: at most one worker for each job, each in a slot of its command.
 #[derive(Debug)]
 pub(crate) struct Workers {
     supervisor: Arc<Supervisor>,
     kind: WorkKind,
+    /// The mailbox of each running worker, by the name of its job.
     mailboxes: Mutex<BTreeMap<String, Arc<Mailbox>>>,
+    /// Notified when the last mailbox is removed.
     emptied: Notify,
+    /// The slots of each command, by the name of the command.
     slots: Mutex<VecMap<String, Arc<Slots>>>,
+    /// The permits for the slots that all commands share.
     shared: Arc<Semaphore>,
+    /// The most workers that run in shared slots, and the most workers of one command.
     limit: usize,
 }
 
-/// The due pointers of one job, for its worker.
+/// The due pointers of one job that its worker has yet to handle.
 #[derive(Debug)]
 pub(crate) struct Mailbox {
+    /// The name of the job.
     pub(crate) job: String,
-    /// The jobs of its command.
+    /// The supervisor's handle for all jobs of this job's command.
     pub(crate) work: Work,
-    /// True once the worker had to load its job again. The job's last effect may have counted.
+    /// True once the worker had to load its job again after a failure. The effect that the worker proposed last may
+    /// have been committed nevertheless.
     pub(crate) has_failed: AtomicBool,
     pointers: Mutex<Vec<StreamName>>,
-    turns: Mutex<Vec<Turn>>,
+    /// One guard for each pointer that has come from the limiter.
+    limit_guards: Mutex<Vec<LimitGuard>>,
+    /// Notified when a pointer is put in.
     filled: Notify,
+    /// The worker's slot, which becomes free when the mailbox is dropped.
     _slot: Slot,
 }
 
@@ -54,53 +70,59 @@ impl Workers {
         }
     }
 
+    /// The slots of `command`, which are created on first use.
     pub(crate) fn slots(&self, command: &str) -> Arc<Slots> {
-        let mut all = self.slots.lock();
-        if let Some(slots) = all.get(command) {
+        let mut by_command = self.slots.lock();
+        if let Some(slots) = by_command.get(command) {
             return Arc::clone(slots);
         }
         let work = self.supervisor.work(self.kind, command);
         let slots = Arc::new(Slots::new(work, &self.shared, self.limit));
-        all.insert(command.to_owned(), Arc::clone(&slots));
+        by_command.insert(command.to_owned(), Arc::clone(&slots));
         slots
     }
 
-    /// Posts `pointer` to the worker of `job`. Returns false if it has none.
+    /// Puts `pointer` into the mailbox of `job`. Returns false if the job has no worker.
     pub(super) fn post(&self, job: &str, pointer: &StreamName) -> bool {
-        self.mailboxes.lock().get(job).inspect(|mailbox| mailbox.put([pointer.clone()])).is_some()
+        // The lock is held during the `put`, so that the worker cannot release its mailbox and miss the pointer.
+        let mailboxes = self.mailboxes.lock();
+        let Some(mailbox) = mailboxes.get(job) else { return false };
+        mailbox.put([pointer.clone()]);
+        true
     }
 
-    /// Returns the mailbox for a new worker of `job`. None if the job has got a worker meanwhile, which gets `pointer`.
+    /// Opens a mailbox with `pointer` for `job`. The caller must spawn a worker for the returned mailbox.
+    ///
+    /// Returns `None` if the job has got a worker meanwhile. That worker then gets `pointer`, and `slot` is freed.
     pub(crate) fn open(
         &self,
         job: &str,
         pointer: &StreamName,
         work: &Work,
         slot: Slot,
-        turn: Option<Turn>,
+        limit_guard: Option<LimitGuard>,
     ) -> Option<Arc<Mailbox>> {
         let mut mailboxes = self.mailboxes.lock();
         if let Some(mailbox) = mailboxes.get(job) {
             mailbox.put([pointer.clone()]);
-            mailbox.turns.lock().extend(turn);
+            mailbox.limit_guards.lock().extend(limit_guard);
             return None;
         }
-        let pointers = Mutex::new(vec![pointer.clone()]);
-        let filled = Notify::new();
+
         let mailbox = Arc::new(Mailbox {
             job: job.to_owned(),
             work: work.clone(),
             has_failed: AtomicBool::new(false),
-            pointers,
-            turns: Mutex::new(Vec::from_iter(turn)),
-            filled,
+            pointers: Mutex::new(vec![pointer.clone()]),
+            limit_guards: Mutex::new(Vec::from_iter(limit_guard)),
+            filled: Notify::new(),
             _slot: slot,
         });
         mailboxes.insert(job.to_owned(), Arc::clone(&mailbox));
         Some(mailbox)
     }
 
-    /// Removes the mailbox if it is empty. Returns false if its worker must continue.
+    /// Removes `mailbox` if it is empty, after which its worker must end. Returns false if the worker must continue.
     pub(super) fn release(&self, mailbox: &Mailbox) -> bool {
         let mut mailboxes = self.mailboxes.lock();
         let is_released = mailbox.is_empty() && mailboxes.remove(&mailbox.job).is_some();
@@ -110,11 +132,12 @@ impl Workers {
         is_released
     }
 
+    /// True if no worker runs.
     pub(super) fn are_idle(&self) -> bool {
         self.mailboxes.lock().is_empty()
     }
 
-    /// Ready when no worker runs.
+    /// Waits until no worker runs.
     pub(super) async fn idle(&self) {
         while !self.are_idle() {
             self.emptied.notified().await;
@@ -123,15 +146,17 @@ impl Workers {
 }
 
 impl Mailbox {
+    /// Takes all pointers out of the mailbox.
     pub(crate) fn take(&self) -> Vec<StreamName> {
         std::mem::take(&mut self.pointers.lock())
     }
 
-    /// Takes the turns of the pointers that were put so far.
-    pub(super) fn take_turns(&self) -> Vec<Turn> {
-        std::mem::take(&mut self.turns.lock())
+    /// Takes the guards that have come with the pointers so far.
+    pub(super) fn take_limit_guards(&self) -> Vec<LimitGuard> {
+        std::mem::take(&mut self.limit_guards.lock())
     }
 
+    /// Adds the `new` pointers, and wakes the worker.
     pub(crate) fn put(&self, new: impl IntoIterator<Item = StreamName>) {
         let mut pointers = self.pointers.lock();
         for pointer in new {
@@ -144,7 +169,7 @@ impl Mailbox {
         self.filled.notify_one();
     }
 
-    /// Drops the pointers that were deleted from the journal.
+    /// Drops the pointers that were deleted from the journal. A pointer whose record cannot be read is kept.
     pub(crate) async fn forget_removed(&self, journal: &dyn Journal) {
         for pointer in self.take() {
             if !matches!(journal.record(&pointer).await, Ok(None)) {
@@ -153,7 +178,7 @@ impl Mailbox {
         }
     }
 
-    /// Ready when there is a pointer.
+    /// Waits until the mailbox has a pointer.
     pub(crate) async fn filled(&self) {
         while self.is_empty() {
             self.filled.notified().await;

@@ -1,4 +1,7 @@
-//! Gives sagas what they need from sends and schedules, which they cannot import.
+//! Implements [`SendPort`], through which sagas make sends and report to schedules.
+//!
+//! A send begins sagas, so the module `sends` imports `sagas`. The port spares `sagas` an import in the other
+//! direction.
 
 use catga_core::Fault;
 use catga_host::BoxFuture;

@@ -23,6 +23,7 @@ use crate::scheduler::runner::Runner;
 use crate::scheduler::workers::Mailbox;
 use crate::{FindingCode, Pausable};
 
+/// How the scheduler finds and dispatches sends.
 pub(super) const QUEUE: Queue = Queue {
     name: "send",
     records: &[PREFIX, FAILURES_PREFIX, schedules::PREFIX],
@@ -35,6 +36,7 @@ pub(super) const QUEUE: Queue = Queue {
     is_awaited: false,
 };
 
+// The problems that the job counts report as findings.
 const DEAD: Problem = Problem { code: FindingCode::SendsDead, jobs: "sends that are dead letters" };
 const FAILING: Problem =
     Problem { code: FindingCode::SendsFailing, jobs: "sends that keep failing" };
@@ -43,16 +45,19 @@ const UNKNOWN_SCHEDULE: Problem = Problem {
     jobs: "schedules that the leader does not have (see `schedules remove`)",
 };
 
-/// The sends and schedules of one owner.
+/// Runs the sends and schedules for one owner. The scheduler makes a new value whenever the ownership of jobs changes.
 pub(crate) struct SendJob {
     sends: Arc<SendRuntime>,
+    /// The due sends that have a limit of concurrency.
     limited: LimitedSends,
 }
 
 /// The numbers of the sends that have not run.
 #[derive(Default)]
 struct OpenSends {
+    /// The sends that are due now or later.
     waiting: usize,
+    /// The dead letters.
     dead: usize,
 }
 
@@ -70,7 +75,7 @@ impl SendJob {
         self.count_schedules(counts).await?;
 
         estimate.correct(estimate_before, open.waiting + open.dead);
-        // The estimate may be too high, and must not reject sends for long.
+        // The estimate can drift too high, and would then reject sends wrongly. So a rejection causes a new count.
         counts.count_again_after(Box::pin(async move { estimate.limit_reached().await }));
         for (state, count) in [("waiting", open.waiting), ("dead-letter", open.dead)] {
             self.sends.metrics.open.get_or_create(&[("state", state)]).set(count as i64);
@@ -78,6 +83,7 @@ impl SendJob {
         Ok(())
     }
 
+    /// Adds each send to `counts`, and notes the dead letters and the sends that keep failing.
     async fn count_sends(&self, counts: &mut JobCounts) -> Result<OpenSends, Fault> {
         let journal = self.sends.scheduler.journal();
         let mut open = OpenSends::default();
@@ -102,6 +108,7 @@ impl SendJob {
         Ok(open)
     }
 
+    /// Adds each recorded schedule to `counts`, and notes those that this program does not have.
     async fn count_schedules(&self, counts: &mut JobCounts) -> Result<(), Fault> {
         let mut scan = RecordScan::new(self.sends.scheduler.journal(), schedules::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<ScheduleRecord>().await? {
@@ -130,16 +137,20 @@ impl Job for SendJob {
         background.tasks.push(Box::pin(self.limited.run(runner)));
         for schedule in &sends.schedules {
             if scheduler.commands.balancer.owns(Workload::Schedule(&schedule.name)) {
-                let work = (WorkKind::Schedule, schedule.name.as_str());
                 let fire = || (schedule.run)(schedule, sends);
-                background.tasks.push(scheduler.supervise(work, fire));
+                background.tasks.push(scheduler.supervise(
+                    WorkKind::Schedule,
+                    &schedule.name,
+                    fire,
+                ));
             }
         }
         background
     }
 
-    /// Only the pointers of older builds lack the command. The result is empty for a send that is gone or cannot be
-    /// read, which its worker deals with.
+    /// Reads the command from the send's record. This is needed only for the pointers of older builds.
+    ///
+    /// The result is empty if the send is gone or cannot be read. Its worker then deals with that.
     fn command_of<'a>(&'a self, name: &'a str) -> CommandOfJob<'a> {
         Either::Right(Box::pin(async move {
             let journal = self.sends.scheduler.journal();
@@ -161,6 +172,7 @@ impl Job for SendJob {
         self.sends.metrics.open.clear();
         self.sends.due_schedules.lock().clear();
         commands.node.findings.clear(FindingCode::ScheduleSkipped);
+        // Resets the estimate of the number of sends. If this node leads again, its first count restores it.
         commands.sends.correct(commands.sends.get(), 0);
     }
 

@@ -1,4 +1,7 @@
-//! What a hand-over does to a send: it holds it, lets it run in another incarnation, or removes it.
+//! Changes a send when its module moves to another application.
+//!
+//! The send is first held, and copied to the new application with a backup. It is then removed from the old journal,
+//! and released in the new one.
 
 use catga_core::Fault;
 
@@ -6,15 +9,19 @@ use super::stored::StoredSend;
 use crate::command::Commands;
 use crate::scheduler::restore::Move;
 
+/// Applies `change` to the send `name`. Does nothing if that send has run or was removed meanwhile.
 pub(crate) async fn apply(commands: &Commands, name: &str, change: Move<'_>) -> Result<(), Fault> {
     let Some(mut send) = StoredSend::read(&*commands.node.journal, name).await? else {
         return Ok(());
     };
-    let Move::Mark(incarnation, application) = change else {
-        return commands.request_writes(send.removal()).await;
+    let writes = match change {
+        Move::Mark(incarnation, application) => {
+            send.record.incarnation = incarnation;
+            send.record.job.take_if(|job| job.application == application);
+            let due = send.due();
+            send.rewrite(commands, due)
+        }
+        Move::End(_) => send.removal(),
     };
-    send.record.incarnation = incarnation;
-    send.record.job.take_if(|job| job.application == application);
-    let due = send.due();
-    commands.request_writes(send.rewrite(commands, due)).await
+    commands.request_writes(writes).await
 }

@@ -1,4 +1,5 @@
-//! Adds the overdue schedules to the health of a node. The other problems of sends come from their count.
+//! Adds the overdue schedules to the health of a node. The other findings about sends and schedules come from the
+//! [job counts](crate::scheduler::job_counts).
 
 use crate::Finding;
 use crate::base::context::NodeContext;

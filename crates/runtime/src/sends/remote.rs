@@ -1,4 +1,8 @@
-//! A send that another application runs.
+//! Passes a send to the application that has its handler, called the *callee*.
+//!
+//! Before its first attempt, the send is *bound* to the callee: its record gets a [`RemoteJob`]. All attempts then go
+//! to that callee with the send's id as their key, so the command does not run twice even if a later release would
+//! route it elsewhere.
 
 use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode};
@@ -9,31 +13,43 @@ use crate::command::catalog::AttemptResult;
 use crate::command::sends::CauseOfJob;
 use crate::command::stored::StoredCommand;
 
-/// Binds `send` to the application that has its command, or frees it from a callee that never got it. Returns true if that
-/// has changed it, which must be recorded before an attempt.
+/// Binds `send` to its callee, if another application runs its command. If the send is bound already, but this release
+/// no longer imports from the callee and the callee has never received the send, the binding is removed.
+///
+/// Returns true if `send` was changed. The change must be recorded before an attempt.
 pub(super) async fn rebind(calls: &Calls, send: &mut SendRecord) -> Result<bool, Fault> {
     if let Some(job) = &send.job {
         let is_void = Box::pin(job.is_void(calls)).await?;
-        return Ok(send.job.take_if(|_| is_void).is_some());
+        if is_void {
+            send.job = None;
+        }
+        return Ok(is_void);
     }
+
     let catalog = &calls.catalog;
     let command = send.command.name.clone();
-    // Only a shard takes the key of a saga. And only a release that can decode the command knows its shard.
-    if (send.key.is_some() && !catalog.is_saga(&command))
-        || (catalog.is_sharded(&command) && catalog.entry_of(&send.command).is_err())
-    {
+    // The key of a saga can be passed only to another shard, which has the same saga as this application.
+    if send.key.is_some() && !catalog.is_saga(&command) {
         return Ok(false);
     }
+    // The shard depends on the payload, so only a release that can decode the command may choose it.
+    if catalog.is_sharded(&command) && catalog.entry_and_payload(&send.command).is_err() {
+        return Ok(false);
+    }
+
     let Some(application) = catalog.callee_of(&send.command) else { return Ok(false) };
     let since_ms = calls.node.host.wall_ms();
     send.job = Some(Box::new(RemoteJob { application, command, since_ms, ..RemoteJob::default() }));
     Ok(true)
 }
 
-/// Makes one attempt. As within one application, a send is done once its saga has begun.
+/// Calls the callee of `job` once, with the send's `command` in the current schema.
+///
+/// If the command is a saga, the send is done once that saga has begun, just as within one application.
 pub(super) async fn attempt(
     calls: &Calls,
-    (send, job): (&SendRecord, &RemoteJob),
+    send: &SendRecord,
+    job: &RemoteJob,
     command: StoredCommand,
     context: &Context,
 ) -> AttemptResult {
@@ -41,16 +57,17 @@ pub(super) async fn attempt(
     let context = context.clone();
     let cause = send.cause_of_handler();
     let sent_ms = send.sent_ms.unwrap_or(job.since_ms);
-    // The later sends of a series begin their rounds when they are due.
-    let is_later = send.series.is_some() && send.cause.is_none();
+    // A later send of a series begins its round when it is due, and not when its transaction was recorded.
+    let is_later_in_series = send.series.is_some() && send.cause.is_none();
+    let cause = CauseOfJob {
+        cause,
+        began_ms: sent_ms,
+        recorded_ms: if is_later_in_series { job.since_ms } else { sent_ms },
+        recorded_at: if is_later_in_series { None } else { send.sent_at },
+        ..CauseOfJob::default()
+    };
     let call = JobCall {
-        cause: Some(CauseOfJob {
-            cause,
-            began_ms: sent_ms,
-            recorded_ms: if is_later { job.since_ms } else { sent_ms },
-            recorded_at: send.sent_at.filter(|_| !is_later),
-            ..CauseOfJob::default()
-        }),
+        cause: Some(cause),
         job: job.clone(),
         origin,
         command,
@@ -59,17 +76,24 @@ pub(super) async fn attempt(
         waits_for_saga: false,
         saga_key: send.key.clone(),
     };
-    let fault = match call.attempt(calls).await? {
+    let answer = call.attempt(calls).await?;
+    Ok(result_of_send(answer, job))
+}
+
+/// What the callee's `answer` means for the send. A fault makes the send a dead letter.
+fn result_of_send(answer: JobAnswer, job: &RemoteJob) -> StepResult {
+    let fault = match answer {
+        // In the first two cases the saga has begun. How it goes on does not concern the send.
+        JobAnswer::Running { .. } => return StepResult::Reply(Default::default()),
         JobAnswer::Recorded { result: StepResult::Fault(fault), .. }
             if matches!(
                 fault.code(),
                 FaultCode::SagaRunning | FaultCode::SagaFailed | FaultCode::SagaCancelled
             ) =>
         {
-            return Ok(StepResult::Reply(Default::default()));
+            return StepResult::Reply(Default::default());
         }
-        JobAnswer::Recorded { result, .. } => return Ok(result),
-        JobAnswer::Running { .. } => return Ok(StepResult::Reply(Default::default())),
+        JobAnswer::Recorded { result, .. } => return result,
         JobAnswer::Withdrawn(_) => Fault::new(FaultCode::WrongState, "the send was withdrawn"),
         JobAnswer::Expired => Fault::new(
             FaultCode::Expired,
@@ -79,5 +103,5 @@ pub(super) async fn attempt(
             ),
         ),
     };
-    Ok(StepResult::Fault(fault))
+    StepResult::Fault(fault)
 }

@@ -1,4 +1,4 @@
-//! What the workers and the operators of sends and schedules share on one node, for as long as the node runs.
+//! The state and the metrics that all code for sends and schedules shares on one node, for as long as the node runs.
 
 use std::sync::Arc;
 
@@ -14,13 +14,15 @@ use crate::calls::Calls;
 use crate::scheduler::Scheduler;
 use crate::{Finding, FindingCode};
 
-/// The state of a node's sends that outlives a change of their owner. A [`SendJob`](super::SendJob) has the rest.
+/// The state of a node's sends that outlives a change of their owner. The state of one owner is in
+/// [`SendJob`](super::SendJob).
 pub(crate) struct SendRuntime {
     pub(super) scheduler: Arc<Scheduler>,
     /// For the sends that other applications run.
     pub(super) calls: Arc<Calls>,
+    /// The schedules that this program has declared.
     pub(crate) schedules: Vec<CheckedSchedule>,
-    /// The schedules that are due and not sent yet, with the wall time of the occurrence.
+    /// The schedules whose occurrence is due and not sent yet: by name, the wall time of that occurrence.
     pub(super) due_schedules: Mutex<VecMap<String, u64>>,
     pub(super) metrics: SendMetrics,
 }
@@ -28,7 +30,9 @@ pub(crate) struct SendRuntime {
 pub(super) struct SendMetrics {
     /// Only the leader reports open sends, so that the values can be summed over the cluster.
     pub(super) open: Family<Gauge>,
+    /// The attempts, by their outcome.
     attempts: Family<Counter>,
+    /// The sends that have begun nothing, because their key had a saga already.
     pub(super) joined_sagas: Counter,
 }
 
@@ -70,7 +74,7 @@ impl SendRuntime {
 }
 
 impl SendMetrics {
-    pub(super) fn count_send(&self, outcome: &'static str) {
+    pub(super) fn count_attempt(&self, outcome: &'static str) {
         self.attempts.get_or_create(&[("outcome", outcome)]).inc();
     }
 }

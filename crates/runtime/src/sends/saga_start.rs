@@ -1,11 +1,14 @@
-//! Begins the saga of a send, or joins the saga that has its key.
+//! Begins the saga of a send whose command is a saga.
+//!
+//! The key of the saga is the send's id, or the key that the program has chosen with `.key(…)`. If a saga with the
+//! chosen key exists and has the same payload, the send *joins* it: the send is done, and begins nothing.
 
 use std::sync::{Arc, Weak};
 
 use catga_core::{Context, EncodedCommand, Fault, FaultCode};
 
 use super::SendRecord;
-use super::concurrency::Place;
+use super::concurrency::LanePlace;
 use crate::command::Commands;
 use crate::command::admission::call_context::{check_tenant, idempotency_key};
 use crate::command::admission::saga_keys::admit_saga;
@@ -19,7 +22,10 @@ use crate::sagas::records::event::RunStart;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::start::dispatch::KEY_BYTES_MAX;
 
-/// Refuses a key that cannot name a saga. If this node lacks the handler, the owner of the send checks its kind.
+/// Rejects the `key` of a send if it is invalid, or if the command is no saga of this application.
+///
+/// If this node lacks the handler, it cannot tell whether the command is a saga. The node that runs the send checks
+/// that later.
 pub(super) fn check_key_of_send(
     commands: &Commands,
     sent: &EncodedCommand,
@@ -27,19 +33,28 @@ pub(super) fn check_key_of_send(
 ) -> Result<(), Fault> {
     let catalog = commands.catalog.get().and_then(Weak::upgrade);
     let command = &*sent.name;
-    let why = match catalog.as_ref().and_then(|it| it.get(command).ok()).map(|it| &it.handler) {
-        _ if key.trim().is_empty() => "its key is blank",
-        _ if key.len() > KEY_BYTES_MAX => {
-            &format!("its key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len())
+    let entry = catalog.as_ref().and_then(|catalog| catalog.get(command).ok());
+    let why = if key.trim().is_empty() {
+        "its key is blank"
+    } else if key.len() > KEY_BYTES_MAX {
+        &format!("its key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len())
+    } else {
+        match entry.map(|entry| &entry.handler) {
+            Some(Handler::Imported(_)) => "it has a key, but another application runs it",
+            Some(Handler::Durable | Handler::Plain(_)) => {
+                "it has a key, but its handler is no saga"
+            }
+            Some(Handler::Saga(_)) | None => return Ok(()),
         }
-        Some(Handler::Imported(_)) => "it has a key, but another application runs it",
-        Some(Handler::Durable | Handler::Plain(_)) => "it has a key, but its handler is no saga",
-        Some(Handler::Saga(_)) | None => return Ok(()),
     };
     Err(Fault::invalid(format!("cannot send `{command}`: {why}")))
 }
 
-/// The writes that begin the saga of a send; none if that saga exists. `payload` is its command in the current schema.
+/// Returns the writes that begin the saga of `send`, or `None` if that saga exists already. `payload` is the send's
+/// command in the current schema.
+///
+/// # Errors
+/// Besides faults of the journal: when the send has a key, and the saga of that key has another tenant or payload.
 pub(super) async fn begin_by_send(
     commands: &Commands,
     send: &SendRecord,
@@ -48,7 +63,7 @@ pub(super) async fn begin_by_send(
 ) -> Result<Option<Writes>, Fault> {
     let journal = &*commands.node.journal;
     let name = &send.command.name;
-    let mut began = RunStart {
+    let mut start = RunStart {
         input: send.command.clone(),
         context: send.context.clone(),
         digest: (schemas.digest)(payload),
@@ -58,42 +73,53 @@ pub(super) async fn begin_by_send(
         id_salt: commands.saga_salt.get(journal).await?,
         ..RunStart::default()
     };
-    let (id, call) = match &send.key {
+    // `call` is set only for a send with a key. Such a send acts as if its sender had called the saga with that key.
+    let mut call = None;
+    let id = match &send.key {
         Some(key) => {
-            began.tuple_order = (schemas.order)(payload).map_or(0, |order| order.lists);
-            (SagaId::new(name, key, None), Some(nested_call(send, key)))
+            start.tuple_order = (schemas.order)(payload).map_or(0, |order| order.lists);
+            call = Some(context_of_call(send, key));
+            SagaId::new(name, key, None)
         }
-        None => (SagaId::new(name, &send.id, send.context.principal.as_deref()), None),
+        None => SagaId::new(name, &send.id, send.context.principal.as_deref()),
     };
+
     if let Some(saga) = Instance::load(journal, &id).await? {
-        let (Some(call), own) = (call, &saga.history.began) else { return Ok(None) };
-        check_tenant(&commands.node, name, &call, own.context.tenant.as_deref())?;
-        let mut is_same =
-            own.digest == began.digest && !tuples_differ(own.tuple_order, began.tuple_order);
-        if !is_same && !saga.history.is_forgotten {
+        let Some(call) = call else { return Ok(None) };
+        let existing = &saga.history.began;
+        check_tenant(&commands.node, name, &call, existing.context.tenant.as_deref())?;
+
+        let mut is_same_payload = existing.digest == start.digest
+            && !tuples_differ(existing.tuple_order, start.tuple_order);
+        // The hashes also differ if the saga began with another version of the command. So the payloads themselves are
+        // compared, as long as the journal still has the saga's input.
+        if !is_same_payload && !saga.history.is_forgotten {
             let compared =
-                schemas.is_same(&saga.first_input(journal).await?, payload, |it| it.lists);
-            is_same = compared.map_err(|why| unreadable(id.stream(), why))?;
+                schemas.is_same(&saga.first_input(journal).await?, payload, |order| order.lists);
+            is_same_payload = compared.map_err(|why| unreadable(id.stream(), why))?;
         }
-        return if is_same { Ok(None) } else { Err(other_payload(&id)) };
+        return if is_same_payload { Ok(None) } else { Err(payload_mismatch(&id)) };
     }
-    let mut saga = Instance::begin(commands, id, began);
+
+    let mut saga = Instance::begin(commands, id, start);
     let mut writes = saga.take_writes();
     if let Some(key) = call.and_then(|call| idempotency_key(name, &call)) {
         writes.append(admit_saga(journal, &key).await?);
     }
-    Place::take(send, saga.id.stream(), &mut writes);
+    LanePlace::occupy(send, saga.id.stream(), &mut writes);
     Ok(Some(writes))
 }
 
-/// The context with which the sender would have called the saga. The key of such a call belongs to the program.
-fn nested_call(send: &SendRecord, key: &str) -> Box<Context> {
+/// The context with which the sender would have called the saga directly with `key`.
+fn context_of_call(send: &SendRecord, key: &str) -> Box<Context> {
     let mut context = Box::new(send.context.to_context());
-    (context.key, context.key_owner) = (Some(key.into()), Some(Arc::default()));
+    context.key = Some(key.into());
+    // The key belongs to the program and not to a principal, so it gets the empty owner that all callers share.
+    context.key_owner = Some(Arc::default());
     context
 }
 
-fn other_payload(id: &SagaId) -> Fault {
+fn payload_mismatch(id: &SagaId) -> Fault {
     let message = format!(
         "saga {id} has begun with another payload; discard this send, and use a new key if it is new work"
     );

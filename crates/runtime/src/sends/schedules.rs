@@ -1,41 +1,53 @@
-//! Schedules: commands that the leader sends at the times of a cron expression.
+//! Schedules: commands that are sent at the times of a cron expression, such as each night at 3:00.
 //!
-//! Each schedule owns one record with its last occurrence. The wall time goes in, and a send for each occurrence comes
-//! out.
+//! Each such time is an *occurrence*, and becomes one ordinary send. A schedule has one record in the journal, which
+//! says up to which time its occurrences are sent. One effect makes the send and advances the record, so an occurrence
+//! is sent once, whichever node leads.
+//!
+//! This file has the public types with which a program declares a schedule.
+//!
+//! - [`record`] has the record of a schedule.
+//! - [`firing`] has the task that waits for each occurrence and sends it, and the table of a schedule's states.
+//! - [`catch_up`] decides which occurrence is next after an edit, a pause or an outage.
+//! - [`occurrence`] leads from a send or a saga back to its schedule, and reports an occurrence that fails.
+//! - [`status`] has the requests of operators.
+//! - [`cron`] computes the times of an expression, and [`dialect`] translates the syntax of other schedulers for it.
 
+mod catch_up;
 mod cron;
 mod dialect;
 mod firing;
 #[cfg(test)]
 mod fuzz;
 mod occurrence;
+mod record;
 mod status;
 
-use catga_core::{Command, EncodedCommand, Fault, Offset, StreamName, Timestamp};
+use catga_core::{Command, EncodedCommand, Fault, Timestamp};
 use catga_host::BoxFuture;
-use catga_journal::Journal;
-use prost::Message;
 
 use self::cron::Cron;
 pub(crate) use self::occurrence::Occurrence;
+pub(crate) use self::record::{PREFIX, ScheduleRecord, key};
 pub use self::status::ScheduleStatus;
 pub(crate) use self::status::Schedules;
 use super::SendRuntime;
+use crate::StartFault;
 use crate::command::catalog::Catalog;
-use crate::command::commit::Writes;
-use crate::command::stored::{encode, read};
-use crate::{Finding, FindingCode, StartFault};
 
-pub(crate) const PREFIX: &str = "catga.schedule/";
-
-/// The maximum delay of an occurrence with [`Missed::None`]. A longer delay also causes a health warning.
+/// How late an occurrence may be. Beyond that, [`Missed::None`] skips the occurrence, and any schedule that is still
+/// waiting to send it is reported as overdue.
 pub(crate) const LATE_MAX_MS: u64 = 60_000;
 
 const NAME_BYTES_MAX: usize = 128;
 
+/// The program's function that makes the command for the time of an occurrence.
 type MakeCommand = Box<dyn Fn(Timestamp) -> Result<EncodedCommand, Fault> + Send + Sync>;
 
-/// Fires a schedule. Only a program with a schedule has such a pointer, and so that code and the time zones.
+/// Runs the task of a schedule.
+///
+/// It is a function pointer that only [`Schedule::new`] sets. So the linker leaves the code for schedules, and the data
+/// of the time zones, out of a program that has no schedule.
 type Run = for<'a> fn(&'a CheckedSchedule, &'a SendRuntime) -> BoxFuture<'a, Result<(), Fault>>;
 
 /// A command that is sent once at each time of a cron expression, whichever node leads.
@@ -53,19 +65,25 @@ type Run = for<'a> fn(&'a CheckedSchedule, &'a SendRuntime) -> BoxFuture<'a, Res
 /// ```
 pub struct Schedule {
     name: String,
+    /// The cron expression as the program has written it.
     text: String,
+    /// The parsed expression, or why it is invalid. The error is reported when the node starts.
     cron: Result<Cron, String>,
     missed: Missed,
+    /// The name of the command.
     command: &'static str,
     make: MakeCommand,
     run: Run,
 }
 
-/// Which occurrences of a [`Schedule`] run late, after a pause, a time without a leader or a slow previous occurrence.
+/// Which missed occurrences of a [`Schedule`] still run, late.
+///
+/// A schedule misses occurrences during a pause, while there is no leader, and while its previous occurrence still
+/// runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Missed {
-    /// The latest one. After a pause of its sends, as [`All`](Self::All).
+    /// Only the latest one. But those missed while the sends of the command were paused run as with [`All`](Self::All).
     #[default]
     One,
     /// The latest 100, oldest first.
@@ -74,83 +92,15 @@ pub enum Missed {
     None,
 }
 
-/// A valid schedule.
+/// A [`Schedule`] whose name, expression and command were found valid when the node started.
 pub(crate) struct CheckedSchedule {
     pub(crate) name: String,
     cron: Cron,
     missed: Missed,
+    /// The name of the command.
     pub(super) command: &'static str,
     make: MakeCommand,
     pub(super) run: Run,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct ScheduleRecord {
-    #[prost(string, tag = "1")]
-    pub(crate) cron: String,
-    /// The occurrences up to this wall time are sent or skipped.
-    #[prost(uint64, tag = "2")]
-    upto_ms: u64,
-    /// The last occurrence that was sent.
-    #[prost(uint64, optional, tag = "3")]
-    last_ms: Option<u64>,
-    /// The id of its send.
-    #[prost(string, tag = "4")]
-    send: String,
-    #[prost(fixed64, tag = "5")]
-    pub(crate) incarnation: u64,
-    /// The name of the command of the last send.
-    #[prost(string, tag = "6")]
-    command: String,
-    /// The message of the finding, if the last occurrence that has run has not succeeded.
-    #[prost(string, optional, tag = "7")]
-    rejected: Option<String>,
-    /// The same if the command of the last occurrence could not be made.
-    #[prost(string, optional, tag = "8")]
-    skipped: Option<String>,
-    /// The wall time at which an operator has requested an extra occurrence, until that is sent.
-    #[prost(uint64, optional, tag = "9")]
-    extra_ms: Option<u64>,
-    /// The wall time at which `cron` was replaced, while it has occurrences left from before.
-    #[prost(uint64, optional, tag = "10")]
-    edited_ms: Option<u64>,
-    /// The start of the first pause of its sends that it has not made up for.
-    #[prost(uint64, optional, tag = "11")]
-    held_ms: Option<u64>,
-}
-
-impl ScheduleRecord {
-    async fn read(
-        journal: &dyn Journal,
-        key: &StreamName,
-    ) -> Result<(Option<Offset>, Self), Fault> {
-        let (offset, record) = read(journal, key).await?.unzip();
-        Ok((
-            offset,
-            record.unwrap_or(Self { incarnation: journal.incarnation(), ..Self::default() }),
-        ))
-    }
-
-    /// Replaces the record, on condition that it is still at `offset`.
-    fn writes(&self, key: &StreamName, offset: Option<Offset>) -> Writes {
-        let mut writes = Writes::default();
-        writes.require(key.clone(), offset);
-        writes.put(key.clone(), encode(self));
-        writes
-    }
-
-    pub(crate) fn into_findings(self, name: &str) -> impl Iterator<Item = Finding> {
-        [
-            (FindingCode::ScheduleSkipped, self.skipped),
-            (FindingCode::ScheduleRejected, self.rejected),
-        ]
-        .into_iter()
-        .filter_map(move |(code, text)| Some(code.finding(text?).with("schedule", name)))
-    }
-}
-
-pub(crate) fn key(name: &str) -> StreamName {
-    StreamName::from_stored(format!("{PREFIX}{name}"))
 }
 
 impl Schedule {
@@ -180,6 +130,7 @@ impl Schedule {
         Self { missed, ..self }
     }
 
+    /// Validates the schedule at the start of a node. `others` are the schedules that were validated before.
     pub(crate) fn check(
         self,
         catalog: &Catalog,
@@ -195,22 +146,9 @@ impl Schedule {
             return Err(invalid("another schedule has this name".to_owned()));
         }
         catalog.check_source_of(command).map_err(invalid)?;
-        Ok(CheckedSchedule { name, cron: cron.map_err(invalid)?, missed, command, make, run })
+        let cron = cron.map_err(invalid)?;
+        Ok(CheckedSchedule { name, cron, missed, command, make, run })
     }
 }
 
-catga_core::debug_struct!(Schedule, |it| name: it.name, cron: it.text);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::command::stored::decode;
-
-    /// The golden journals lack an edit during a pause.
-    #[test]
-    fn the_stored_times_of_an_edit_and_of_paused_sends_are_read() {
-        let stored = bytes::Bytes::from_static(&[1, 0x50, 7, 0x58, 9]);
-        let record: ScheduleRecord = decode(&key("news"), &stored).expect("it is readable");
-        assert_eq!((record.edited_ms, record.held_ms), (Some(7), Some(9)));
-    }
-}
+catga_core::debug_struct!(Schedule, |schedule| name: schedule.name, cron: schedule.text);

@@ -1,8 +1,11 @@
-//! A send as the journal has it. The failures of a large send are a record of their own, so that a failed attempt does
-//! not write the payload again.
+//! Reads and changes a send together with its failures, wherever those are stored.
 //!
-//! Such a send keeps its first pointer beside that of its retry. So an older build, which knows neither the record nor
-//! that pointer, still runs it.
+//! A small send has its failures in its own record, which each failed attempt rewrites. A large send has them in a
+//! separate record, so that a failed attempt does not write the payload again. [`StoredSend`] hides the difference.
+//!
+//! A large send that has failed has two pointers: its *first pointer*, which its unchanged record names, and the
+//! pointer of its retry. An older build knows neither the separate record nor the retry, and runs the send by its first
+//! pointer.
 
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
@@ -18,28 +21,33 @@ use crate::scheduler::failures::Failures;
 use crate::scheduler::pointer::PointerValue;
 use crate::scheduler::time::Time;
 
+/// The prefix of the [`SendFailures`]. The name of the send follows it.
 pub(crate) const FAILURES_PREFIX: &str = "catga.agenda/send-failures/";
 
 /// The largest payload that is written again with each failure.
 const REWRITTEN_BYTES_MAX: usize = 512;
 
+/// The separate record with the failures of a large send.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct SendFailures {
-    /// The offset of the send's record. A handler replaces a send without removing its failures.
+    /// The offset of the send's record. A transaction replaces a send without removing its failures, so this offset
+    /// tells whether the failures belong to the current send of that name.
     #[prost(uint64, tag = "1")]
     send: u64,
     #[prost(message, required, tag = "2")]
     failures: Failures,
 }
 
+/// A send as it was read from the journal.
 pub(crate) struct StoredSend {
     name: String,
+    /// The offset at which the send's record was last written.
     pub(crate) offset: Offset,
     /// The record with its current failures.
     pub(crate) record: SendRecord,
-    /// The offset of the separate failures of this name, which may be those of a replaced send.
+    /// The offset of the [`SendFailures`] under this name, if any were found. They may belong to a replaced send.
     failures_at: Option<Offset>,
-    /// The time of the retry, if the failures are separate.
+    /// The time of the retry, if this send has separate failures.
     retry: Option<Time>,
 }
 
@@ -48,18 +56,20 @@ pub(super) fn failures_key(name: &str) -> StreamName {
 }
 
 impl SendRecord {
+    /// True if the send's retries store their failures separately.
     pub(super) fn is_large(&self) -> bool {
         self.command.payload.len() > REWRITTEN_BYTES_MAX
     }
 }
 
 impl StoredSend {
+    /// Reads the send `name`. Returns `None` if there is no such send.
     pub(crate) async fn read(journal: &dyn Journal, name: &str) -> Result<Option<Self>, Fault> {
         let Some((offset, record)) = read(journal, &key(name)).await? else { return Ok(None) };
         Self::complete(journal, name, offset, record).await.map(Some)
     }
 
-    /// Adds the separate failures to a record.
+    /// Completes a `record` that was read at `offset` with its separate failures, if it has any.
     pub(crate) async fn complete(
         journal: &dyn Journal,
         name: &str,
@@ -80,47 +90,52 @@ impl StoredSend {
         Ok(Self { name: name.to_owned(), offset, record, failures_at, retry })
     }
 
-    /// The time of the next attempt; none for a dead letter.
+    /// The time of the next attempt; `None` for a dead letter.
     pub(super) fn due(&self) -> Option<Time> {
         self.retry.or(self.record.due)
     }
 
-    /// True if one of the due `pointers` starts the next attempt.
+    /// True if one of the due `pointers` starts the next attempt. The others are stale, or superseded by a retry.
     pub(super) async fn is_due(
         &self,
         journal: &dyn Journal,
         pointers: &[StreamName],
     ) -> Result<bool, Fault> {
-        let has_first = self.record.pointer(&self.name).is_some_and(|it| pointers.contains(&it));
-        Ok(match self.retry_pointer() {
-            // An older build removes the pointer of a retry as stale, and may lose the lead before it runs the send.
-            Some(retry) => {
-                pointers.contains(&retry) || (has_first && journal.record(&retry).await?.is_none())
-            }
-            None => has_first,
-        })
+        let has_first =
+            self.record.pointer(&self.name).is_some_and(|first| pointers.contains(&first));
+        let Some(retry) = self.retry_pointer() else { return Ok(has_first) };
+        if pointers.contains(&retry) {
+            return Ok(true);
+        }
+
+        // The first pointer counts again if the pointer of the retry is gone. An older build deletes that pointer as
+        // stale, and may lose its leadership before it runs the send.
+        Ok(has_first && journal.record(&retry).await?.is_none())
     }
 
+    /// True if `pointer` is the first pointer of this send, or that of its retry.
     pub(super) fn has_pointer(&self, pointer: &StreamName) -> bool {
-        [self.retry_pointer(), self.record.pointer(&self.name)]
-            .iter()
-            .flatten()
-            .any(|it| it == pointer)
+        let own_pointers = [self.retry_pointer(), self.record.pointer(&self.name)];
+        own_pointers.iter().flatten().any(|own| own == pointer)
     }
 
     pub(super) fn has_separate_failures(&self) -> bool {
         self.retry.is_some()
     }
 
-    /// The writes that remove the send, on condition that its record is unchanged.
+    /// The writes that remove the send with its failures and pointers, on condition that its record is unchanged.
     pub(super) fn removal(&mut self) -> Writes {
         let mut writes = self.record.removal(&self.name, self.offset);
-        let failures = self.failures_at.map(|_| failures_key(&self.name));
-        failures.into_iter().chain(self.retry_pointer()).for_each(|key| writes.delete(key));
+        if self.failures_at.is_some() {
+            writes.delete(failures_key(&self.name));
+        }
+        if let Some(retry) = self.retry_pointer() {
+            writes.delete(retry);
+        }
         writes
     }
 
-    /// The writes that replace the record. The send is then due at `due`, or a dead letter.
+    /// The writes that store the whole record again. The send is then due at `due`, or a dead letter if that is `None`.
     pub(super) fn rewrite(mut self, commands: &Commands, due: Option<Time>) -> Writes {
         let mut writes = self.removal();
         self.record.dead_ms = if due.is_none() { commands.node.host.wall_ms() } else { 0 };
@@ -128,32 +143,36 @@ impl StoredSend {
         writes
     }
 
-    /// The writes that record the failures, and the next attempt at their time.
+    /// The writes that store `record.failures`, and make the send due at the time of their next attempt.
     pub(super) fn retry_later(self, commands: &Commands) -> Writes {
         let due = self.record.failures.next_attempt;
         if !self.record.is_large() || Failpoint::PayloadWithEachFailure.is_active() {
             return self.rewrite(commands, Some(due));
         }
+
+        // The record of a large send stays as it is, and so does its first pointer.
         let mut writes = Writes::default();
         let failures_key = failures_key(&self.name);
         writes.require(key(&self.name), Some(self.offset));
         writes.require(failures_key.clone(), self.failures_at);
-        self.retry_pointer().into_iter().for_each(|former| writes.delete(former));
+        if let Some(former_retry) = self.retry_pointer() {
+            writes.delete(former_retry);
+        }
         let value = PointerValue::of(due, &self.record.command.name, self.record.limit);
-        writes.put(self.pointer_at(due), value);
-        writes.put(
-            failures_key,
-            encode(&SendFailures { send: self.offset.0, failures: self.record.failures }),
-        );
+        writes.put(self.retry_pointer_at(due), value);
+        let separate = SendFailures { send: self.offset.0, failures: self.record.failures };
+        writes.put(failures_key, encode(&separate));
         writes
     }
 
+    /// The key of the pointer of the retry, if this send has separate failures.
     fn retry_pointer(&self) -> Option<StreamName> {
-        self.retry.map(|time| self.pointer_at(time))
+        self.retry.map(|time| self.retry_pointer_at(time))
     }
 
-    fn pointer_at(&self, time: Time) -> StreamName {
-        // A lane tells its sends apart by their nonces, and the sends of one transaction share their offset.
+    fn retry_pointer_at(&self, time: Time) -> StreamName {
+        // The offset serves as the nonce, except for a send with a limit of concurrency. The limiter tells sends apart
+        // by their nonces, and all sends of one transaction have the same offset.
         let nonce = if self.record.limit.is_some() { self.record.nonce } else { self.offset.0 };
         QUEUE.pointer(time, nonce, &self.name)
     }

@@ -57,7 +57,8 @@ impl Subscriptions {
         &mut self,
         host: &Arc<dyn Host>,
         store: &CursorStore,
-        (journal, head_at_start): (&Arc<dyn Journal>, Offset),
+        journal: &Arc<dyn Journal>,
+        head_at_start: Offset,
     ) -> Result<(), Fault> {
         let node_subscribers =
             self.all.iter().filter(|subscription| !subscription.is_cluster_wide());
@@ -69,7 +70,7 @@ impl Subscriptions {
         self.ownerless_files = Some(Arc::new(ownerless));
 
         self.cursors =
-            NodeCursors::open(node_subscribers, host, store, (journal, head_at_start)).await?;
+            NodeCursors::open(node_subscribers, host, store, journal, head_at_start).await?;
         Ok(())
     }
 

@@ -176,15 +176,16 @@ impl Provenance {
     /// The result is before the next event in any of the view's categories, even if the view does not fold that event.
     /// A compaction removes the names of forgotten events, so the next start could not tell that the view did not need
     /// them.
-    pub(crate) async fn idle_upto(
+    pub(crate) async fn forgettable_upto(
         &self,
         journal: &dyn Journal,
-        (stored, needed): (Offset, Offset),
+        stored: Offset,
+        needed: Offset,
     ) -> Result<Offset, Fault> {
         let is_unrelated = |event: &RecordedEvent| {
             !self.events.contains(&&*event.name) && !self.forgotten.watches(&event.meta.stream)
         };
-        read_upto(journal, (stored, needed), &Filter::All, &is_unrelated).await
+        read_upto(journal, stored, needed, &Filter::All, &is_unrelated).await
     }
 
     /// The filter that selects the events which the view folds.

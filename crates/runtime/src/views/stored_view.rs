@@ -67,7 +67,7 @@ impl CopyError {
 
 impl From<ReadError> for CopyError {
     fn from(error: ReadError) -> Self {
-        if error.may_pass() {
+        if error.may_be_temporary() {
             Self::Unavailable(error.to_string())
         } else {
             Self::Unusable(error.to_string())

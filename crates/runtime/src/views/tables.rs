@@ -67,7 +67,7 @@ use catga_journal::Journal;
 pub(crate) use self::copies::TableFile;
 pub(crate) use self::demand::DeferredReader;
 pub(crate) use self::opening::open;
-pub(crate) use self::operators::TableRequests;
+pub(crate) use self::operators::TableAdmin;
 pub(crate) use self::projector::TableProjector;
 pub(crate) use self::state::TableState;
 use crate::{Finding, ProjectionStatus};

@@ -1,52 +1,75 @@
-//! The task that copies the events of one import, while its node leads.
+//! The background task that copies the events of one import into this journal.
+//!
+//! The task runs on every node, but copies only while its node leads. Each round reads one page from the source, and
+//! commits the effects of that page together with the new cursor. A former leader cannot copy a page twice, since the
+//! commit requires that the cursor has not moved.
+//!
+//! [`imported_types`] decides which types of events a read asks for, since two releases may import different ones.
+
+mod imported_types;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga_core::{Context, Fault, FaultCode, MessageId, Offset, StreamName, Timestamp};
-use catga_journal::failpoints::Failpoint;
+use catga_core::{Context, Fault, Offset, StreamName, Timestamp};
 
 use super::cursor::{self, Cursor, Moved};
-use super::effects::{self, LocalEffect};
-use super::event_type::{EventType, EventTypes};
-use super::importers::RECORD_INTERVAL;
-use super::page::{Place, Read};
+use super::effects::{self, LocalEffect, TranslatedPage};
+use super::event_type::EventTypes;
+use super::page::{Page, Read, SourcePlace};
 use super::reader::read_page;
-use crate::FindingCode;
-use crate::base::context::leadership_changed;
+use crate::base::context::{NodeContext, leadership_changed};
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::calls::{Calls, ImportRecord, Link};
 use crate::command::commit::{InternalEffect, Writes};
+use crate::maintenance::retention::importers::RECORD_INTERVAL;
 
-/// What an import copies.
-pub(crate) struct Copy {
+/// Copies the events and erasures of one imported application.
+pub(crate) struct Copier {
     pub(crate) link: Arc<Link>,
+    /// The types of events that this release imports.
     pub(crate) events: EventTypes,
+    /// The stream that stores the cursor.
     pub(crate) cursor: StreamName,
+    /// True if the copy begins at its first read, and not at the first event of the source.
     pub(crate) begins_now: bool,
+    /// True if this release repeats the erasures of the source.
     pub(crate) has_erasures: bool,
-    /// The time after which the events before a boundary are forgotten.
+    /// How long the copied events before a boundary, such as the end of a stream, are kept; none if they are kept for
+    /// ever.
     pub(crate) forget_after: Option<Duration>,
-    /// The age of the newest effect of the last page. It grows while the copy fails, and is zero on a follower.
+    /// How far the copy is behind: the age of the newest effect in the last page. It grows while the copy fails, and is
+    /// zero on a follower.
     pub(crate) lag_ms: AtomicU64,
 }
 
-/// How far the reads have come beyond a recorded cursor, without finding anything to copy.
+/// How far the reads have come beyond the recorded cursor without finding anything to copy.
+///
+/// To record the cursor costs an effect. So such progress is kept in memory, and is recorded only now and then.
 #[derive(Clone, Copy)]
-struct Ahead {
-    of: Cursor,
-    place: Place,
-    /// When the reads first passed an event.
-    passed_at: Option<Duration>,
+struct UnrecordedProgress {
+    /// The recorded cursor from which the reads began. The progress is void once the journal has another cursor.
+    from: Cursor,
+    /// The place after which the next read begins.
+    place: SourcePlace,
+    /// When one of these reads first skipped an event that is not imported; none if no read has.
+    first_skipped_at: Option<Duration>,
 }
 
-impl Copy {
+impl Copier {
+    /// A copier with the default options: it begins at the first event, ignores erasures, and forgets nothing.
     pub(crate) fn new(link: Arc<Link>, events: EventTypes) -> Self {
-        let cursor = cursor::stream_of(&link.application);
-        let (begins_now, has_erasures, forget_after, lag_ms) = Default::default();
-        Self { link, events, cursor, begins_now, has_erasures, forget_after, lag_ms }
+        Self {
+            cursor: cursor::stream_of(&link.application),
+            link,
+            events,
+            begins_now: false,
+            has_erasures: false,
+            forget_after: None,
+            lag_ms: AtomicU64::new(0),
+        }
     }
 
     /// Runs until the node drains.
@@ -54,28 +77,30 @@ impl Copy {
         let node = &calls.node;
         let work =
             node.supervisor.work(WorkKind::Task, &format!("copy of {}", self.link.application));
-        let mut ahead = None;
+        let mut progress = None;
+
         let rounds = async {
             loop {
+                // Read before `runs_here`, so that a change of the leader between the two reads is not missed.
                 let changes = node.journal.leadership_changes().get();
                 let began = node.host.now();
-                let copies = node.runs_here();
-                let round = match copies {
-                    true => self.copy_page(&calls, &mut ahead).await,
-                    false => {
-                        self.lag_ms.store(0, Ordering::Relaxed);
-                        let check = self.check_leader(&calls);
-                        unless(leadership_changed(&*node.journal, changes), check)
-                            .await
-                            .unwrap_or(Ok(()))
-                    }
+                let leads = node.runs_here();
+                let round = if leads {
+                    self.copy_page(&calls, &mut progress).await
+                } else {
+                    self.lag_ms.store(0, Ordering::Relaxed);
+                    let check = self.check_leader_imports_all(&calls);
+                    let checked = unless(leadership_changed(&*node.journal, changes), check).await;
+                    checked.unwrap_or(Ok(()))
                 };
+
                 match round {
                     Ok(()) => work.advanced(),
                     Err(fault) => {
+                        // The source may have been restored, so wake the task that watches the import.
                         self.link.changed.notify_one();
                         node.host.sleep(work.failed(&fault)).await;
-                        if copies {
+                        if leads {
                             let lost = node.host.now().saturating_sub(began);
                             self.lag_ms.fetch_add(lost.as_millis() as u64, Ordering::Relaxed);
                         }
@@ -86,148 +111,118 @@ impl Copy {
         unless(calls.scheduler.draining(), rounds).await;
     }
 
-    /// Fails if the leader has not begun to copy the events of this release after a while.
-    async fn check_leader(&self, calls: &Calls) -> Result<(), Fault> {
-        calls.node.host.sleep(RECORD_INTERVAL).await;
-        let (_, record) = ImportRecord::of(&self.link, &calls.commands).await?;
-        let is_missing = record.incarnation.is_some() && self.extended(&record) != record;
-        match is_missing {
-            true => Err(Fault::internal(
-                "the leader does not import all of these events; finish the upgrade",
-            )),
-            false => Ok(()),
-        }
-    }
-
-    /// `record` with what this release imports.
-    fn extended(&self, record: &ImportRecord) -> ImportRecord {
-        let mut record = record.clone();
-        for names in self.events.0.iter().map(|it| it.joined_names()) {
-            record.events.extend((!record.events.contains(&names)).then_some(names));
-        }
-        record.has_erasures |= self.has_erasures;
-        record
-    }
-
-    /// Reports it if the copy has passed events of the types that this release adds to `record`.
-    async fn report_gap(&self, calls: &Calls, record: &ImportRecord) -> Result<(), Fault> {
-        let node = &calls.node;
-        let application = &self.link.application;
-        let is_new = |it: &&EventType| record.events.iter().all(|names| !it.has_one_of(names));
-        let events: Vec<_> =
-            self.events.0.iter().filter(is_new).map(|it| it.joined_names()).collect();
-        let passed = Cursor::read(&*node.journal, &self.cursor).await?.place;
-        let wants_all = record.begins_after > 0 || !self.begins_now;
-        let Some(passed) = passed.filter(|_| wants_all && !events.is_empty()) else {
-            return Ok(());
-        };
-        let after = Some(Place::new(record.begins_after, MessageId::default()));
-        let names = events.join("`, `");
-        let read =
-            Read { events, after, stored: passed.offset, has_erasures: false, ..self.read(record) };
-        let has_gap = match read_page(&self.link, calls, read).await {
-            Ok(page) => match page.effects.first() {
-                Some(first) => first.place.offset <= passed.offset,
-                None => page.upto.offset < passed.offset,
-            },
-            Err(fault) if fault.code() == FaultCode::Forgotten => true,
-            Err(fault) => return Err(fault),
-        };
-        if has_gap {
-            let message = format!(
-                "`{names}` of `{application}` is copied from now on, and earlier ones are missing here; check the views \
-                 that fold them, and cancel the sagas that wait for one"
-            );
-            node.findings.warn(
-                FindingCode::CopyIncomplete.finding(message).with("application", application),
-            );
-        }
-        Ok(())
-    }
-
-    /// The read of everything that any release imports, with the types of this release first.
-    pub(super) fn read(&self, record: &ImportRecord) -> Read {
-        let own = self.events.0.iter().map(|it| it.joined_names());
-        let is_of_other = |names: &&String| self.events.0.iter().all(|it| !it.has_one_of(names));
-        let others = record
-            .events
-            .iter()
-            .filter(is_of_other)
-            .filter(|_| !Failpoint::CopySkipsName.is_active());
-        Read {
-            events: own.chain(others.cloned()).collect(),
-            incarnation: record.incarnation.unwrap_or_default(),
-            missed_upto: record.missed_upto,
-            has_erasures: record.has_erasures,
-            copy: record.copy_id(),
-            ..Read::default()
-        }
-    }
-
-    async fn copy_page(&self, calls: &Calls, ahead: &mut Option<Ahead>) -> Result<(), Fault> {
+    /// Makes one round on the leader: reads the next page, and commits what the page has.
+    async fn copy_page(
+        &self,
+        calls: &Calls,
+        progress: &mut Option<UnrecordedProgress>,
+    ) -> Result<(), Fault> {
         let commands = &*calls.commands;
         let node = &calls.node;
-        let (recorded_at, record) = ImportRecord::bound(&self.link, calls).await?;
+        let (record_offset, record) = ImportRecord::bound(&self.link, calls).await?;
+        // If this release imports more than the record lists, the round only extends the record. The unrecorded
+        // progress is dropped, since its reads may have skipped events of the new types.
         if self.extended(&record) != record {
-            *ahead = None;
+            *progress = None;
             self.report_gap(calls, &record).await?;
-            return self.extended(&record).replace(&self.link, Some(recorded_at), commands).await;
+            return self.extended(&record).replace(&self.link, Some(record_offset), commands).await;
         }
+
         let cursor = Cursor::read(&*node.journal, &self.cursor).await?;
-        let former = ahead.take().filter(|it| it.of == cursor);
-        let first = Place::new(record.begins_after, MessageId::default());
-        let first = Some(first).filter(|it| it.offset > 0 || !self.begins_now);
-        if former.is_none() && cursor.place.is_none() && first == Some(Place::default()) {
+        let earlier = progress.take().filter(|progress| progress.from == cursor);
+        let start = self.start(&record);
+        let is_first_read = earlier.is_none() && cursor.place.is_none();
+        if is_first_read && start == Some(SourcePlace::default()) {
             self.link.check_first_copy(&*node.journal).await?;
         }
-        let after = former.map(|it| it.place).or(cursor.place).or(first);
-        let read =
-            Read { after, stored: cursor.place.unwrap_or_default().offset, ..self.read(&record) };
+
+        let after = earlier.map(|earlier| earlier.place).or(cursor.place).or(start);
+        let stored = cursor.place.unwrap_or_default().offset;
+        let read = Read { after, stored, ..self.read_of(&record) };
         let page = read_page(&self.link, calls, read).await?;
+
         let place = page.upto;
         let now = node.host.now();
-        let last = page.effects.last().filter(|it| !it.is_imported());
-        let age = last.map(|last| node.host.wall_ms().saturating_sub(last.at_ms));
-        self.lag_ms.store(age.unwrap_or(0), Ordering::Relaxed);
-        let passed_at =
-            former.and_then(|it| it.passed_at).or(page.has_passed_events.then_some(now));
-        let (mut effects, rest) = effects::of_page(self, commands, page).await?;
+        self.note_lag(node, &page);
+        let skipped_earlier = earlier.and_then(|earlier| earlier.first_skipped_at);
+        let first_skipped_at = skipped_earlier.or(page.has_passed_events.then_some(now));
+
+        let TranslatedPage { mut effects, rest } = effects::of_page(self, commands, page).await?;
         if effects.is_empty() && rest.is_ok() {
-            if after.is_some() && passed_at.is_none_or(|at| now < at + RECORD_INTERVAL) {
-                *ahead = Some(Ahead { of: cursor, place, passed_at });
+            // With nothing to copy, the cursor is recorded in only two cases:
+            // - This was the first read of a copy that begins now, and the source has chosen the start.
+            // - Events were skipped a while ago. The source cannot forget them until the cursor is recorded.
+            let has_got_start = after.is_none();
+            let is_due = first_skipped_at.is_some_and(|at| now >= at + RECORD_INTERVAL);
+            if !has_got_start && !is_due {
+                *progress = Some(UnrecordedProgress { from: cursor, place, first_skipped_at });
                 return Ok(());
             }
-            let events = vec![Moved { to: place, is_copy: false }.to_event(&self.cursor)];
-            let at = Timestamp::from_millis(node.host.wall_ms());
-            let writes = Writes { events, ..Writes::default() };
-            effects.push(LocalEffect { at, context: Context::default(), writes, cause: None });
+            effects.push(self.cursor_effect(node, place));
         }
-        self.commit(calls, (recorded_at, cursor), effects).await.and(rest)
+
+        // The effects before an unreadable one are committed, so the copy stops exactly at the unreadable effect.
+        self.commit(calls, record_offset, cursor, effects).await.and(rest)
     }
 
-    /// Commits `effects`, unless the import's record or its cursor has changed. The next page begins at the cursor.
+    /// The place after which a copy without a cursor begins; none if the source chooses the place at the first read.
+    fn start(&self, record: &ImportRecord) -> Option<SourcePlace> {
+        self.has_known_start(record).then(|| SourcePlace::at_offset(record.begins_after))
+    }
+
+    /// True if the copy wants every event after `record.begins_after`. After the move of a module, that holds even for
+    /// an import with `from_now`.
+    fn has_known_start(&self, record: &ImportRecord) -> bool {
+        record.begins_after > 0 || !self.begins_now
+    }
+
+    /// Sets the lag from the newest effect in `page`.
+    fn note_lag(&self, node: &NodeContext, page: &Page) {
+        let newest = page.effects.last().filter(|effect| !effect.has_imported_time());
+        let age_ms = newest.map(|effect| node.host.wall_ms().saturating_sub(effect.at_ms));
+        self.lag_ms.store(age_ms.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// An effect that copies nothing, and only moves the cursor to `place`.
+    fn cursor_effect(&self, node: &NodeContext, place: SourcePlace) -> LocalEffect {
+        let events = vec![Moved { to: place, is_copy: false }.to_event(&self.cursor)];
+        LocalEffect {
+            at: Timestamp::from_millis(node.host.wall_ms()),
+            context: Context::default(),
+            writes: Writes { events, ..Writes::default() },
+            cause: None,
+        }
+    }
+
+    /// Commits `effects`, unless the import's record has changed since `record_offset`, or the `cursor` has moved.
+    ///
+    /// A conflict is no failure. The next round reads the recorded cursor, and goes on from there.
     async fn commit(
         &self,
         calls: &Calls,
-        (recorded_at, cursor): (Offset, Cursor),
+        record_offset: Offset,
+        cursor: Cursor,
         mut effects: Vec<LocalEffect>,
     ) -> Result<(), Fault> {
         let Some(first) = effects.first_mut() else { return Ok(()) };
         calls.commands.admission.throttle.wait_in_background(&calls.commands.node).await;
-        first.writes.require(ImportRecord::key(&self.link.application), Some(recorded_at));
+
+        // Only the first effect needs the conditions, since each later one counts only if its predecessor does.
+        first.writes.require(ImportRecord::key(&self.link.application), Some(record_offset));
         first.writes.conditions.push(cursor.unmoved(&self.cursor));
-        let effects = effects.iter_mut().map(|LocalEffect { at, context, writes, cause }| {
-            let Writes { events, records, conditions } = std::mem::take(writes);
+
+        let chain = effects.iter_mut().map(|effect| {
+            let Writes { events, records, conditions } = std::mem::take(&mut effect.writes);
             InternalEffect {
-                at: *at,
-                context,
+                at: effect.at,
+                context: &effect.context,
                 events,
                 records,
                 conditions,
                 directive: None,
-                cause: cause.take(),
+                cause: effect.cause.take(),
             }
         });
-        calls.commands.committer.commit_chain(effects.collect()).await.map(drop)
+        calls.commands.committer.commit_chain(chain.collect()).await.map(drop)
     }
 }

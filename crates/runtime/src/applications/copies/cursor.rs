@@ -1,43 +1,55 @@
-//! The cursor of a copy is a stream, so that the effects of one page can each depend on the one before.
+//! Stores how far an importer has copied the events of a source.
+//!
+//! The cursor is a stream of the importer's journal, to which each effect of the copy appends one event. It is a stream
+//! and not a record, so that each effect of a page can depend on the effect before it. The stream also keeps the
+//! earlier places, which a [resumption](super::resumption) searches.
 
 use catga_core::{Condition, Fault, NewEvent, Offset, RecordedEvent, StreamName};
 use catga_journal::Journal;
 use prost::Message;
 
-use super::page::Place;
+use super::page::SourcePlace;
 use crate::base::context::last_event;
 use crate::base::copied_streams::CURSOR_CATEGORY;
 use crate::command::stored::{decode, encode};
 
-/// The payload of each event of that stream.
+/// The payload of each event in the cursor's stream.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct Moved {
+    /// The place in the source up to which everything is copied.
     #[prost(message, required, tag = "1")]
-    pub(super) to: Place,
-    /// False if its effect has copied nothing.
+    pub(super) to: SourcePlace,
+    /// False if the effect of this event only moves the cursor, and has copied nothing.
     #[prost(bool, tag = "2")]
     pub(super) is_copy: bool,
 }
 
-/// The last event of the stream.
+/// The present cursor, as read from the last event of its stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Cursor {
     /// None before the first read.
-    pub(super) place: Option<Place>,
+    pub(super) place: Option<SourcePlace>,
+    /// The version of the stream; zero while the stream has no event.
     version: u64,
 }
 
+/// The stream of the cursor for the source `application`.
 pub(crate) fn stream_of(application: &str) -> StreamName {
     StreamName::new(CURSOR_CATEGORY, application)
 }
 
+/// True if `event` moves the cursor of any import.
 pub(super) fn is_cursor(event: &RecordedEvent) -> bool {
     event.meta.stream.category() == CURSOR_CATEGORY
 }
 
-/// The source and the offset there, if `event` is the cursor in the effect of a copy.
+/// Tells where a copied effect comes from. If `event` is the cursor event of such an effect, returns the name of the
+/// source, and the offset of the original effect in the source.
 pub(crate) fn copied_from(event: &RecordedEvent) -> Option<(String, Offset)> {
-    let moved = is_cursor(event).then(|| Moved::of(event).ok())?.filter(|it| it.is_copy)?;
+    if !is_cursor(event) {
+        return None;
+    }
+    let moved = Moved::of(event).ok().filter(|moved| moved.is_copy)?;
     let (_, application) = event.meta.stream.as_str().split_once('/')?;
     Some((application.to_owned(), Offset(moved.to.offset)))
 }
@@ -48,9 +60,13 @@ impl Moved {
     }
 
     pub(super) fn to_event(self, stream: &StreamName) -> NewEvent {
-        let stream = stream.clone();
-        let name = "catga.import.moved".into();
-        NewEvent { stream, name, schema: 1, tags: Vec::new(), payload: encode(&self) }
+        NewEvent {
+            stream: stream.clone(),
+            name: "catga.import.moved".into(),
+            schema: 1,
+            tags: Vec::new(),
+            payload: encode(&self),
+        }
     }
 }
 
@@ -60,11 +76,12 @@ impl Cursor {
         Ok(Self { place: Some(Moved::of(&event)?.to), version: event.meta.version })
     }
 
-    /// The condition that it has not moved.
+    /// The condition that the cursor in `stream` has not moved since it was read.
     pub(super) fn unmoved(&self, stream: &StreamName) -> Condition {
-        match (self.version, stream.clone()) {
-            (0, stream) => Condition::StreamAbsent { stream },
-            (version, stream) => Condition::StreamAt { stream, version },
+        let stream = stream.clone();
+        match self.version {
+            0 => Condition::StreamAbsent { stream },
+            version => Condition::StreamAt { stream, version },
         }
     }
 }

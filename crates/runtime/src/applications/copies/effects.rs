@@ -1,4 +1,8 @@
-//! Makes the local effects of a page.
+//! Turns a page from the source into effects for the importer's journal.
+//!
+//! Each effect of the source becomes one local effect, with the same events, time and context. The local effect also
+//! repeats the erasures of the original, and moves the cursor. The translation stops at an event that this release
+//! cannot decode, so that such an event does not enter the journal.
 
 use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{
@@ -6,7 +10,7 @@ use catga_core::{
     Tag, Timestamp,
 };
 
-use super::copier::Copy;
+use super::copier::Copier;
 use super::cursor::Moved;
 use super::page::{CopiedEffect, CopiedEvent, Page};
 use crate::base::context::{Feature, last_event};
@@ -16,7 +20,7 @@ use crate::command::people::keys::{RecordedPerson, person_erased};
 use crate::command::sends::Cause;
 use crate::command::streams::boundaries::add_boundary;
 
-/// One effect of the importer.
+/// An effect for the importer's journal that is not committed yet.
 pub(super) struct LocalEffect {
     pub(super) at: Timestamp,
     pub(super) context: Context,
@@ -24,78 +28,99 @@ pub(super) struct LocalEffect {
     pub(super) cause: Option<Cause>,
 }
 
+/// The local effects of one page.
+pub(super) struct TranslatedPage {
+    /// The effects before the first one that could not be translated.
+    pub(super) effects: Vec<LocalEffect>,
+    /// The fault of the first effect that could not be translated, if there is such an effect.
+    pub(super) rest: Result<(), Fault>,
+}
+
+/// The state that the effects of one page share. The journal does not show these effects yet.
 struct Translation<'a> {
-    copy: &'a Copy,
+    copier: &'a Copier,
     commands: &'a Commands,
-    /// The local version of each stream that has a boundary in the page.
+    /// The local version of each stream that has a boundary in the page, counting the events translated so far.
     versions: VecMap<StreamName, u64>,
+    /// The people whom an earlier effect of the page erases.
     erased: VecSet<String>,
 }
 
-/// The effects before the first effect that this release cannot read, and the fault of that effect.
+/// Translates the effects of `page` in order, until one of them fails.
 pub(super) async fn of_page(
-    copy: &Copy,
+    copier: &Copier,
     commands: &Commands,
     page: Page,
-) -> Result<(Vec<LocalEffect>, Result<(), Fault>), Fault> {
+) -> Result<TranslatedPage, Fault> {
     let mut translation =
-        Translation { copy, commands, versions: VecMap::new(), erased: VecSet::new() };
+        Translation { copier, commands, versions: VecMap::new(), erased: VecSet::new() };
+    // A boundary is recorded with the version of its stream, which may differ from the version in the source.
     for event in page.effects.iter().flat_map(|effect| &effect.events) {
-        if event.tags.iter().any(|tag| Boundary::of_tag(&Tag::from_stored(tag.as_str())).is_some())
-        {
+        if is_boundary(event) {
             let stream = StreamName::from_stored(event.stream.as_str());
             let last = last_event(&*commands.node.journal, &stream).await?;
-            translation.versions.insert(stream, last.map_or(0, |it| it.meta.version));
+            translation.versions.insert(stream, last.map_or(0, |last| last.meta.version));
         }
     }
+
     let mut effects = Vec::new();
     for effect in page.effects {
-        match translation.effect(effect).await {
+        match translation.translate(effect).await {
             Ok(effect) => effects.push(effect),
-            Err(fault) => return Ok((effects, Err(fault))),
+            Err(fault) => return Ok(TranslatedPage { effects, rest: Err(fault) }),
         }
     }
-    Ok((effects, Ok(())))
+    Ok(TranslatedPage { effects, rest: Ok(()) })
+}
+
+/// True if `event` is a boundary of its stream, such as the end. The events before a boundary may be forgotten.
+fn is_boundary(event: &CopiedEvent) -> bool {
+    event.tags.iter().any(|tag| Boundary::of_tag(&Tag::from_stored(tag.as_str())).is_some())
 }
 
 impl Translation<'_> {
-    async fn effect(&mut self, effect: CopiedEffect) -> Result<LocalEffect, Fault> {
+    async fn translate(&mut self, effect: CopiedEffect) -> Result<LocalEffect, Fault> {
         let mut writes = Writes::default();
         for event in effect.events {
-            let event = self.checked(event).map_err(|why| {
+            let event = self.checked_event(event).map_err(|why| {
                 let message = format!(
                     "cannot read an event at offset {} of the source: {why}; deploy a release that reads it",
                     effect.place.offset
                 );
                 Fault::new(FaultCode::Unreadable, message)
             })?;
-            self.add_boundary(&event, &mut writes)?;
+            self.count_and_add_boundary(&event, &mut writes)?;
             writes.events.push(event);
         }
         self.commands.gate.admit_copied(&writes.events).await?;
+
         for person in effect.erased {
-            // Otherwise two applications that import each other would repeat an erasure for ever.
+            // A person is erased only once. Otherwise two applications that import each other would pass one erasure
+            // back and forth for ever.
             let is_erased = matches!(
                 self.commands.people.recorded_person(&person).await?,
                 RecordedPerson::Erased
             );
             if !is_erased && self.erased.insert(person.clone()) {
-                let (event, records) =
-                    person_erased(&person, &format!("erased by {}", self.copy.link.application));
+                let reason = format!("erased by {}", self.copier.link.application);
+                let (event, records) = person_erased(&person, &reason);
                 writes.events.push(event);
                 writes.records.extend(records);
             }
         }
-        writes.events.push(Moved { to: effect.place, is_copy: true }.to_event(&self.copy.cursor));
+
+        // The cursor must be the last event, since the next effect of the page depends on the last event of this one.
+        writes.events.push(Moved { to: effect.place, is_copy: true }.to_event(&self.copier.cursor));
         Ok(LocalEffect {
             at: Timestamp::from_millis(effect.at_ms),
             context: effect.context.to_context(),
             writes,
-            cause: effect.cause.map(|it| Cause::of_remote_job(*it)),
+            cause: effect.cause.map(|cause| Cause::of_remote_job(*cause)),
         })
     }
 
-    fn checked(&self, event: CopiedEvent) -> Result<NewEvent, String> {
+    /// Converts `event`. Fails if it belongs to a stream of Catga, or if this release imports it and cannot decode it.
+    fn checked_event(&self, event: CopiedEvent) -> Result<NewEvent, String> {
         let CopiedEvent { stream, name, schema, payload, tags, asked_as } = event;
         let tags: Vec<_> = tags.into_iter().map(Tag::from_stored).collect();
         let event = NewEvent {
@@ -108,8 +133,11 @@ impl Translation<'_> {
         if event.stream.category().starts_with("catga.") {
             return Err(format!("`{}` is in a stream of Catga itself", event.name));
         }
-        // The read lists the types of this release first. Only other releases have the rest.
-        if let Some(own) = asked_as.and_then(|index| self.copy.events.0.get(index as usize)) {
+
+        // The read lists the types of this release first. A higher index is a type that only other releases import, so
+        // this release copies such an event without a check.
+        if let Some(own) = asked_as.and_then(|index| self.copier.events.0.get(index as usize)) {
+            // The check takes a recorded event, so the position, the version and the time are placeholders.
             let meta =
                 EventMeta::new(Position::default(), event.stream.clone(), 1, Timestamp::default());
             let name = event.name.as_ref().into();
@@ -121,7 +149,12 @@ impl Translation<'_> {
         Ok(event)
     }
 
-    fn add_boundary(&mut self, event: &NewEvent, writes: &mut Writes) -> Result<(), Fault> {
+    /// Counts `event` in the version of its stream. If `event` is a boundary, adds the records for that to `writes`.
+    fn count_and_add_boundary(
+        &mut self,
+        event: &NewEvent,
+        writes: &mut Writes,
+    ) -> Result<(), Fault> {
         let Some(version) = self.versions.get_mut(&event.stream) else { return Ok(()) };
         *version += 1;
         let Some(boundary) = event.boundary() else { return Ok(()) };
@@ -129,8 +162,14 @@ impl Translation<'_> {
             let message = "a copied stream ends, which needs engine version 5; upgrade all members";
             return Err(Fault::new(FaultCode::UpgradePending, message));
         }
-        let retention = (boundary, self.copy.forget_after);
-        add_boundary(self.commands, (&event.stream, *version), retention, writes);
+        add_boundary(
+            self.commands,
+            &event.stream,
+            *version,
+            boundary,
+            self.copier.forget_after,
+            writes,
+        );
         Ok(())
     }
 }

@@ -1,3 +1,5 @@
+//! Describes a type of events that an application exports or imports, so that the code of copies need not be generic.
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use catga_core::{
@@ -14,13 +16,17 @@ pub(crate) struct EventType {
     pub(crate) version: u32,
     /// The current name, and then the former ones.
     pub(crate) names: &'static [&'static str],
+    /// The category of the streams, as the program declares it.
     pub(crate) category: &'static str,
+    /// True if a recorded event has this type.
     pub(crate) is: fn(&RecordedEvent) -> bool,
+    /// Decodes an event only to see whether that succeeds.
     decode: fn(&RecordedEvent) -> Result<(), String>,
+    /// Registers the schema and the names of this type with the node.
     pub(crate) declare: fn(&mut EventSchemas, &mut NameCollisions),
 }
 
-/// Collects event types.
+/// The event types of one export or import, in the order in which the program lists them.
 #[derive(Clone, Default)]
 pub(crate) struct EventTypes(pub(crate) Vec<EventType>);
 
@@ -42,16 +48,17 @@ impl EventVisitor for EventTypes {
 }
 
 impl EventType {
-    /// Its category, as the names of streams have it.
+    /// The category in the form that it has within the name of a stream.
     pub(crate) fn stored_category(&self) -> String {
         StreamName::new(self.category, "").category().to_owned()
     }
 
-    /// How a read asks for it.
+    /// All names of this type, separated by blanks. A read and the record of an import list a type in this form.
     pub(crate) fn joined_names(&self) -> String {
         self.names.join(" ")
     }
 
+    /// True if this type has any of the `joined_names`. So two releases agree on a type that one of them has renamed.
     pub(crate) fn has_one_of(&self, joined_names: &str) -> bool {
         joined_names.split(' ').any(|name| self.names.contains(&name))
     }
@@ -64,6 +71,7 @@ impl EventType {
                 self.message.name, self.category
             ));
         }
+        // Decoding may run an upcast, which is code of the program.
         catch_unwind(AssertUnwindSafe(|| (self.decode)(event)))
             .unwrap_or_else(|panic| Err(format!("its upcast panicked: {}", panic_message(&*panic))))
     }

@@ -1,7 +1,9 @@
+//! Fuzzes the splitting of a page into parts, and the check that the parts fit together.
+
 use catga_core::MessageId;
 use catga_fuzz::Choices;
 
-use super::page::{CopiedEffect, CopiedEvent, PART_BYTES, Page, Place};
+use super::page::{CopiedEffect, CopiedEvent, PART_BYTES, Page, SourcePlace};
 
 #[test]
 fn a_page_arrives_whole_in_its_parts_or_not_at_all() {
@@ -14,8 +16,9 @@ fn a_page_arrives_whole_in_its_parts_or_not_at_all() {
             ..Default::default()
         };
         let effects = vec![CopiedEffect { events: vec![event], ..Default::default() }];
-        let upto = Place::new(choices.number(), MessageId::default());
+        let upto = SourcePlace::new(choices.number(), MessageId::default());
         let page = Page { effects, upto, has_passed_events: false };
+
         let is_changed = choices.flip();
         let mut got = Vec::new();
         let read = loop {
@@ -27,6 +30,8 @@ fn a_page_arrives_whole_in_its_parts_or_not_at_all() {
                 break read;
             }
         };
+
+        // Only a changed part may fail the read, and no change may yield a different page.
         assert!(read.map_or(is_changed, |read| read == page));
     });
 }

@@ -1,4 +1,9 @@
-//! The query `catga.events` and its reply. Both are Protocol Buffers.
+//! Defines the messages by which an importer fetches events: the query `catga.events` and its reply.
+//!
+//! The importer sends a [`Read`], and the source builds a [`Page`] of effects. Each reply is one [`Part`] of the
+//! encoded page. Most pages fit into one part. For a larger page, the importer repeats its read until it has all parts.
+//!
+//! All messages are Protocol Buffers, and different releases exchange them.
 
 use bytes::Bytes;
 use catga_core::{IMPORTED_TAG, MessageId, payload_hash};
@@ -10,92 +15,108 @@ use crate::command::stored::StoredContext;
 /// The name of the query.
 pub(crate) const NAME: &str = catga_calls::Roster::LONG_POLL;
 
-/// The most bytes of a [`Part`].
+/// The most bytes of a page that one [`Part`] carries.
 pub(super) const PART_BYTES: usize = 512 << 10;
 
-/// Above any effect that a log takes.
+/// The largest page for which an importer asks for further parts. It exceeds any effect that a log accepts.
 const PAGE_BYTES_MAX: u64 = 32 << 20;
 
-/// The name of the copy of a private event that ends its stream.
+/// The name of the event that stands in for the last event of a stream, if the importer does not get that event itself.
 pub(super) const STREAM_ENDED: &str = "catga.stream.ended";
 
-/// A place in the history of a source.
+/// A place in the history of a source: an offset, and the message id of the effect at that offset.
+///
+/// By the id, a source that has lost records notices that it has a different effect at the offset. Both parts of the id
+/// are zero if the id is not known.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct Place {
+pub(crate) struct SourcePlace {
     #[prost(uint64, tag = "1")]
     pub(crate) offset: u64,
-    /// The id of the effect there, by which the source notices that it has another one. Zero if it is not known.
     #[prost(uint64, tag = "2")]
     session: u64,
     #[prost(uint64, tag = "3")]
     sequence: u64,
 }
 
-impl Place {
+impl SourcePlace {
     pub(crate) fn new(offset: u64, id: MessageId) -> Self {
         Self { offset, session: id.session.0, sequence: id.sequence }
     }
+
+    /// The place at `offset`, without the id of its effect.
+    pub(super) fn at_offset(offset: u64) -> Self {
+        Self::new(offset, MessageId::default())
+    }
 }
 
+/// The request of an importer for the next page.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Read {
-    /// For each type of events, its names, separated by blanks.
+    /// The wanted types of events. Each entry has all names of one type, separated by blanks.
     #[prost(string, repeated, tag = "1")]
     pub(super) events: Vec<String>,
+    /// The incarnation of the source's journal that the importer expects.
     #[prost(fixed64, tag = "2")]
     pub(super) incarnation: u64,
-    /// None for the first read of a copy that begins now.
+    /// The place after which the page begins. None for the first read of a copy that begins now.
     #[prost(message, optional, tag = "3")]
-    pub(super) after: Option<Place>,
-    /// The offset of the cursor that the importer has recorded.
+    pub(super) after: Option<SourcePlace>,
+    /// The offset of the cursor that the importer has recorded. The source must keep the events after it.
     #[prost(uint64, tag = "4")]
     pub(super) stored: u64,
-    /// Forgotten events up to this offset are no error.
+    /// An operator has accepted the loss of forgotten events up to this offset, so they do not fail the read.
     #[prost(uint64, tag = "5")]
     pub(super) missed_upto: u64,
+    /// True if the importer also wants to learn which people the source erases.
     #[prost(bool, tag = "6")]
     pub(super) has_erasures: bool,
-    /// The bytes of the page that the importer has got in earlier parts.
+    /// How many bytes of the page the importer has received in earlier parts.
     #[prost(uint64, tag = "7")]
     pub(super) got_bytes: u64,
     /// True if the importer only asks whether the source has the place `after`.
     #[prost(bool, tag = "8")]
     pub(super) is_probe: bool,
-    /// Without `after`: identifies the copy, also in a backup of the importer. Zero if it is not known.
+    /// Identifies the copy, and stays the same if the importer is restored from a backup. The source uses it only for a
+    /// read without `after`. Zero if it is not known.
     #[prost(fixed64, tag = "9")]
     pub(super) copy: u64,
 }
 
+/// The effects that the importer wants from one stretch of the source's history.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Page {
     #[prost(message, repeated, tag = "1")]
     pub(super) effects: Vec<CopiedEffect>,
-    /// Where the next page begins.
+    /// The place after which the next page begins.
     #[prost(message, required, tag = "2")]
-    pub(super) upto: Place,
-    /// True if it has passed other events, which the source cannot forget until the importer has recorded that.
+    pub(super) upto: SourcePlace,
+    /// True if the page has skipped events that the importer does not want. The source cannot forget those events
+    /// until the importer has recorded a cursor beyond them.
     #[prost(bool, tag = "3")]
     pub(super) has_passed_events: bool,
 }
 
+/// The part of one effect of the source that the importer wants.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct CopiedEffect {
     #[prost(message, required, tag = "1")]
-    pub(super) place: Place,
+    pub(super) place: SourcePlace,
+    /// The wall time of the original effect.
     #[prost(uint64, tag = "2")]
     pub(super) at_ms: u64,
     #[prost(message, required, tag = "3")]
     pub(super) context: StoredContext,
     #[prost(message, repeated, tag = "4")]
     pub(super) events: Vec<CopiedEvent>,
-    /// The stored ids of the people whom it has erased.
+    /// The stored ids of the people whom the effect has erased.
     #[prost(string, repeated, tag = "5")]
     pub(super) erased: Vec<String>,
-    /// Set if its events belong to a chain of subscribers and sends.
+    /// Set if the effect belongs to a chain of subscribers and sends. The chain then goes on in the importer.
     #[prost(message, optional, boxed, tag = "6")]
     pub(super) cause: Option<Box<RemoteCause>>,
 }
 
+/// One event, as the source has recorded it.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct CopiedEvent {
     #[prost(string, tag = "1")]
@@ -108,51 +129,62 @@ pub(super) struct CopiedEvent {
     pub(super) payload: Bytes,
     #[prost(string, repeated, tag = "5")]
     pub(super) tags: Vec<String>,
-    /// Its index in [`Read::events`]; none for [`STREAM_ENDED`].
+    /// The index of the event's type in [`Read::events`]; none for [`STREAM_ENDED`].
     #[prost(uint32, optional, tag = "6")]
     pub(super) asked_as: Option<u32>,
 }
 
-/// The reply: an encoded page, or a part of one whose only effect is large.
+/// The reply to a [`Read`]: a whole encoded page, or a piece of a page whose only effect is too large for one reply.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Part {
     #[prost(bytes = "bytes", tag = "1")]
     bytes: Bytes,
+    /// The length of the whole encoded page.
     #[prost(uint64, tag = "2")]
     page_bytes: u64,
+    /// The hash of the whole encoded page. The source builds the page anew for each part, so the parts could differ.
     #[prost(fixed64, tag = "3")]
     page_hash: u64,
 }
 
 impl CopiedEffect {
-    /// True if its time is that of an imported event, and so says nothing about the lag of a copy.
-    pub(super) fn is_imported(&self) -> bool {
+    /// True if the source has got these events by an import of history. The effect then has the old time of its events,
+    /// which says nothing about the lag of a copy.
+    pub(super) fn has_imported_time(&self) -> bool {
         self.events.iter().flat_map(|event| &event.tags).any(|tag| tag == IMPORTED_TAG)
     }
 }
 
 impl Page {
-    /// The encoded part that follows the first `got_bytes`.
+    /// Encodes the part of this page that follows its first `got_bytes`.
     pub(super) fn part(&self, got_bytes: u64) -> Bytes {
         let page = Bytes::from(self.encode_to_vec());
-        let from = page.len().min(got_bytes.try_into().unwrap_or(usize::MAX));
-        let bytes = page.slice(from..page.len().min(from + PART_BYTES));
-        Part { bytes, page_bytes: page.len() as u64, page_hash: payload_hash(&page) }
-            .encode_to_vec()
-            .into()
+        let start = page.len().min(got_bytes.try_into().unwrap_or(usize::MAX));
+        let end = page.len().min(start + PART_BYTES);
+
+        let part = Part {
+            bytes: page.slice(start..end),
+            page_bytes: page.len() as u64,
+            page_hash: payload_hash(&page),
+        };
+        part.encode_to_vec().into()
     }
 
-    /// Appends the encoded `part` to `got`. Returns the page once that is complete.
+    /// Decodes `part`, and appends its bytes to those that were `got` so far. Returns the page once it is complete.
     pub(super) fn add_part(got: &mut Vec<u8>, part: Bytes) -> Result<Option<Self>, String> {
         let Part { bytes, page_bytes, page_hash } =
-            Part::decode(part).map_err(|it| it.to_string())?;
+            Part::decode(part).map_err(|error| error.to_string())?;
         got.extend_from_slice(&bytes);
-        if (got.len() as u64) < page_bytes && page_bytes <= PAGE_BYTES_MAX && !bytes.is_empty() {
+
+        // An empty part or an absurd length would keep the importer reading for ever. Both go on to the hash, and fail.
+        let is_plausible = page_bytes <= PAGE_BYTES_MAX && !bytes.is_empty();
+        if (got.len() as u64) < page_bytes && is_plausible {
             return Ok(None);
         }
         if payload_hash(got) != page_hash {
             return Err("the parts of a page do not fit together".to_owned());
         }
-        Self::decode(Bytes::from(std::mem::take(got))).map(Some).map_err(|it| it.to_string())
+        let encoded = Bytes::from(std::mem::take(got));
+        Self::decode(encoded).map(Some).map_err(|error| error.to_string())
     }
 }

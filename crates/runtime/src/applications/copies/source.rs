@@ -1,51 +1,42 @@
-//! Answers the reads of an importer with pages of the history.
+//! Answers the reads of an importer with pages of this journal's history.
+//!
+//! Before it returns events, the source checks that it still has the history that the importer has copied so far. It
+//! may lack that history after a restore, or after its store has lost records. The source also fails a read if it has
+//! forgotten events that the importer wants, so that a copy never has a silent gap.
+//!
+//! [`selection`] picks the wanted events from the history, and fills the page.
+
+mod selection;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Boundary, Fault, FaultCode, MessageId, Offset, RecordedEvent};
-use catga_journal::{ErasedPeople, Filter};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use prost::Message;
 
-use super::cursor;
-use super::event_type::{EventType, EventTypes};
-use super::importers::{self, Importers};
-use super::page::{CopiedEffect, CopiedEvent, PART_BYTES, Page, Place, Read, STREAM_ENDED};
-use crate::base::context::NodeContext;
-use crate::base::race::unless;
-use crate::command::people::keys::person_of;
-use crate::command::sends::PassedCause;
-use crate::command::stored::StoredContext;
+use self::selection::Selection;
+use super::event_type::EventTypes;
+use super::page::{Page, Read, SourcePlace};
+use crate::maintenance::retention::importers::{self, Importers};
 use crate::scheduler::Scheduler;
 use crate::views::provenance::ForgottenEvents;
 
-/// The most events of a page.
-const PAGE_EVENTS: usize = 1000;
-
-/// The most bytes of the effects of a page that has several, so that it is one part.
-const PAGE_BYTES: usize = PART_BYTES - (16 << 10);
-
-/// How long a read waits for an event.
+/// How long a read waits for an event before it is answered with an empty page.
 pub(super) const POLL_TIME: Duration = Duration::from_secs(5);
 
-/// The events of one export.
+/// Serves the events of one export.
 pub(crate) struct Source {
     pub(crate) events: EventTypes,
+    /// True if the callers may decrypt personal data and copy erasures.
     pub(crate) has_people: bool,
+    /// Finds out whether events of the exported streams were forgotten.
     forgotten: ForgottenEvents,
     importers: Importers,
 }
 
-/// The exported types that a read asks for, each with its index there.
-struct Wanted<'a> {
-    types: Vec<(u32, &'a EventType)>,
-    categories: Vec<String>,
-    has_erasures: bool,
-}
-
 impl Source {
     pub(crate) fn new(events: EventTypes, has_people: bool) -> Self {
-        let categories: Vec<_> = events.0.iter().map(|it| it.category).collect();
+        let categories: Vec<_> = events.0.iter().map(|event_type| event_type.category).collect();
         Self {
             forgotten: ForgottenEvents::of(&categories),
             events,
@@ -54,7 +45,7 @@ impl Source {
         }
     }
 
-    /// The reply to the encoded `read` of `importer`.
+    /// Answers the encoded `read` of `importer` with one encoded part of a page.
     pub(crate) async fn answer(
         &self,
         scheduler: &Scheduler,
@@ -64,10 +55,12 @@ impl Source {
         let read = Read::decode(read)
             .map_err(|error| Fault::invalid(format!("malformed read: {error}")))?;
         let commands = &*scheduler.commands;
-        let wanted = self.wanted(&read)?;
+        let selection = Selection::of(self, &read)?;
         if read.incarnation != commands.node.journal.incarnation() {
-            return Err(lacks("it was restored, or has a new journal"));
+            return Err(may_lack_events("it was restored, or has a new journal"));
         }
+
+        // The first read of a copy that begins now gets no events, only the place at which the copy starts.
         let Some(after) = read.after else {
             let head = commands.node.confirmed_head(POLL_TIME).await?.offset;
             let start = importers::start_of(commands, importer, read.copy, head).await?;
@@ -78,13 +71,18 @@ impl Source {
         if read.is_probe {
             return Ok(Page { upto: after, ..Page::default() }.part(0));
         }
+
         self.importers.note(commands, importer, read.stored).await?;
-        let page = wanted.page(scheduler, after).await?;
-        let range = (Offset(after.offset.max(read.missed_upto)), Offset(page.upto.offset));
-        let wants = |event: &RecordedEvent| wanted.index_of(event).is_some();
-        if range.0 < range.1
-            && !wanted.types.is_empty()
-            && self.forgotten.any(&*commands.node.journal, range, &wants).await?
+        let page = selection.page(scheduler, after).await?;
+
+        // This check follows the read, so that it also covers the events that were forgotten during the read.
+        let checked_after = Offset(after.offset.max(read.missed_upto));
+        let checked_upto = Offset(page.upto.offset);
+        let is_wanted = |event: &RecordedEvent| selection.index_of(event).is_some();
+        let journal = &*commands.node.journal;
+        if checked_after < checked_upto
+            && selection.has_types()
+            && self.forgotten.any(journal, (checked_after, checked_upto), &is_wanted).await?
         {
             let message = "the source has forgotten events that this application has not copied; `imports resume` \
                            goes on without them";
@@ -92,159 +90,36 @@ impl Source {
         }
         Ok(page.part(read.got_bytes))
     }
-
-    fn wanted(&self, read: &Read) -> Result<Wanted<'_>, Fault> {
-        let refused = |what: &str| {
-            Fault::new(FaultCode::NoHandler, format!("the source does not export {what}"))
-        };
-        if read.has_erasures && !self.has_people {
-            return Err(refused("its erasures: add `.people()` to its export"));
-        }
-        let mut types = Vec::new();
-        for (names, index) in read.events.iter().zip(0..) {
-            let before = types.len();
-            types.extend(
-                self.events.0.iter().filter(|it| it.has_one_of(names)).map(|it| (index, it)),
-            );
-            if types.len() == before {
-                return Err(refused(&format!(
-                    "the event `{}`",
-                    names.split(' ').next().unwrap_or_default()
-                )));
-            }
-        }
-        let categories = types.iter().map(|(_, it)| it.stored_category()).collect();
-        Ok(Wanted { types, categories, has_erasures: read.has_erasures })
-    }
 }
 
-impl Wanted<'_> {
-    /// Reads until it has an effect, has passed a full page, or has waited for [`POLL_TIME`].
-    async fn page(&self, scheduler: &Scheduler, after: Place) -> Result<Page, Fault> {
-        let node = &scheduler.node;
-        let releases = &scheduler.commands.releases;
-        let mut page = Page::default();
-        let mut bytes = 0;
-        let mut upto = Offset(after.offset);
-        let until = node.host.now() + POLL_TIME;
-        loop {
-            let read = releases.page(&*node.journal, upto, &Filter::All, PAGE_EVENTS).await?;
-            for events in read.events.chunk_by(|one, next| one.meta.position == next.meta.position)
-            {
-                let Some(mut effect) = self.copy_of(events) else {
-                    // Two applications that import each other must come to rest.
-                    page.has_passed_events |= !events.iter().any(cursor::is_cursor);
-                    continue;
-                };
-                effect.cause =
-                    PassedCause::for_copy(&*node.journal, &events[0].meta).await?.map(Box::new);
-                bytes += effect.encoded_len();
-                if bytes <= PAGE_BYTES || page.effects.is_empty() {
-                    page.effects.push(effect);
-                }
-                if bytes > PAGE_BYTES {
-                    // The same page for each part.
-                    let upto = page.effects.last().expect("the first effect always fits").place;
-                    return Ok(Page { upto, has_passed_events: false, ..page });
-                }
-            }
-            upto = read.upto;
-            let more = unless(scheduler.draining(), node.journal.applied().reach(upto.next()));
-            if !page.effects.is_empty()
-                || node.host.now() >= until
-                || node.deadlines.by(until, more).await != Ok(Some(true))
-            {
-                if page.effects.is_empty() {
-                    check_connected(node)?;
-                }
-                return Ok(Page { upto: place_at(scheduler, upto).await?, ..page });
-            }
-        }
-    }
-
-    fn index_of(&self, event: &RecordedEvent) -> Option<u32> {
-        self.types.iter().find(|(_, it)| (it.is)(event)).map(|(index, _)| *index)
-    }
-
-    /// What crosses of the `events` of one effect.
-    fn copy_of(&self, events: &[RecordedEvent]) -> Option<CopiedEffect> {
-        let is_erasure =
-            |event: &&RecordedEvent| self.has_erasures && &*event.name == ErasedPeople::EVENT;
-        let erased: Vec<_> =
-            events.iter().filter(is_erasure).filter_map(person_of).map(str::to_owned).collect();
-        let meta = &events.first()?.meta;
-        let events: Vec<_> = events.iter().filter_map(|event| self.event_of(event)).collect();
-        (!events.is_empty() || !erased.is_empty()).then(|| CopiedEffect {
-            place: Place::new(meta.position.offset.0, meta.message_id),
-            at_ms: meta.at.as_millis(),
-            // An id means nothing in another journal.
-            context: StoredContext::new(&meta.context(), MessageId::default()),
-            events,
-            erased,
-            cause: None,
-        })
-    }
-
-    fn event_of(&self, event: &RecordedEvent) -> Option<CopiedEvent> {
-        let stream = &event.meta.stream;
-        if let asked_as @ Some(_) = self.index_of(event) {
-            return Some(CopiedEvent {
-                stream: stream.to_string(),
-                name: event.name.to_string(),
-                schema: event.schema,
-                payload: event.payload.clone(),
-                tags: event.tags.iter().map(|tag| tag.as_str().to_owned()).collect(),
-                asked_as,
-            });
-        }
-        let is_end = event.boundary() == Some(Boundary::End);
-        (is_end && self.categories.iter().any(|it| it == stream.category())).then(|| CopiedEvent {
-            stream: stream.to_string(),
-            name: STREAM_ENDED.to_owned(),
-            schema: 1,
-            payload: Bytes::from_static(b"{}"),
-            tags: vec![Boundary::End.tag().as_str().to_owned()],
-            asked_as: None,
-        })
-    }
-}
-
-/// A node that is cut off has no new events, and must not say that there are none.
-fn check_connected(node: &NodeContext) -> Result<(), Fault> {
-    let has_no_leader = node.peers.is_some() && node.journal.leadership().leader.is_none();
-    let why = match node.journal.unavailable() {
-        Some(why) => why,
-        None if has_no_leader => "it knows no leader".to_owned(),
-        None => return Ok(()),
-    };
-    Err(Fault::new(FaultCode::LogUnavailable, format!("this node of the source may lag: {why}")))
-}
-
-async fn place_at(scheduler: &Scheduler, offset: Offset) -> Result<Place, Fault> {
+/// The place of the effect at `offset` in this journal.
+async fn place_at(scheduler: &Scheduler, offset: Offset) -> Result<SourcePlace, Fault> {
     match offset {
-        Offset::ZERO => Ok(Place::default()),
-        _ => Ok(Place::new(offset.0, scheduler.node.journal.message_id(offset).await?)),
+        Offset::ZERO => Ok(SourcePlace::default()),
+        _ => Ok(SourcePlace::new(offset.0, scheduler.node.journal.message_id(offset).await?)),
     }
 }
 
-/// Fails unless the history has the effect that the importer has read last.
-async fn check_place(scheduler: &Scheduler, place: Place) -> Result<(), Fault> {
+/// Fails unless this journal has the effect at `place`, which is the last effect that the importer has read.
+async fn check_place(scheduler: &Scheduler, place: SourcePlace) -> Result<(), Fault> {
     let node = &scheduler.node;
     let offset = Offset(place.offset);
+    // This node may merely lag behind the node that answered the last read, so catch up before failing.
     if node.journal.applied().get() < offset
         && node.confirmed_head(POLL_TIME).await?.offset < offset
     {
-        return Err(lacks("its history ends before the cursor"));
+        return Err(may_lack_events("its history ends before the cursor"));
     }
-    if place != Place::new(offset.0, MessageId::default())
-        && place != place_at(scheduler, offset).await?
-    {
-        return Err(lacks("it has another effect at the cursor"));
+
+    let has_id = place != SourcePlace::at_offset(place.offset);
+    if has_id && place != place_at(scheduler, offset).await? {
+        return Err(may_lack_events("it has another effect at the cursor"));
     }
     Ok(())
 }
 
-fn lacks(why: &str) -> Fault {
+/// The fault that stops a copy until an operator resumes the import.
+fn may_lack_events(why: &str) -> Fault {
     let message = format!("the source may lack events that were copied: {why}; see `imports lost`");
     Fault::new(FaultCode::PositionUnknown, message)
 }

@@ -1,264 +1,200 @@
-//! Answers one request for an export.
+//! Answers the requests for one export of a running node.
+//!
+//! An [`Audience`] reads the headers of a request, and decides as which principal the call runs. It then passes the
+//! request to one of three places, and turns the answer into a response:
+//!
+//! - [`CalleeJob`] answers a send, a step or a compensation of the caller.
+//! - [`direct_call`] answers any other request for an exported command or query.
+//! - [`builtin_queries`] answers the queries of Catga itself, such as `catga.contract`.
+
+mod builtin_queries;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use catga_calls::{CallRequest, CallResponse};
 use catga_core::sorted::VecMap;
-use catga_core::{Fault, FaultCode, Outcome, SideEffects};
+use catga_core::{Fault, FaultCode, Outcome};
 use catga_journal::Survives;
 use catga_telemetry::FaultTexts;
 
 use super::callee_job::CalleeJob;
-use super::exported::{ExportedMessage, for_caller};
+use super::direct_call;
+use super::exported::ExportedMessage;
 use super::running_jobs::RunningJobs;
-use crate::applications::copies::page;
 use crate::applications::copies::source::Source;
-use crate::applications::module_move::event_use;
 use crate::applications::module_move::event_use::EventWatch;
-use crate::applications::shards::{OwnShard, passed_call, people, saga_search};
+use crate::applications::shards::{OwnShard, passed_call};
 use crate::applications::{APPLICATION_PREFIX, Export};
-use crate::base::context::check_incarnation;
 use crate::calls::answer::{CallAnswer, Said};
-use crate::calls::description;
-use crate::calls::description::{Description, EventDescription};
 use crate::calls::request::CallHeaders;
-use crate::calls::{CallCounts, CallSpan, Calls, ImportRecord, check_resumed, decryption, origin};
+use crate::calls::{CallCounts, CallSpan, Calls, check_resumed, description};
 use crate::command::catalog::Handler;
-use crate::command::lineage::Lineage;
-use crate::command::people::person;
-use crate::command::sends::GotEvents;
 use crate::node::NodeInner;
-use crate::sagas::SagaRuntime;
 
 const LOG_TARGET: &str = "catga_runtime::node::applications::audience";
 
-/// An export of a running node.
+/// One export of a running node: a group of callers, and what they may use.
 pub(super) struct Audience {
-    /// None for HTTP.
+    /// The identity of the export's transport; none for HTTP.
     pub(super) medium: Option<String>,
-    /// Each with whether it may name the user.
-    pub(crate) callers: VecMap<String, bool>,
-    pub(crate) counts: VecMap<String, CallCounts>,
+    /// The names of the calling applications. The value is true if the caller is trusted to name the user of a call.
+    pub(super) callers: VecMap<String, bool>,
+    /// The counts of calls, by caller.
+    pub(super) counts: VecMap<String, CallCounts>,
+    /// The exported commands and queries, by name.
     messages: VecMap<&'static str, ExportedMessage>,
+    /// Serves the exported events.
     source: Source,
-    events: EventWatch,
+    /// After this application has moved out of a monolith, tells the monolith which events are used here.
+    event_watch: EventWatch,
+    /// Set if this node belongs to a shard.
     shard: Option<Arc<OwnShard>>,
 }
 
 impl Audience {
-    pub(crate) fn new(export: Export, shard: Option<Arc<OwnShard>>) -> Self {
+    pub(super) fn new(export: Export, shard: Option<Arc<OwnShard>>) -> Self {
         let medium = export.medium();
-        let messages = export.messages.0.into_iter().map(|it| (it.message.name, it)).collect();
+        let by_name =
+            export.messages.0.into_iter().map(|exported| (exported.message.name, exported));
+        let messages = by_name.collect();
+        let counts = export.callers.keys().map(|caller| (caller.clone(), CallCounts::default()));
         Self {
             medium,
-            counts: export.callers.keys().map(|it| (it.clone(), CallCounts::default())).collect(),
+            counts: counts.collect(),
             callers: export.callers,
             messages,
             source: Source::new(export.events, export.has_people),
-            events: EventWatch::default(),
+            event_watch: EventWatch::default(),
             shard,
         }
     }
 
-    /// False if no answer depends on the journal, as for the replicas of a service without state.
+    /// True if all nodes that serve this export must have the same journal.
+    ///
+    /// It is false for the replicas of a service without state. Such a replica has its journal in memory, and exports
+    /// neither events nor a command that takes a `Tx` or a `Saga`.
     pub(super) fn needs_one_journal(&self, calls: &Calls) -> bool {
-        let is_plain =
-            |name| calls.catalog.get(name).is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
+        let is_plain = |name| {
+            calls.catalog.get(name).is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)))
+        };
+        let uses_journal =
+            |exported: &ExportedMessage| exported.is_command && !is_plain(exported.message.name);
+
         calls.commands.node.journal.guarantees().survives > Survives::Nothing
             || !self.source.events.0.is_empty()
-            || self.messages.values().any(|it| it.is_command && !is_plain(it.message.name))
+            || self.messages.values().any(uses_journal)
     }
 
+    /// Answers one `request` of `caller`, which must be a caller of this export.
     pub(super) async fn respond(
         &self,
-        (node, running): (Arc<NodeInner>, &RunningJobs),
+        node: Arc<NodeInner>,
+        running: &RunningJobs,
         caller: &str,
         request: CallRequest,
     ) -> Result<CallResponse, Fault> {
         let CallRequest { name, headers, body } = request;
-        self.shard.iter().try_for_each(|own| own.check_query(&name, &headers))?;
+        if let Some(shard) = &self.shard {
+            shard.check_query(&name, &headers)?;
+        }
         let mut headers = self.read_headers(caller, &headers)?;
         node.context.lifecycle.check()?;
         check_resumed(&node.jobs.scheduler).await?;
+
         let Some(message) = self.messages.get(&*name) else {
-            // A long poll must not keep the node running.
+            // The query may be a long poll, which must not keep the node alive.
             let calls = node.jobs.calls.clone();
             let sagas = node.jobs.sagas.clone();
             drop(node);
-            let reply = self.own_query(&calls, &sagas, caller, &name, body).await?;
-            return Ok(CallAnswer::unrecorded(Said::Reply(reply))
-                .into_response(name == description::NAME, None));
+            let reply = self.builtin_query(&calls, &sagas, caller, &name, body).await?;
+            let is_json = name == description::NAME;
+            return Ok(CallAnswer::unrecorded(Said::Reply(reply)).into_response(is_json, None));
         };
+
         let span = CallSpan::of_callee(&node.context, caller, &name, &mut headers.context);
-        let answer = match headers.job_since {
-            Some(_) if !message.is_command => {
-                Err(Fault::invalid(format!("`{name}` is a query, and no job")))
-            }
-            Some(_) => {
-                Box::pin(CalleeJob::new(&node, message, &headers).answer(running, body)).await
-            }
-            None => direct_call(&node, message, &headers, body).await,
+        let is_job = headers.job_since.is_some();
+        let answer = if !is_job {
+            direct_call::answer(&node, message, &headers, body).await
+        } else if message.is_command {
+            Box::pin(CalleeJob::new(&node, message, &headers).answer(running, body)).await
+        } else {
+            Err(Fault::invalid(format!("`{name}` is a query, and no job")))
         };
+
         if let Some(span) = span {
             span.end(answer.as_ref().map_or_else(Some, CallAnswer::fault));
         }
         if let Some(counts) = self.counts.get(caller) {
             counts.count(answer.as_ref().ok().map(|answer| &answer.said));
         }
-        let mut answer = answer?;
-        let mut rejected = None;
-        let is_stored = headers.is_background();
-        match &mut answer.said {
-            Said::Fault(fault) if is_stored && node.context.error_texts.are_encrypted() => {
-                withhold(fault, &name, headers.context.correlation.as_deref());
-            }
-            Said::Reply(reply) if headers.is_json => {
-                let unwritable = || {
-                    Fault::internal("the reply cannot be written as JSON")
-                        .with_outcome(Outcome::Unknown)
-                };
-                *reply = (message.reply_json)(reply).ok_or_else(unwritable)?.into();
-            }
-            Said::Rejection(error) => rejected = (message.rejected)(error, headers.is_json),
-            _ => {}
-        }
-        Ok(answer.into_response(headers.is_json, rejected))
+        response_of(answer?, &node, message, &headers)
     }
 
-    /// The headers, with the principal as whom the call runs.
+    /// Parses the headers that `caller` has `sent`, and sets the principal as whom the call runs.
     fn read_headers(
         &self,
         caller: &str,
         sent: &catga_calls::Headers,
     ) -> Result<CallHeaders, Fault> {
         let mut headers = CallHeaders::read(sent)?;
-        let own = Arc::from([APPLICATION_PREFIX, caller].concat());
-        headers.saga_key.take_if(|_| !self.is_shard(caller));
+        let application_principal = Arc::from([APPLICATION_PREFIX, caller].concat());
+        // Only another shard may choose the key of a saga.
+        if headers.saga_key.is_some() && !self.is_other_shard(caller) {
+            headers.saga_key = None;
+        }
+
         let context = &mut headers.context;
-        context.key_owner = Some(Arc::clone(&own));
-        if self.callers.get(caller) != Some(&true) {
-            (context.principal, context.tenant) = (Some(own), None);
-        } else if self.is_shard(caller) {
+        // An application must not reach the idempotency keys of another caller, whichever user it names.
+        context.key_owner = Some(Arc::clone(&application_principal));
+        let is_trusted = self.callers.get(caller) == Some(&true);
+        if !is_trusted {
+            context.principal = Some(application_principal);
+            context.tenant = None;
+        } else if self.is_other_shard(caller) {
             passed_call::read(sent, context)?;
         } else {
-            context.principal.get_or_insert(own);
+            context.principal.get_or_insert(application_principal);
         }
         Ok(headers)
     }
 
-    fn is_shard(&self, caller: &str) -> bool {
-        self.shard.as_ref().is_some_and(|it| it.others().any(|it| it == caller))
-    }
-
-    async fn own_query(
-        &self,
-        calls: &Calls,
-        sagas: &SagaRuntime,
-        caller: &str,
-        name: &str,
-        body: Bytes,
-    ) -> Result<Bytes, Fault> {
-        match name {
-            description::NAME => {
-                let description = serde_json::to_vec(&self.describe(calls, caller).await?);
-                Ok(description.expect("a description can be written as JSON").into())
-            }
-            saga_search::NAME if self.is_shard(caller) => saga_search::answer(sagas, body).await,
-            page::NAME => self.source.answer(&calls.scheduler, caller, body).await,
-            event_use::NAME => self.events.answer(calls, &body).await,
-            people::NAME if self.is_shard(caller) => people::answer(calls, body).await,
-            decryption::NAME if self.source.has_people => {
-                let (id, encrypted) = decryption::decode_request(body)?;
-                // An erasure counts from its acknowledgement.
-                calls.commands.node.current_journal().await?;
-                let person = person(&calls.commands, &id, &encrypted).await.map_err(for_caller)?;
-                let text = person.map(|it| it.decrypt_bytes(&encrypted)).transpose();
-                Ok(decryption::encode_reply(text.map_err(for_caller)?))
-            }
-            decryption::NAME => Err(Fault::denied(format!(
-                "`{caller}` may not decrypt personal data: its export lacks `.people()`"
-            ))),
-            _ => {
-                let names: Vec<_> = self.messages.keys().collect();
-                let message =
-                    format!("`{name}` is not exported to `{caller}`, which may call {names:?}");
-                Err(Fault::new(FaultCode::NoHandler, message))
-            }
-        }
-    }
-
-    async fn describe(&self, calls: &Calls, caller: &str) -> Result<Description, Fault> {
-        let node = &calls.commands.node;
-        let journal = &*calls.commands.node.journal;
-        let events = self.source.events.0.iter().map(|it| EventDescription {
-            names: it.names.iter().map(|name| (*name).to_owned()).collect(),
-            version: it.version,
-        });
-        Ok(Description {
-            messages: self.messages.values().map(|it| it.description.clone()).collect(),
-            events: events.collect(),
-            people: self.source.has_people,
-            deadline_ms: node.limits.deadline.as_millis().try_into().unwrap_or(u64::MAX),
-            position: node.position(journal.applied().get()),
-            durable: journal.guarantees().survives > Survives::Nothing,
-            restored_from: Lineage::read(journal).await?.restores(),
-            forgotten_upto: journal.forgotten_upto().0,
-            handed_over: Some(origin::handed_over(journal).await?),
-            taken_back: origin::taken_back(journal).await?,
-            parted_from: origin::parted_from(calls, caller).await?,
-            shard: self.shard.as_ref().map(|it| it.identity()),
-            journal_of_caller: match self.is_shard(caller) {
-                true => ImportRecord::read(journal, caller)
-                    .await?
-                    .incarnation
-                    .map(|it| (caller.to_owned(), it)),
-                false => None,
-            },
-        })
+    /// True if this node belongs to a shard, and `caller` is another shard of the same program.
+    fn is_other_shard(&self, caller: &str) -> bool {
+        self.shard.as_ref().is_some_and(|own| own.others().any(|other| other == caller))
     }
 }
 
-async fn direct_call(
+/// Writes the `answer` of `message` in the format that the request's `headers` ask for.
+fn response_of(
+    mut answer: CallAnswer,
     node: &NodeInner,
     message: &ExportedMessage,
     headers: &CallHeaders,
-    body: Bytes,
-) -> Result<CallAnswer, Fault> {
-    if let Some(known) = headers.incarnation {
-        origin::check_descends(&*node.context.journal, known).await?;
-    }
-    let entry = node.jobs.calls.catalog.get(message.message.name);
-    let is_external = entry.is_ok_and(|it| matches!(it.handler, Handler::Plain(_)));
-    if headers.is_repeated && is_external {
-        return Ok(CallAnswer::unrecorded(Said::NotRepeated));
-    }
-    let payload = message.payload(&node.context, headers, body)?;
-    let mut context = headers.context.clone();
-    context.after.take_if(|seen| check_incarnation(&*node.context.journal, *seen).is_err());
-    let journal = &*node.context.journal;
-    let job = message.job_of(node, headers);
-    job.iter().for_each(|job| context.job = job.handle());
-    let is_brief = headers.is_brief
-        && context.key.is_some()
-        && node.jobs.calls.catalog.is_saga(message.message.name);
-    let (answer, effects) = match is_brief {
-        true => {
-            SideEffects::of(Box::pin(message.run_briefly(node, &payload, context, headers))).await
+) -> Result<CallResponse, Fault> {
+    let caller_stores_faults = headers.is_background();
+    let mut rejected = None;
+    match &mut answer.said {
+        Said::Fault(fault) if caller_stores_faults && node.context.error_texts.are_encrypted() => {
+            withhold_text(fault, message.message.name, headers.context.correlation.as_deref());
         }
-        false => SideEffects::of(message.run(node, &payload, context, headers)).await,
-    };
-    let has_side_effects =
-        effects > 0 && message.is_command && !matches!(answer.said, Said::Reply(_));
-    let got = match job {
-        Some(job) => job.got(journal).await.unwrap_or_else(|_| GotEvents::unknown()),
-        None => GotEvents::default(),
-    };
-    Ok(CallAnswer { is_external, has_side_effects, got, ..answer })
+        Said::Reply(reply) if headers.is_json => {
+            let unwritable = || {
+                Fault::internal("the reply cannot be written as JSON")
+                    .with_outcome(Outcome::Unknown)
+            };
+            *reply = (message.reply_json)(reply).ok_or_else(unwritable)?.into();
+        }
+        Said::Rejection(error) => rejected = (message.rejected)(error, headers.is_json),
+        _ => {}
+    }
+    Ok(answer.into_response(headers.is_json, rejected))
 }
 
-/// Removes the text of a handler's fault for background work, which would store it beyond an erasure here.
-fn withhold(fault: &mut Fault, message: &str, correlation_id: Option<&str>) {
+/// Replaces the text of a `fault` that a handler may have written, and logs the failure.
+///
+/// The text may quote personal data. A delivery, a send or a step of the caller would store it in the caller's journal,
+/// where an erasure in this application does not reach.
+fn withhold_text(fault: &mut Fault, message: &str, correlation_id: Option<&str>) {
     use FaultCode::{Denied, InvalidMessage, NoHandler, NotFound, PayloadMismatch, WrongState};
     if matches!(
         fault.code(),

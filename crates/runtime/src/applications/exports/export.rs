@@ -1,3 +1,5 @@
+//! Defines [`Export`], by which a program declares what other applications may use, and checks that declaration.
+
 use std::sync::Arc;
 
 use catga_calls::{CallTransport, check_application, check_message};
@@ -8,8 +10,10 @@ use super::exported::ExportedMessage;
 use crate::applications::copies::event_type::EventTypes;
 use crate::{EventSet, Shards, StartFault};
 
-/// The commands, queries and events that some other applications may use. Each of its callers gets all of it, for all
-/// tenants, so an application has one export for each audience.
+/// The commands, queries and events that some other applications may use.
+///
+/// Each caller of an export may use everything in that export, for all tenants. To give two callers different rights,
+/// declare an export for each.
 ///
 /// ```
 /// # use catga::prelude::*;
@@ -29,13 +33,15 @@ use crate::{EventSet, Shards, StartFault};
 pub struct Export {
     pub(crate) messages: Messages,
     pub(crate) events: EventTypes,
-    /// Each with whether it may name the user.
+    /// The names of the calling applications. The value is true if the caller is trusted to name the user of a call.
     pub(crate) callers: VecMap<String, bool>,
+    /// True if the callers may decrypt personal data and copy erasures.
     pub(super) has_people: bool,
-    /// None if it is served over HTTP.
+    /// None if the export is served over HTTP.
     pub(crate) transport: Option<Arc<dyn CallTransport>>,
 }
 
+/// Collects the commands and queries of the exported contracts.
 #[derive(Default)]
 pub(crate) struct Messages(pub(crate) Vec<ExportedMessage>);
 
@@ -46,7 +52,8 @@ impl RequestVisitor for Messages {
 }
 
 impl Export {
-    /// An export without messages and callers. `Routes::exports` serves it, unless it gets a [transport](Self::over).
+    /// An export without messages and callers. `Routes::exports` serves it over HTTP, unless you give it a
+    /// [transport](Self::over).
     pub fn new() -> Self {
         Self::default()
     }
@@ -63,7 +70,7 @@ impl Export {
         self
     }
 
-    /// Lets the callers decrypt personal data of this application, and learn whom it erases.
+    /// Lets the callers decrypt personal data of this application, and learn which people this application erases.
     pub fn people(mut self) -> Self {
         self.has_people = true;
         self
@@ -75,7 +82,8 @@ impl Export {
         self
     }
 
-    /// Admits the application `name`, and lets it name the principal and the tenant of each call. Grants never cross.
+    /// Admits the application `name`, and lets it name the principal and the tenant of each call. Grants are never
+    /// passed between applications.
     pub fn trusted_caller(mut self, name: impl Into<String>) -> Self {
         self.callers.insert(name.into(), true);
         self
@@ -92,23 +100,33 @@ impl Export {
         self
     }
 
-    /// Equal for the exports that get their requests together.
+    /// The identity of the transport; none for HTTP. Exports with the same medium receive the same requests, and only
+    /// the name of the caller tells which export a request is for.
     pub(super) fn medium(&self) -> Option<String> {
-        self.transport.as_ref().map(|it| it.identity())
+        self.transport.as_ref().map(|transport| transport.identity())
     }
 
-    /// Adds what is wrong with this export, alone or beside the `former` ones, to `faults`.
-    pub(crate) fn check(&self, former: &[Self], faults: &mut Vec<StartFault>) {
+    /// Adds each mistake in this export to `faults`, including its conflicts with the `earlier` exports of the node.
+    pub(crate) fn check(&self, earlier: &[Self], faults: &mut Vec<StartFault>) {
         let mut invalid = |why: String| faults.push(self.fault(why));
         if self.callers.is_empty() {
             invalid("it has no callers: add `.caller(…)` or `.trusted_caller(…)`".to_owned());
         }
+
         let callers = self.callers.keys().map(|name| check_application(name));
-        let messages = self.messages.0.iter().map(|it| check_message(it.message.name));
-        let transport = self.transport.iter().map(|it| it.check());
-        callers.chain(messages).chain(transport).filter_map(Result::err).for_each(&mut invalid);
-        for other in former.iter().filter(|it| it.medium() == self.medium()) {
-            for caller in self.callers.keys().filter(|it| other.callers.contains_key(*it)) {
+        let messages = self.messages.0.iter().map(|exported| check_message(exported.message.name));
+        for why in callers.chain(messages).filter_map(Result::err) {
+            invalid(why);
+        }
+        if let Some(transport) = &self.transport
+            && let Err(why) = transport.check()
+        {
+            invalid(why);
+        }
+
+        // On one medium, the name of the caller must select a single export.
+        for other in earlier.iter().filter(|other| other.medium() == self.medium()) {
+            for caller in self.callers.keys().filter(|caller| other.callers.contains_key(*caller)) {
                 invalid(format!(
                     "`{caller}` is a caller of two exports; give it one export with all it needs"
                 ));
@@ -116,10 +134,11 @@ impl Export {
         }
     }
 
+    /// The fault that fails the start. An export has no name, so the fault identifies the export by its callers.
     pub(crate) fn fault(&self, why: String) -> StartFault {
         let value = format!("to {:?}", self.callers.keys().collect::<Vec<_>>());
         StartFault::BadOption { option: "export", value, why }
     }
 }
 
-catga_core::debug_struct!(Export, |it| callers: it.callers, over: it.transport);
+catga_core::debug_struct!(Export, |export| callers: export.callers, over: export.transport);

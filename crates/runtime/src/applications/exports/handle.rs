@@ -1,13 +1,18 @@
+//! Defines [`Exports`], the API for the exports of a running node.
+//!
+//! Operators use it to list and remove the applications that copy events. The HTTP server uses it to pass on the
+//! requests of other applications.
+
 use std::sync::Arc;
 
 use catga_calls::{CallHandler, CallRequest, CallResponse};
 use catga_core::{Fault, Position};
 
-use super::server::Medium;
+use super::medium::Medium;
 use crate::Node;
-use crate::applications::copies::importers;
+use crate::maintenance::retention::importers;
 
-/// Begins the principal of a call that another application makes in its own name, such as `app:orders`.
+/// The prefix of the principal of a call that another application makes in its own name, as in `app:orders`.
 pub const APPLICATION_PREFIX: &str = "app:";
 
 /// The exports of a node, from [`Node::exports`].
@@ -15,21 +20,22 @@ pub const APPLICATION_PREFIX: &str = "app:";
 pub struct Exports<'n>(pub(crate) &'n Node);
 
 impl Exports<'_> {
-    /// Lists the applications that copy events, each with the position up to which it is known to have them. No later
-    /// event is forgotten.
+    /// Lists the applications that copy events, each with the position up to which it is known to have copied. This
+    /// application forgets no event after any of these positions.
     ///
     /// # Errors
     /// When the journal cannot be read.
     pub async fn importers(self) -> Result<Vec<(String, Position)>, Fault> {
         let node = &self.0.0.context;
-        let all = importers::all(node.current_journal().await?).await?;
-        Ok(all.into_iter().map(|(name, offset)| (name, node.position(offset))).collect())
+        let cursors = importers::all(node.current_journal().await?).await?;
+        Ok(cursors.into_iter().map(|(name, offset)| (name, node.position(offset))).collect())
     }
 
-    /// Lets this application forget events that `importer` has not copied. Its next read makes it an importer again.
+    /// Lets this application forget events that `importer` has not copied. If `importer` reads events again, it is
+    /// listed again.
     ///
     /// # Errors
-    /// `not-found` if it is no importer.
+    /// `not-found` if `importer` is not in the [list](Self::importers).
     pub async fn forget(self, importer: &str) -> Result<(), Fault> {
         importers::forget(&self.0.0.commands, importer).await.map_err(Fault::of_call)
     }
@@ -41,17 +47,18 @@ impl Exports<'_> {
         applications.server.is_some() || !applications.imports.is_empty()
     }
 
-    /// True if an export without a transport has other callers than `shards`.
+    /// True if an export that is served over HTTP has a caller that is not one of `shards`.
     #[doc(hidden)]
     pub fn need_http(self, shards: &[String]) -> bool {
-        self.0.0.applications.server.as_ref().is_some_and(|it| it.serves_http(shards))
+        let server = self.0.0.applications.server.as_ref();
+        server.is_some_and(|server| server.serves_http(shards))
     }
 
-    /// Answers a request for such an export; none if the node stops meanwhile. The server has proved the `caller`.
+    /// Answers a request that has arrived over HTTP. The HTTP server must have authenticated the `caller`. Returns none
+    /// if the node stops before the request is answered.
     #[doc(hidden)]
     pub async fn answer(self, caller: &str, request: CallRequest) -> Option<CallResponse> {
-        Medium { node: Arc::downgrade(&self.0.0), name: None, claim: None }
-            .handle(caller, request)
-            .await
+        let http = Medium { node: Arc::downgrade(&self.0.0), name: None, claim: None };
+        http.handle(caller, request).await
     }
 }

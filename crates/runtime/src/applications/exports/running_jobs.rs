@@ -1,5 +1,8 @@
-//! The jobs of other applications whose handlers run on this node. Their callers wait only some seconds for an attempt,
-//! so the callee bounds and supervises them.
+//! Limits and supervises the handlers that run on this node for the jobs of other applications.
+//!
+//! A caller waits only some seconds for an attempt, and a handler may run for much longer. So the caller cannot limit
+//! the number of running handlers, and may miss their failures. This module does the limiting, and keeps each missed
+//! failure for the next request of its job.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -14,66 +17,82 @@ use crate::scheduler::NO_TIME_LIMIT;
 
 const LOG_TARGET: &str = "catga_runtime::node::applications::running_jobs";
 
-/// The most handlers without a `Tx` that run for jobs: half of the calls that a node serves.
+/// The most handlers without a `Tx` that run for jobs at once. It is half of the requests that a node serves at once.
 const RUNNING_MAX: usize = 2048;
 
-/// The most failures that wait for their callers. The oldest is dropped.
+/// The most late failures that are kept. A further one replaces the oldest.
 const FAILURES_MAX: usize = 4096;
 
+/// The jobs that run on this node, for all of its exports.
 #[derive(Default)]
-pub(super) struct RunningJobs(Mutex<Jobs>);
+pub(super) struct RunningJobs(Mutex<State>);
 
 #[derive(Default)]
-struct Jobs {
-    /// The keys of the jobs whose handlers take no `Tx`.
+struct State {
+    /// The keys of the running jobs whose handlers take no `Tx`.
     running: BTreeSet<String>,
-    /// How many of those are sends, by command.
+    /// For each command, how many of the `running` jobs are sends.
     sends: VecMap<&'static str, usize>,
-    /// Failures that came after their callers had stopped waiting, by key.
-    failures: VecDeque<(String, CallAnswer)>,
-    /// The jobs at which former processes have ended. The supervisor rejects each only once.
+    /// Oldest first.
+    failures: VecDeque<LateFailure>,
+    /// The jobs whose attempts have crashed earlier processes, by key. The supervisor rejects such a job only once, so
+    /// this map rejects its later requests.
     crashed: VecMap<String, Interrupted>,
+    /// For each command, the handle by which the supervisor watches its handler.
     works: VecMap<&'static str, Work>,
 }
 
-/// Marks a job as running until it is dropped.
-pub(super) struct Running<'a> {
+/// The failure of an attempt that ended after the caller had stopped waiting.
+struct LateFailure {
+    /// The key of the job.
+    key: String,
+    answer: CallAnswer,
+}
+
+/// A guard that marks a job as running until the guard is dropped.
+pub(super) struct RunningJob<'a> {
     jobs: &'a RunningJobs,
     key: String,
-    /// Its command, once it counts as a running send.
+    /// The command of the job, once the job is counted in [`State::sends`].
     send: Option<&'static str>,
 }
 
 impl RunningJobs {
-    /// None if the job runs already.
-    pub(super) fn enter(&self, key: &str) -> Option<Running<'_>> {
+    /// Marks the job with `key` as running. Returns none if the job already runs on this node.
+    pub(super) fn enter(&self, key: &str) -> Option<RunningJob<'_>> {
         let is_new = self.0.lock().running.insert(key.to_owned());
-        is_new.then(|| Running { jobs: self, key: key.to_owned(), send: None })
+        is_new.then(|| RunningJob { jobs: self, key: key.to_owned(), send: None })
     }
 
-    /// Runs the `handler` of a job, unless it has ended the process several times.
+    /// Runs the `handler` of the job with `key` under the supervisor. Fails without running the handler if this job has
+    /// crashed the process several times.
     pub(super) async fn supervise(
         &self,
         node: &NodeContext,
-        (command, key): (&'static str, &str),
+        command: &'static str,
+        key: &str,
         handler: impl Future<Output = CallAnswer>,
     ) -> Result<CallAnswer, Fault> {
         let refused = |why: &Interrupted| {
             Fault::internal(format!("`{command}` is not run for this job until a restart: {why}"))
         };
+
+        // The block releases the lock before the handler runs.
         let work = {
-            let mut jobs = self.0.lock();
-            if let Some(why) = jobs.crashed.get(key) {
+            let mut state = self.0.lock();
+            if let Some(why) = state.crashed.get(key) {
                 return Err(refused(why));
             }
-            let name = || format!("{command} for other applications");
-            jobs.works
-                .entry(command)
-                .or_insert_with(|| node.supervisor.work(WorkKind::Task, &name()))
-                .clone()
+            let new_work = || {
+                node.supervisor.work(WorkKind::Task, &format!("{command} for other applications"))
+            };
+            state.works.entry(command).or_insert_with(new_work).clone()
         };
+
+        // The `handler` future has a time limit of its own.
         let attempted = work.attempt(key, NO_TIME_LIMIT, handler).await;
         work.advanced();
+
         attempted.map_err(|why| match why {
             Interrupted::Crashed(_) => {
                 tracing::error!(target: LOG_TARGET, command, "a job of another application is refused: {why}");
@@ -88,20 +107,24 @@ impl RunningJobs {
     }
 }
 
-impl Running<'_> {
-    /// Fails unless one more handler may begin. `send` is the command, if the job is a send.
+impl RunningJob<'_> {
+    /// Fails with `overloaded` unless one more handler may begin. If the job is a send, `send` is its command, and the
+    /// job then counts towards `limits.sends_running`.
     pub(super) fn admit(
         &mut self,
         node: &NodeContext,
         send: Option<&'static str>,
     ) -> Result<(), Fault> {
-        let (mut jobs, most) = (self.jobs.0.lock(), node.limits.sends_running);
         let overloaded = |message| Err(Fault::new(FaultCode::Overloaded, message));
-        if jobs.running.len() > RUNNING_MAX {
+        let mut state = self.jobs.0.lock();
+        // The set already includes this job.
+        if state.running.len() > RUNNING_MAX {
             return overloaded(format!("the callee runs {RUNNING_MAX} jobs without a `Tx`"));
         }
+
         let Some(command) = send else { return Ok(()) };
-        let count = jobs.sends.entry(command).or_default();
+        let most = node.limits.sends_running;
+        let count = state.sends.entry(command).or_default();
         if *count >= most {
             return overloaded(format!(
                 "the callee runs {most} sends of `{command}` (`limits.sends_running`)"
@@ -112,27 +135,29 @@ impl Running<'_> {
         Ok(())
     }
 
-    /// Keeps a failure for the next attempt. Its caller would otherwise never count it, and never give up.
+    /// Keeps a late `failure` as the answer to the next request of this job. Otherwise the caller would never count a
+    /// failed attempt of a slow handler, and so would never give up.
     pub(super) fn keep_failure(&self, failure: CallAnswer) {
         let failures = &mut self.jobs.0.lock().failures;
         if failures.len() == FAILURES_MAX {
             failures.pop_front();
         }
-        failures.push_back((self.key.clone(), failure));
+        failures.push_back(LateFailure { key: self.key.clone(), answer: failure });
     }
 
+    /// Removes and returns the late failure that was [kept](Self::keep_failure) for this job.
     pub(super) fn take_failure(&self) -> Option<CallAnswer> {
         let failures = &mut self.jobs.0.lock().failures;
-        let index = failures.iter().position(|(key, _)| *key == self.key)?;
-        failures.remove(index).map(|(_, failure)| failure)
+        let index = failures.iter().position(|failure| failure.key == self.key)?;
+        failures.remove(index).map(|failure| failure.answer)
     }
 }
 
-impl Drop for Running<'_> {
+impl Drop for RunningJob<'_> {
     fn drop(&mut self) {
-        let mut jobs = self.jobs.0.lock();
-        jobs.running.remove(&self.key);
-        if let Some(count) = self.send.and_then(|command| jobs.sends.get_mut(command)) {
+        let mut state = self.jobs.0.lock();
+        state.running.remove(&self.key);
+        if let Some(count) = self.send.and_then(|command| state.sends.get_mut(command)) {
             *count -= 1;
         }
     }

@@ -1,78 +1,88 @@
-//! Takes the requests for the exports of a node from their transports, and gives each a task.
+//! Serves the exports of a node on their transports, from the start of the node until its shutdown.
+//!
+//! One task keeps all transports served. It retries a transport that fails, and reports the failure to the supervisor.
+//! The requests themselves go to the [`Medium`] of their transport.
+//!
+//! | state    | requests                                  | the next state begins when                |
+//! |----------|-------------------------------------------|-------------------------------------------|
+//! | held     | no transport is served                    | an operator resumes the restored journal  |
+//! | serving  | each request gets a task                  | the shutdown calls `drain`                |
+//! | draining | new ones are refused, running ones go on  | the node drops the task of the server     |
+//! | stopped  | running ones are dropped without response | never                                     |
+//!
+//! A node whose journal was not restored begins in the state "serving".
 
-use std::future::{pending, ready};
-use std::sync::{Arc, Weak};
+use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use catga_calls::{CallHandler, CallRequest, CallResponse, CallTransport, header};
+use catga_calls::CallTransport;
+use catga_core::Offset;
 use catga_core::sorted::sort_by_key;
-use catga_core::{CatchPanic, Fault, FaultCode, Offset, Outcome};
-use catga_host::{BoxFuture, Host, Task, join_all, timeout};
+use catga_host::{Host, Task, join_all, timeout};
 use catga_journal::Watermark;
 use futures_util::{FutureExt, TryFutureExt};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::audience::Audience;
+use super::medium::Medium;
 use super::name_claim::NameClaim;
 use super::running_jobs::RunningJobs;
 use crate::applications::Export;
-use crate::applications::copies::page;
 use crate::applications::shards::OwnShard;
-use crate::base::lifecycle::shutting_down;
 use crate::base::race::unless;
 use crate::base::supervisor::{Work, WorkKind};
-use crate::calls::answer::CallAnswer;
 use crate::calls::{CallCounts, check_resumed};
-use crate::command::catalog::Handler;
 use crate::node::NodeInner;
 use crate::scheduler::Scheduler;
 
-const LOG_TARGET: &str = "catga_runtime::node::applications::server";
-
 /// The most requests that a node serves at once.
-const IN_FLIGHT_MAX: usize = 4096;
+pub(super) const IN_FLIGHT_MAX: usize = 4096;
 
-/// How long the start waits for a transport.
+/// The value of a [`Watermark`] that is used as a flag, once the flag is set. A watermark wakes its waiters in a fixed
+/// order, which keeps simulations deterministic.
+pub(super) const SET: Offset = Offset(1);
+
+/// How long the start of the node waits for the first attempts to serve the transports.
 const START_WAIT: Duration = Duration::from_secs(2);
 
-/// How long a shutdown waits for a transport, at least.
+/// The least time that a shutdown gives the transports to send the last responses.
 const FLUSH_WAIT: Duration = Duration::from_secs(2);
 
 /// The time between two checks of a transport.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
+/// All exports of a node, with the state that their requests share.
 pub(crate) struct ExportServer {
-    audiences: Vec<Audience>,
-    /// One for each medium.
+    /// One for each export.
+    pub(super) audiences: Vec<Audience>,
+    /// The transports of the exports, without duplicates.
     transports: Vec<Arc<dyn CallTransport>>,
-    in_flight: Arc<Semaphore>,
-    /// Held for each request that a shutdown waits for.
-    awaited: Arc<Semaphore>,
-    running: RunningJobs,
-    draining: Watermark,
-    stopped: Watermark,
+    /// Each request holds one permit, which limits their number.
+    pub(super) in_flight: Arc<Semaphore>,
+    /// Each request that a shutdown must wait for holds one permit.
+    pub(super) awaited: Arc<Semaphore>,
+    pub(super) running: RunningJobs,
+    /// [`SET`] once new requests are refused.
+    pub(super) draining: Watermark,
+    /// [`SET`] once the tasks of the running requests must end.
+    pub(super) stopped: Watermark,
 }
 
-/// Ends the tasks of all requests when it is dropped with the tasks of the node.
-struct Stop(Arc<ExportServer>);
-
-/// The exports of one medium.
-pub(super) struct Medium {
-    pub(crate) node: Weak<NodeInner>,
-    /// None for HTTP.
-    pub(crate) name: Option<String>,
-    /// None for HTTP, and if several journals may serve these exports.
-    pub(super) claim: Option<NameClaim>,
-}
+/// Ends the tasks of all requests when it is dropped. The task of the server owns this guard, so the requests end when
+/// the node drops its tasks.
+struct StopOnDrop(Arc<ExportServer>);
 
 impl ExportServer {
     pub(crate) fn new(exports: Vec<Export>, shard: Option<&Arc<OwnShard>>) -> Self {
-        let mut transports: Vec<_> = exports.iter().filter_map(|it| it.transport.clone()).collect();
-        sort_by_key(&mut transports, |it| it.identity());
-        transports.dedup_by_key(|it| it.identity());
+        let mut transports: Vec<_> =
+            exports.iter().filter_map(|export| export.transport.clone()).collect();
+        sort_by_key(&mut transports, |transport| transport.identity());
+        transports.dedup_by_key(|transport| transport.identity());
+
+        let audiences = exports.into_iter().map(|export| Audience::new(export, shard.cloned()));
         Self {
-            audiences: exports.into_iter().map(|it| Audience::new(it, shard.cloned())).collect(),
+            audiences: audiences.collect(),
             transports,
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             awaited: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
@@ -82,218 +92,160 @@ impl ExportServer {
         }
     }
 
-    /// The calls of each caller of each export.
+    /// The name of each caller with the counts of its calls. A caller of several exports is listed once for each.
     pub(crate) fn counts(&self) -> impl Iterator<Item = (&String, &CallCounts)> {
         self.audiences.iter().flat_map(|audience| &audience.counts)
     }
 
+    /// True if an export that is served over HTTP has a caller that is not listed in `except`.
     pub(super) fn serves_http(&self, except: &[String]) -> bool {
-        let of_http = self.audiences.iter().filter(|it| it.medium.is_none());
-        of_http.flat_map(|it| it.callers.keys()).any(|caller| !except.contains(caller))
+        let over_http = self.audiences.iter().filter(|audience| audience.medium.is_none());
+        let mut callers = over_http.flat_map(|audience| audience.callers.keys());
+        callers.any(|caller| !except.contains(caller))
     }
 
-    /// Refuses further requests, and waits for the running handlers. They may still call their node.
+    /// Refuses further requests, and waits for the running handlers. The node must still accept calls meanwhile, since
+    /// a running handler may call it.
     pub(crate) async fn drain(&self) {
-        self.draining.advance(Offset(1));
+        self.draining.advance(SET);
+        // All permits are free once the last awaited request has ended.
         drop(self.awaited.acquire_many(IN_FLIGHT_MAX as u32).await);
     }
 
-    /// Waits until the last responses have left this process, which may end at once. The task of [`serve`](Self::serve)
-    /// must have ended. False if they have not left within `left`, or a short time if that is over.
-    pub(crate) async fn flush(&self, host: &dyn Host, left: Duration) -> bool {
-        let flushed = join_all(self.transports.iter().map(|it| it.flush()).collect());
-        timeout(host, left.max(FLUSH_WAIT), flushed).await.is_ok()
+    /// Waits until the last responses have left this process, since the process may exit right after the shutdown. The
+    /// task that [`serve`](Self::serve) has started must have ended before.
+    ///
+    /// Returns false if the responses have not left within `time_left` or [`FLUSH_WAIT`], whichever is longer.
+    pub(crate) async fn flush(&self, host: &dyn Host, time_left: Duration) -> bool {
+        let flushed = join_all(self.transports.iter().map(|transport| transport.flush()).collect());
+        timeout(host, time_left.max(FLUSH_WAIT), flushed).await.is_ok()
     }
 
-    /// Starts the task that serves all transports, and waits for one attempt at each.
+    /// Starts the task that serves all transports. Returns once each transport has been tried once, or after
+    /// [`START_WAIT`].
     pub(crate) async fn serve(self: &Arc<Self>, node: &Arc<NodeInner>) -> Task {
         let host = &node.context.host;
-        let mut served = Vec::new();
-        let mut tried = Vec::new();
+        let mut serving_loops = Vec::new();
+        let mut first_attempts = Vec::new();
         for transport in &self.transports {
-            let (has_tried, is_tried) = oneshot::channel();
-            let name = Some(transport.identity());
-            let mut own = self.audiences.iter().filter(|it| it.medium == name);
-            let needs_claim = own.any(|it| it.needs_one_journal(&node.jobs.calls));
-            let claim = needs_claim.then(|| NameClaim::new(&*node.context.journal));
-            let medium = Arc::new(Medium { node: Arc::downgrade(node), name, claim });
-            served.push(
-                keep_serving(transport.clone(), medium, node.jobs.scheduler.clone(), has_tried)
-                    .boxed(),
-            );
-            tried.push(is_tried.map(drop).boxed());
+            let (tried_tx, tried_rx) = oneshot::channel();
+            let medium = Arc::new(self.medium_of(&**transport, node));
+            let scheduler = node.jobs.scheduler.clone();
+            let serving_loop = keep_serving(transport.clone(), medium, scheduler, tried_tx);
+            serving_loops.push(serving_loop.boxed());
+            first_attempts.push(tried_rx.map(drop).boxed());
         }
-        let stop = Stop(self.clone());
+
+        let stop = StopOnDrop(self.clone());
         let scheduler = node.jobs.scheduler.clone();
         let task = async move {
-            // A restored copy must not take requests from the nodes that are in use.
-            let resumed = report_until_resumed(&scheduler).then(|()| join_all(served));
-            unless(stop.0.draining.reach(Offset(1)), resumed).await;
+            // A restored journal may be a copy for tests, which must not take requests from the nodes that are in use.
+            let serving = report_until_resumed(&scheduler).then(|()| join_all(serving_loops));
+            unless(stop.0.draining.reach(SET), serving).await;
+            // The running requests may still finish, so keep the guard until the node drops this task.
             pending::<()>().await;
             drop(stop);
         };
         let task = host.spawn("exports", Box::pin(task));
+
+        // A journal that waits for `resume` makes no attempt, so there is nothing to wait for.
         if check_resumed(&node.jobs.scheduler).await.is_ok() {
-            let _ = timeout(&**host, START_WAIT, join_all(tried)).await;
+            let _ = timeout(&**host, START_WAIT, join_all(first_attempts)).await;
         }
         task
     }
+
+    /// Creates the handler for the requests that arrive on `transport`.
+    fn medium_of(&self, transport: &dyn CallTransport, node: &Arc<NodeInner>) -> Medium {
+        let name = Some(transport.identity());
+        let mut audiences = self.audiences.iter().filter(|audience| audience.medium == name);
+        let needs_claim = audiences.any(|audience| audience.needs_one_journal(&node.jobs.calls));
+        let claim = needs_claim.then(|| NameClaim::new(&*node.context.journal));
+        Medium { node: Arc::downgrade(node), name, claim }
+    }
 }
 
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        self.0.stopped.advance(SET);
+    }
+}
+
+/// Serves `transport` until this future is dropped, and tries again after each failure. Drops `tried_tx` once the first
+/// attempt has succeeded or failed.
 async fn keep_serving(
     transport: Arc<dyn CallTransport>,
     medium: Arc<Medium>,
     scheduler: Arc<Scheduler>,
-    has_tried: oneshot::Sender<()>,
+    tried_tx: oneshot::Sender<()>,
 ) {
     let node = &scheduler.commands.node;
-    let mut has_tried = Some(has_tried);
+    let mut tried_tx = Some(tried_tx);
     let work = node.supervisor.work(WorkKind::Task, &format!("export on {transport}"));
     loop {
-        let served = async {
+        let attempt = async {
             if let Some(claim) = &medium.claim {
                 claim.set_serving(None);
                 claim.check(&*transport, &*node.host).await?;
             }
             transport.serve(medium.clone()).await
         };
-        let served = served.await;
-        drop(has_tried.take());
+        let served = attempt.await;
+        drop(tried_tx.take());
+
         let why = match served {
+            // The transport delivers requests for as long as `_serving` lives.
             Ok(_serving) => watch(&*transport, medium.claim.as_ref(), &work, &*node.host).await,
             Err(why) => why,
         };
-        node.host.sleep(work.failed(&why).min(CHECK_INTERVAL)).await;
+        let backoff = work.failed(&why);
+        node.host.sleep(backoff.min(CHECK_INTERVAL)).await;
     }
 }
 
-/// Reports the problems of a transport that is served. Returns why this node must stop serving it.
+/// Reports the problems of a served transport to the supervisor, and repeats the claim to the application's name.
+///
+/// Returns only if another journal has the name, with the text that says so.
 async fn watch(
     transport: &dyn CallTransport,
     claim: Option<&NameClaim>,
     work: &Work,
     host: &dyn Host,
 ) -> String {
-    claim.iter().for_each(|it| it.set_serving(Some(host.wall_ms())));
+    if let Some(claim) = claim {
+        claim.set_serving(Some(host.wall_ms()));
+    }
     loop {
         match transport.problem() {
             Some(why) => drop(work.failed(&why)),
             None => work.recovered(),
         }
+
         let pause = host.sleep(CHECK_INTERVAL);
         let Some(claim) = claim else {
             pause.await;
             continue;
         };
-        let checked = claim.check(transport, host).and_then(|()| pause.map(Ok));
-        if let Some(Err(why)) = unless(claim.challenged.notified(), checked).await {
+        // A challenge by another journal cuts the pause short, so that the next check begins at once.
+        let check_and_pause = claim.check(transport, host).and_then(|()| pause.map(Ok));
+        if let Some(Err(why)) = unless(claim.challenged.notified(), check_and_pause).await {
             return why;
         }
     }
 }
 
+/// Waits while the journal is a restored one that no operator has resumed, and reports that wait to the supervisor.
 async fn report_until_resumed(scheduler: &Scheduler) {
     let node = &scheduler.commands.node;
     let work = node.supervisor.work(WorkKind::Task, "exports");
     while let Err(fault) = check_resumed(scheduler).await {
-        // The reason is reported once for each pause, and any effect may be that of `resume`.
-        let until = node.host.now() + work.failed(&fault);
-        let next = || node.journal.applied().reach(node.journal.applied().get().next());
-        while node.deadlines.by(until, next()).await.is_ok()
+        let next_report = node.host.now() + work.failed(&fault);
+        // Any new effect may be the one that `resume` writes, so check after each. The inner loop ends when the journal
+        // is resumed, or when the next report is due.
+        let next_effect = || node.journal.applied().reach(node.journal.applied().get().next());
+        while node.deadlines.by(next_report, next_effect()).await.is_ok()
             && check_resumed(scheduler).await.is_err()
         {}
     }
     work.recovered();
-}
-
-impl CallHandler for Medium {
-    fn handle(
-        &self,
-        caller: &str,
-        request: CallRequest,
-    ) -> BoxFuture<'static, Option<CallResponse>> {
-        match self.begin(caller, request) {
-            Ok(response) => Box::pin(async { response.await.ok() }),
-            Err(fault) => Box::pin(ready(Some(failed(fault)))),
-        }
-    }
-
-    fn answer_claim(&self, claim: &[u8]) -> Option<Bytes> {
-        self.claim.as_ref().filter(|_| self.node.strong_count() > 0)?.answer(claim)
-    }
-
-    fn host(&self) -> Option<Arc<dyn Host>> {
-        Some(self.node.upgrade()?.context.host.clone())
-    }
-}
-
-impl Medium {
-    fn begin(
-        &self,
-        caller: &str,
-        mut request: CallRequest,
-    ) -> Result<oneshot::Receiver<CallResponse>, Fault> {
-        let node = self.node.upgrade().ok_or_else(shutting_down)?;
-        let denied =
-            || Fault::denied(format!("the application `{caller}` is no caller of an export here"));
-        let server = node.applications.server.clone().ok_or_else(denied)?;
-        let is_own = |it: &Audience| it.medium == self.name && it.callers.contains_key(caller);
-        let audience = server.audiences.iter().position(is_own).ok_or_else(denied)?;
-        let permit = server.in_flight.clone().try_acquire_owned().map_err(|_| {
-            Fault::new(
-                FaultCode::Overloaded,
-                format!("this node serves {IN_FLIGHT_MAX} calls; try again later"),
-            )
-        })?;
-        // Neither a long poll nor the caller of a saga, which the next node can serve.
-        let is_saga = node
-            .jobs
-            .scheduler
-            .catalog
-            .get(&request.name)
-            .is_ok_and(|it| matches!(it.handler, Handler::Saga(_)));
-        let awaited = (!is_saga && request.name != page::NAME)
-            .then(|| server.awaited.clone().try_acquire_owned());
-        // After the permit, so that a shutdown waits for each request that it does not refuse.
-        if server.draining.get() > Offset::ZERO {
-            return Err(shutting_down());
-        }
-        let asks_again = || {
-            [header::JOB_SINCE, header::BRIEF].iter().any(|it| request.headers.get(it).is_some())
-        };
-        if is_saga && server.in_flight.available_permits() < IN_FLIGHT_MAX / 2 && asks_again() {
-            request.headers.set(header::BRIEF, true);
-        }
-        let (sender, receiver) = oneshot::channel();
-        let host = node.context.host.clone();
-        let caller = caller.to_owned();
-        let task = async move {
-            let respond = CatchPanic::new(server.audiences[audience].respond(
-                (node, &server.running),
-                &caller,
-                request,
-            ));
-            let Some(response) = unless(server.stopped.reach(Offset(1)), respond).await else {
-                return;
-            };
-            let response = response.unwrap_or_else(|panic| {
-                tracing::error!(target: LOG_TARGET, caller, panic, "decoding or encoding a call has panicked");
-                Err(Fault::new(FaultCode::Panicked, "the request was not completed")
-                    .with_outcome(Outcome::Unknown))
-            });
-            drop((sender.send(response.unwrap_or_else(failed)), awaited, permit));
-        };
-        drop(host.spawn("call", Box::pin(task)));
-        Ok(receiver)
-    }
-}
-
-fn failed(fault: Fault) -> CallResponse {
-    CallAnswer::from(fault).into_response(false, None)
-}
-
-impl Drop for Stop {
-    fn drop(&mut self) {
-        self.0.stopped.advance(Offset(1));
-    }
 }

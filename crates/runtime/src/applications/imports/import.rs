@@ -1,18 +1,24 @@
+//! Defines [`Import`], by which a program declares what it uses of another application, and checks that declaration.
+//!
+//! The start of the node turns each `Import` into one [`CheckedImport`] for each application that it names. That is one
+//! application, unless the program imports a group of shards.
+
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::{fmt, slice};
 
-use catga_calls::{CallTransport, check_application};
+use catga_calls::{CallTransport, check_application, check_message};
 use catga_core::{Contract, ContractList, DeclaredContract, RequestVisitor};
 
-use crate::applications::copies::copier::Copy;
+use crate::applications::copies::copier::Copier;
 use crate::applications::copies::cursor;
 use crate::applications::copies::event_type::EventTypes;
 use crate::calls::description::MessageDescription;
 use crate::calls::{Link, ShardLink};
 use crate::{EventSet, Shards, StartFault};
 
-/// The commands, queries and events that this application uses of another one. They work wherever local ones do.
+/// The commands, queries and events of another application that this application uses. They work wherever local ones
+/// do.
 ///
 /// ```
 /// # use catga::prelude::*;
@@ -36,25 +42,29 @@ pub struct Import<C = NoMessages> {
 #[derive(Clone, Copy, Debug)]
 pub struct NoMessages;
 
+/// The part of an [`Import`] that does not depend on the type of its contract.
 pub(crate) struct ImportOptions {
-    /// Of the application, or of all shards together.
+    /// The name of the application, or of the group of shards.
     name: String,
-    /// One for each shard.
+    /// The transport to the application, or one for each shard, by its number.
     transports: Vec<Arc<dyn CallTransport>>,
     pub(crate) shards: Option<Shards>,
     events: EventTypes,
+    /// Set by [`Import::from_now`].
     begins_now: bool,
+    /// Set by [`Import::erase_with_source`].
     has_erasures: bool,
-    /// The time as the program has written it.
+    /// The argument of [`Import::ended`], such as `30d`. It is parsed when the node starts.
     forget_after: Option<String>,
 }
 
-/// An import of a node.
+/// The import of one application on a running node.
 pub(crate) struct CheckedImport {
     pub(crate) link: Arc<Link>,
+    /// The imported commands and queries.
     pub(crate) messages: Vec<MessageDescription>,
-    /// None unless it has events or erasures.
-    pub(crate) copy: Option<Arc<Copy>>,
+    /// None unless the import has events or erasures to copy.
+    pub(crate) copy: Option<Arc<Copier>>,
 }
 
 impl Import {
@@ -63,13 +73,13 @@ impl Import {
         Self::of(application.into(), vec![Arc::new(transport)], None)
     }
 
-    /// Imports from all `shards`. Each message goes to the shard of its key, and the events of all are copied.
+    /// Imports from all `shards`. Each message goes to the shard of its key, and the events of all shards are copied.
     ///
-    /// `transport` gets the number of each shard. On NATS it returns clones of one transport, and over HTTP one with the
-    /// URLs of that shard.
+    /// `transport` is called with the number of each shard, and returns the transport to that shard. On NATS, return
+    /// clones of one transport. Over HTTP, return a transport with the URLs of that shard.
     pub fn sharded<T: CallTransport>(shards: Shards, transport: impl FnMut(usize) -> T) -> Self {
         let transports = (0..shards.applications().len()).map(transport);
-        let transports = transports.map(|it| Arc::new(it) as _).collect();
+        let transports = transports.map(|transport| Arc::new(transport) as _).collect();
         Self::of(shards.name().to_owned(), transports, Some(shards))
     }
 
@@ -86,8 +96,8 @@ impl Import {
         Self { options, contract: PhantomData }
     }
 
-    /// Imports the commands and queries of `C`. It may be a contract of this application's own, which lists any of the
-    /// exported messages.
+    /// Imports the commands and queries of `C`. `C` need not be the exported contract: this application may declare its
+    /// own contract, which lists any of the exported messages.
     pub fn contract<C: DeclaredContract>(self) -> Import<C> {
         Import { options: self.options, contract: PhantomData }
     }
@@ -100,20 +110,22 @@ impl<C> Import<C> {
         self
     }
 
-    /// Begins the copy at its first read, and not at the first event. Sends and steps wait for that read.
+    /// Copies only the events that are recorded after this application first asks for events. Sends and steps of this
+    /// import wait for that first read, so that their events are copied.
     pub fn from_now(mut self) -> Self {
         self.options.begins_now = true;
         self
     }
 
-    /// Forgets the copy of a stream at `time` after its end, such as `30d`. Otherwise it stays.
+    /// Forgets the copy of a stream once `time`, such as `30d`, has passed since the stream ended. By default, the copy
+    /// is kept.
     pub fn ended(mut self, time: impl Into<String>) -> Self {
         self.options.forget_after = Some(time.into());
         self
     }
 
-    /// Erases each person here whom the source erases. Both must have the same ids for people, and the export needs
-    /// [`people`](crate::applications::Export::people).
+    /// Erases each person in this application whom the imported application erases. Both applications must use the same
+    /// ids for people, and the export needs [`people`](crate::applications::Export::people).
     pub fn erase_with_source(mut self) -> Self {
         self.options.has_erasures = true;
         self
@@ -121,11 +133,13 @@ impl<C> Import<C> {
 }
 
 impl ImportOptions {
-    /// An import for each application, but for the `own` shard. Adds what is wrong with the options to `faults`.
+    /// Adds each mistake in the options to `faults`, and returns one import for each application.
+    ///
+    /// If this node belongs to one of the imported shards, `own_shard` is its number, and that shard gets no import.
     pub(crate) fn check(
         self,
         messages: &[MessageDescription],
-        own: Option<usize>,
+        own_shard: Option<usize>,
         faults: &mut Vec<StartFault>,
     ) -> Vec<CheckedImport> {
         let is_copied = self.is_copied();
@@ -133,52 +147,65 @@ impl ImportOptions {
             self;
         let mut invalid = |why: String| faults.push(bad_import(&name, why));
         let applications = shards.as_ref().map_or(slice::from_ref(&name), Shards::applications);
-        let numbers = || (0..applications.len()).filter(|it| Some(*it) != own);
-        let names = messages.iter().map(|it| catga_calls::check_message(&it.name));
-        names
-            .chain(shards.iter().map(Shards::check))
-            .chain([numbers().try_for_each(|it| check_application(&applications[it]))])
-            .chain([numbers().try_for_each(|it| transports[it].check())])
-            .filter_map(Result::err)
-            .for_each(&mut invalid);
+        let callees = || (0..applications.len()).filter(|number| Some(*number) != own_shard);
+
+        // Of the names and the transports of many shards, only the first mistake of each kind is reported.
+        let message_checks = messages.iter().map(|message| check_message(&message.name));
+        let other_checks = [
+            shards.as_ref().map_or(Ok(()), Shards::check),
+            callees().try_for_each(|number| check_application(&applications[number])),
+            callees().try_for_each(|number| transports[number].check()),
+        ];
+        for why in message_checks.chain(other_checks).filter_map(Result::err) {
+            invalid(why);
+        }
+
+        // `from_now` also applies to an import that copies only erasures.
         if events.0.is_empty() && (forget_after.is_some() || (begins_now && !is_copied)) {
             invalid("`from_now` and `ended` apply to its events, and it has none".to_owned());
         }
         let forget_after = forget_after.and_then(|text| {
             let time = catga_config::parse_duration(&text);
-            time.is_none()
-                .then(|| invalid(format!("`ended` is {text:?}, and must be a time such as `30d`")));
+            if time.is_none() {
+                invalid(format!("`ended` is {text:?}, and must be a time such as `30d`"));
+            }
             time
         });
+
         let import_of = |number: usize| {
             let application = applications[number].clone();
             let first_read = (begins_now && is_copied).then(|| cursor::stream_of(&application));
-            let copied = events.0.iter().map(|it| it.names).collect();
+            let copied = events.0.iter().map(|event_type| event_type.names).collect();
             let mut link = Link::new(application, transports[number].clone(), copied, first_read);
-            link.shard = shards.as_ref().map(|it| ShardLink {
-                placement: it.placement.clone(),
+            link.shard = shards.as_ref().map(|shards| ShardLink {
+                placement: shards.placement.clone(),
                 number,
-                is_from_shard: own.is_some(),
-                objects: false.into(),
+                is_from_shard: own_shard.is_some(),
+                has_objection: false.into(),
             });
             let link = Arc::new(link);
-            let copy = Copy::new(link.clone(), events.clone());
-            let copy = Copy { begins_now, has_erasures, forget_after, ..copy };
-            let copy = is_copied.then(|| Arc::new(copy));
+
+            let copy = is_copied.then(|| {
+                let defaults = Copier::new(link.clone(), events.clone());
+                Arc::new(Copier { begins_now, has_erasures, forget_after, ..defaults })
+            });
             CheckedImport { link, messages: messages.to_vec(), copy }
         };
-        numbers().map(import_of).collect()
+        callees().map(import_of).collect()
     }
 
+    /// The name of the application, or of the group of shards.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
+    /// True if the import copies events or erasures.
     pub(crate) fn is_copied(&self) -> bool {
         !self.events.0.is_empty() || self.has_erasures
     }
 }
 
+/// The fault that fails the start because the import of `application` is wrong.
 pub(crate) fn bad_import(application: &str, why: String) -> StartFault {
     StartFault::BadOption { option: "import", value: format!("{application:?}"), why }
 }

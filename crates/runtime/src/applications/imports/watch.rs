@@ -1,4 +1,8 @@
-//! Compares an import with what its callee exports, and notices a restore there.
+//! The background task that compares one import with what its callee exports, and reports differences as findings.
+//!
+//! Each round asks the callee for its description. That shows a message that the callee lacks or has in an incompatible
+//! version, and a callee that was restored from a backup. The first answer of a callee also binds the import to the
+//! callee's journal.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,34 +11,39 @@ use std::time::Duration;
 use catga_core::Fault;
 use catga_host::timeout;
 
-use super::handle::resume;
+use super::resume::resume;
 use crate::applications::CheckedImport;
 use crate::applications::module_move::event_use::EventWatch;
-use crate::applications::module_move::finish_answered;
+use crate::applications::module_move::move_out::finish_interrupted;
 use crate::applications::shards::identity::check_not_lost;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
+use crate::calls::description::Description;
 use crate::calls::{Calls, ImportRecord};
 use crate::{Finding, FindingCode};
 
-/// The longest time between two comparisons, and the same while they have findings.
+/// How long the task waits for the next comparison, unless the link notices a change of the callee.
 const INTERVAL: Duration = Duration::from_secs(60);
+
+/// Replaces [`INTERVAL`] while there are findings, so that a finding ends soon after its cause.
 const INTERVAL_WITH_FINDINGS: Duration = Duration::from_secs(2);
 
-/// The shortest time between two of them.
+/// The shortest time between two comparisons, however often the link notices a change.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Runs until the node drains.
+/// Repeats the comparison until the node drains.
 pub(crate) async fn run(import: Arc<CheckedImport>, calls: Arc<Calls>) {
     let node = &calls.commands.node;
     let link = &import.link;
     let name = format!("import of {}", link.application);
     let work = node.supervisor.work(WorkKind::Task, &name);
-    let events = EventWatch::default();
+    let event_watch = EventWatch::default();
+
     let rounds = async {
         let mut awaits_first_answer = false;
         loop {
-            let wait = match compare(&import, &events, &calls, &mut awaits_first_answer).await {
+            let wait = match compare(&import, &event_watch, &calls, &mut awaits_first_answer).await
+            {
                 Ok(findings) => {
                     work.advanced();
                     let wait = if findings.is_empty() { INTERVAL } else { INTERVAL_WITH_FINDINGS };
@@ -50,59 +59,80 @@ pub(crate) async fn run(import: Arc<CheckedImport>, calls: Arc<Calls>) {
     unless(calls.scheduler.draining(), rounds).await;
 }
 
+/// Makes one comparison, and returns its findings.
+///
+/// `awaits_first_answer` is kept between rounds. It is true from when the callee is seen never to have answered, until
+/// the work that follows its first answer has succeeded.
 async fn compare(
     import: &CheckedImport,
-    events: &EventWatch,
+    event_watch: &EventWatch,
     calls: &Calls,
     awaits_first_answer: &mut bool,
 ) -> Result<Vec<Finding>, Fault> {
     let node = &calls.commands.node;
     let link = &import.link;
     let application = &link.application;
-    let finding =
-        |code: FindingCode, message: String| code.finding(message).with("application", application);
+
     *awaits_first_answer |= ImportRecord::has_never_answered(&*node.journal, application).await?;
     let (_, record) = ImportRecord::bound(link, calls).await?;
-    if *awaits_first_answer && record.hand_over.as_ref().is_some_and(|it| it.backup == Some(0)) {
-        Box::pin(finish_answered(calls, link)).await?;
+    // The backup number zero marks the move of a module that was interrupted, although its backup has reached the
+    // callee. The jobs of that module are then still open here.
+    let move_was_interrupted =
+        record.hand_over.as_ref().is_some_and(|hand_over| hand_over.backup == Some(0));
+    if *awaits_first_answer && move_was_interrupted {
+        Box::pin(finish_interrupted(calls, link)).await?;
     }
     *awaits_first_answer = false;
+
     let description = link.describe(calls).await?;
     if let Some(shard) = &link.shard {
+        // If this node is a shard that has lost its journal, the flag makes it refuse direct calls.
         let checked = check_not_lost(calls, &description).await;
-        shard.objects.store(checked.is_err(), Ordering::Relaxed);
+        shard.has_objection.store(checked.is_err(), Ordering::Relaxed);
         checked?;
     }
-    let mismatches = import.messages.iter().filter_map(|own| {
-        let message = format!(
-            "`{application}` cannot answer this application: {}",
-            description.mismatch(own)?
-        );
-        Some(finding(FindingCode::ImportMismatch, message).with("message", &own.name))
-    });
-    let mut findings: Vec<_> = mismatches.collect();
-    let of_shards = description.shard_mismatch(link);
-    findings.extend(
-        of_shards.map(|why| finding(FindingCode::ImportMismatch, why).with("message", "all")),
-    );
-    if record.incarnation == Some(description.position.incarnation) {
+    let mut findings = mismatches(import, &description);
+
+    let has_same_journal = record.incarnation == Some(description.position.incarnation);
+    if has_same_journal {
         if let Some(hand_over) = &record.hand_over {
-            findings.extend(events.compare(calls, link, hand_over).await?);
+            findings.extend(event_watch.compare(calls, link, hand_over).await?);
         }
-        return Ok(findings);
-    }
-    if description.durable {
+    } else if description.durable {
         let message = format!(
             "`{application}` was restored or has a new journal, so sends, steps and the copy of its events wait; see \
              `imports lost {application}`, and then run `imports resume {application}`"
         );
-        findings.push(finding(FindingCode::ImportRestored, message));
+        findings.push(finding(FindingCode::ImportRestored, message, application));
     } else {
+        // A journal in memory is lost at every restart, so the import goes on without an operator.
         resume(import, calls).await?;
         let message = format!(
             "`{application}` has its journal in memory and has started again, so it has lost what it had answered"
         );
-        node.findings.warn(finding(FindingCode::ImportRestarted, message));
+        node.findings.warn(finding(FindingCode::ImportRestarted, message, application));
     }
     Ok(findings)
+}
+
+/// One finding for each imported message that the callee cannot answer, and one if the callee is the wrong shard.
+fn mismatches(import: &CheckedImport, description: &Description) -> Vec<Finding> {
+    let application = &import.link.application;
+    let mismatch = |message| finding(FindingCode::ImportMismatch, message, application);
+
+    let mut findings = Vec::new();
+    for imported in &import.messages {
+        if let Some(why) = description.mismatch(imported) {
+            let message = format!("`{application}` cannot answer this application: {why}");
+            findings.push(mismatch(message).with("message", &imported.name));
+        }
+    }
+    if let Some(why) = description.shard_mismatch(&import.link) {
+        findings.push(mismatch(why).with("message", "all"));
+    }
+    findings
+}
+
+fn finding(code: FindingCode, message: String, application: &str) -> Finding {
+    code.finding(message).with("application", application)
 }

@@ -1,6 +1,9 @@
-//! Finds the events that one side of a move reads, and that only the other side records.
+//! After the move of a module, finds the events that one application reads and should import from the other.
 //!
-//! Both journals have the events from before the move, so a view that gets no further ones looks sound.
+//! For example, a view of the monolith folds `PaymentMade`, which only the new application records since the move. Both
+//! journals have the events from before the move, so the view looks sound although it gets no further events. The
+//! monolith therefore asks the new application which events that application reads and records, and compares both
+//! sides.
 
 use bytes::Bytes;
 use catga_core::sorted::VecSet;
@@ -17,36 +20,45 @@ use crate::{Finding, FindingCode};
 /// The name of the query whose reply is an [`EventUse`].
 pub(crate) const NAME: &str = "catga.event-use";
 
-/// The most effects that one look reads. Those are the latest ones.
+/// The most effects that one scan of the journal reads. If more are new, the scan skips all but the latest.
 const WINDOW: u64 = 20_000;
 
-/// The names of the events of one side.
+/// The names of the events that one of the two applications uses.
 #[derive(Debug, Serialize, Deserialize)]
 struct EventUse {
-    /// Its program reads them, and does not copy them.
+    /// The events that the program reads, and that none of its imports copies.
     read: Vec<String>,
-    /// Its journal has got them since the move.
+    /// The events that were added to the journal since the move.
     recorded: Vec<String>,
 }
 
-/// What this node has seen of the events of its own side.
+/// Keeps track of the events that this node's own journal has recorded since the move.
 #[derive(Default)]
 pub(crate) struct EventWatch {
-    /// The offset up to which it has looked, and the names that it has found.
-    recorded: Mutex<(Offset, VecSet<String>)>,
+    /// The lock is held during a scan, so that two scans do not read the same events.
+    scanned: Mutex<Scanned>,
+}
+
+/// The result of all scans so far.
+#[derive(Default)]
+struct Scanned {
+    /// The offset after which the next scan goes on.
+    upto: Offset,
+    /// The names of the events that were found.
+    names: VecSet<String>,
 }
 
 impl EventWatch {
-    /// The reply of the new application. The `body` is the incarnation of the journal that it has left.
+    /// Answers the query in the new application. `body` is the incarnation of the monolith's journal at the move.
     pub(crate) async fn answer(&self, calls: &Calls, body: &[u8]) -> Result<Bytes, Fault> {
         let restores = Lineage::read(calls.journal()).await?.restores();
-        let backup = restores.iter().find(|it| body == it.incarnation.to_be_bytes());
+        let backup = restores.iter().find(|backup| body == backup.incarnation.to_be_bytes());
         let backup = backup.ok_or_else(|| Fault::invalid("no backup of that journal is here"))?;
-        let own = self.look(calls, backup.offset).await?;
+        let own = self.own_use(calls, backup.offset).await?;
         Ok(serde_json::to_vec(&own).expect("names can be written as JSON").into())
     }
 
-    /// The findings of the former monolith about both sides.
+    /// Runs in the monolith. Asks the new application, and returns a finding for each event that either side misses.
     pub(crate) async fn compare(
         &self,
         calls: &Calls,
@@ -54,19 +66,16 @@ impl EventWatch {
         hand_over: &HandOverRecord,
     ) -> Result<Vec<Finding>, Fault> {
         let body = Bytes::copy_from_slice(&hand_over.incarnation.to_be_bytes());
-        let request = request::new((NAME, 1), body, &NO_CONTEXT);
+        let request = request::new(NAME, 1, body, &NO_CONTEXT);
         let within = calls.node.limits.deadline;
         let other: EventUse = match link.reply(calls, request, Repeat::Query, within).await {
-            // It runs an earlier build.
+            // The new application runs an earlier build, which lacks this query.
             Err(fault) if fault.code() == FaultCode::NoHandler => return Ok(Vec::new()),
             reply => serde_json::from_slice(&reply?).map_err(|error| link.unreadable(&error))?,
         };
-        let own = self.look(calls, Offset(hand_over.marked_at)).await?;
-        let this = "this application";
-        let that = &*format!("`{}`", link.application);
-        let missed = (own.missed(&other).map(|event| (event, this, that)))
-            .chain(other.missed(&own).map(|event| (event, that, this)));
-        let finding = |(event, reader, writer)| {
+        let own = self.own_use(calls, Offset(hand_over.marked_at)).await?;
+
+        let finding = |event: &String, reader: &str, writer: &str| {
             let message = format!(
                 "{reader} reads `{event}` without importing it, and since the move only {writer} records it; \
                  import it or remove its readers, and check what has used their state meanwhile"
@@ -74,33 +83,44 @@ impl EventWatch {
             let finding = FindingCode::EventNotImported.finding(message);
             finding.with("application", &link.application).with("event", event)
         };
-        Ok(missed.map(finding).collect())
+        let own_name = "this application";
+        let other_name = format!("`{}`", link.application);
+        let missed_here = own.missed(&other).map(|event| finding(event, own_name, &other_name));
+        let missed_there = other.missed(&own).map(|event| finding(event, &other_name, own_name));
+        Ok(missed_here.chain(missed_there).collect())
     }
 
-    async fn look(&self, calls: &Calls, moved_at: Offset) -> Result<EventUse, Fault> {
+    /// Scans the new events of this journal, and returns what this application has used since the offset `moved_at`.
+    async fn own_use(&self, calls: &Calls, moved_at: Offset) -> Result<EventUse, Fault> {
         let journal = calls.journal();
-        let (upto, recorded) = &mut *self.recorded.lock().await;
+        let mut scanned = self.scanned.lock().await;
         let end = journal.applied().get();
-        *upto = moved_at.max(*upto).max(Offset(end.0.saturating_sub(WINDOW)));
-        while *upto < end {
-            let page = journal.page(*upto, &Filter::All, 1000).await?;
-            for event in page.events.iter().filter(|it| !it.name.starts_with("catga.")) {
-                if !recorded.contains(&*event.name) {
-                    recorded.insert(event.name.to_string());
+        let window_start = Offset(end.0.saturating_sub(WINDOW));
+        scanned.upto = scanned.upto.max(moved_at).max(window_start);
+
+        while scanned.upto < end {
+            let page = journal.page(scanned.upto, &Filter::All, 1000).await?;
+            for event in page.events.iter().filter(|event| !event.name.starts_with("catga.")) {
+                // Checked first, so that a known name is not allocated again.
+                if !scanned.names.contains(&*event.name) {
+                    scanned.names.insert(event.name.to_string());
                 }
             }
-            *upto = page.upto;
+            scanned.upto = page.upto;
             yield_now().await;
         }
+
         let read = calls.links.uncopied_events(&calls.commands);
         let read: VecSet<_> = read.into_iter().map(str::to_owned).collect();
-        Ok(EventUse { read: read.to_vec(), recorded: recorded.to_vec() })
+        Ok(EventUse { read: read.to_vec(), recorded: scanned.names.to_vec() })
     }
 }
 
 impl EventUse {
-    /// The events that this side reads and that only `other` records.
+    /// The events that this side reads and that only the `other` side records.
     fn missed<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a String> {
-        self.read.iter().filter(|it| !self.recorded.contains(it) && other.recorded.contains(it))
+        self.read
+            .iter()
+            .filter(|name| !self.recorded.contains(name) && other.recorded.contains(name))
     }
 }

@@ -1,4 +1,4 @@
-//! All open sagas and sends of a journal, as a hand-over sees them.
+//! Lists the open sagas and sends of a journal for the move of a module, and marks or ends the chosen ones.
 
 use catga_core::{Fault, FaultCode};
 use futures_util::StreamExt;
@@ -13,29 +13,34 @@ use crate::scheduler::{Scheduler, Tasks};
 use crate::sends;
 use crate::sends::SendRecord;
 
-/// The jobs that are changed at once.
+/// How many jobs are changed concurrently.
 const BATCH: usize = 64;
 
-/// The most names that a report lists.
+/// The most names of sends that a report lists.
 const LISTED_MAX: usize = 100;
 
-pub(super) struct Job {
+/// A saga that has not ended, or a send that has not run.
+pub(super) struct OpenJob {
+    /// The name of the job's record, without the prefix of sagas or sends.
     name: String,
     command: String,
     is_saga: bool,
     /// True for a send whose name the program has chosen.
     is_named: bool,
+    /// The incarnation of the journal that may run the job, or [`HANDED_OVER`].
     pub(super) incarnation: u64,
 }
 
-pub(super) struct Jobs(Vec<Job>);
+/// All open jobs of a journal, at the time at which they were read.
+pub(super) struct OpenJobs(Vec<OpenJob>);
 
-impl Job {
-    pub(super) fn is_handed_over(&self) -> bool {
+impl OpenJob {
+    /// True if a move has marked this job for the new application. Such a job does not run in this journal.
+    pub(super) fn is_marked(&self) -> bool {
         self.incarnation == HANDED_OVER
     }
 
-    /// True if this program can neither run it nor call another application for it.
+    /// True if this program can neither run the job nor pass it to another application as a call.
     pub(super) fn is_foreign(&self, scheduler: &Scheduler) -> bool {
         if self.is_saga {
             !scheduler.catalog.is_saga(&self.command)
@@ -44,39 +49,44 @@ impl Job {
         }
     }
 
+    /// True for a named send whose name begins with one of `prefixes`.
     pub(super) fn has_name_in(&self, prefixes: &[&str]) -> bool {
         self.is_named && prefixes.iter().any(|prefix| self.name.starts_with(prefix))
     }
 }
 
-impl Jobs {
+impl OpenJobs {
     pub(super) async fn read(scheduler: &Scheduler) -> Result<Self, Fault> {
         let journal = scheduler.node.current_journal().await?;
         let mut jobs = Vec::new();
+
         let mut scan = RecordScan::new(journal, sagas::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
             let command = sagas::module_move::command_of(&name);
             let incarnation = record.incarnation;
-            jobs.push(Job { name, command, is_saga: true, is_named: false, incarnation });
+            jobs.push(OpenJob { name, command, is_saga: true, is_named: false, incarnation });
         }
+
         let mut scan = RecordScan::new(journal, sends::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SendRecord>().await? {
+            // A send without a name is stored under its id.
             let is_named = name != record.id;
             let incarnation = record.incarnation;
             let command = record.command.name;
-            jobs.push(Job { name, command, is_saga: false, is_named, incarnation });
+            jobs.push(OpenJob { name, command, is_saga: false, is_named, incarnation });
         }
         Ok(Self(jobs))
     }
 
-    /// Fails if a saga and its child would end up in two journals.
+    /// Fails if the move would put a saga and its child into different journals.
     pub(super) async fn check_children(&self, scheduler: &Scheduler) -> Result<(), Fault> {
         for job in self.0.iter().filter(|job| job.is_saga) {
-            if let Some(parent) =
-                sagas::module_move::parent_of(&scheduler.commands, &job.name).await?
-                && scheduler.catalog.is_saga(&sagas::module_move::command_of(&parent))
-                    == job.is_foreign(scheduler)
-            {
+            let parent = sagas::module_move::parent_of(&scheduler.commands, &job.name).await?;
+            let Some(parent) = parent else { continue };
+
+            let parent_moves = !scheduler.catalog.is_saga(&sagas::module_move::command_of(&parent));
+            let child_moves = job.is_foreign(scheduler);
+            if parent_moves != child_moves {
                 let message = format!(
                     "cannot hand over: saga {parent} waits for its child {}, which would be in the other journal; run \
                      the release with the module, and begin no such sagas until these have ended",
@@ -88,46 +98,59 @@ impl Jobs {
         Ok(())
     }
 
+    /// True if the name of any named send begins with `prefix`.
     pub(super) fn has_name_with(&self, prefix: &str) -> bool {
         self.0.iter().any(|job| job.has_name_in(&[prefix]))
     }
 
+    /// The names of up to [`LISTED_MAX`] named sends that are not marked, and whose commands are imported from
+    /// `application`. They stay in this journal, where `application` can neither replace nor remove them.
     pub(super) fn named_sends_to(&self, scheduler: &Scheduler, application: &str) -> Vec<String> {
-        let is_called = |job: &Job| {
-            scheduler.catalog.imported(&job.command).is_some_and(|it| it.application == application)
+        let calls_application = |job: &OpenJob| {
+            let imported = scheduler.catalog.imported(&job.command);
+            imported.is_some_and(|imported| imported.application == application)
         };
-        let left =
-            self.0.iter().filter(|job| job.is_named && !job.is_handed_over() && is_called(job));
-        left.take(LISTED_MAX).map(|job| job.name.clone()).collect()
+        let staying =
+            self.0.iter().filter(|job| job.is_named && !job.is_marked() && calls_application(job));
+        staying.take(LISTED_MAX).map(|job| job.name.clone()).collect()
     }
 
-    /// Changes the chosen jobs, and returns the numbers of their sagas and sends.
+    /// Applies `change` to each chosen job. Returns how many of those jobs are sagas, and how many are sends.
     pub(super) async fn change(
         &self,
         scheduler: &Scheduler,
-        is_chosen: &(dyn Fn(&Job) -> bool + Sync),
+        is_chosen: &(dyn Fn(&OpenJob) -> bool + Sync),
         change: Move<'_>,
     ) -> Result<(usize, usize), Fault> {
-        let jobs: Vec<_> = self.0.iter().filter(|job| is_chosen(job)).collect();
-        for batch in jobs.chunks(BATCH) {
+        let chosen: Vec<_> = self.0.iter().filter(|job| is_chosen(job)).collect();
+        for batch in chosen.chunks(BATCH) {
             let mut changes = Tasks::new();
-            batch
-                .iter()
-                .for_each(|job| changes.push(Box::pin(apply(&scheduler.commands, job, change))));
-            while changes.next().await.transpose()?.is_some() {}
+            for job in batch {
+                changes.push(Box::pin(apply(&scheduler.commands, job, change)));
+            }
+            while let Some(changed) = changes.next().await {
+                changed?;
+            }
         }
-        let sagas = jobs.iter().filter(|job| job.is_saga).count();
-        Ok((sagas, jobs.len() - sagas))
+
+        let sagas = chosen.iter().filter(|job| job.is_saga).count();
+        Ok((sagas, chosen.len() - sagas))
     }
 }
 
-async fn apply(commands: &Commands, job: &Job, change: Move<'_>) -> Result<(), Fault> {
+/// Applies `change` to one job, and tries again if a worker has changed the job meanwhile.
+async fn apply(commands: &Commands, job: &OpenJob, change: Move<'_>) -> Result<(), Fault> {
     let mut conflicts = Conflicts::default();
-    while conflicts.must_repeat(match job.is_saga {
-        true => sagas::module_move::apply(commands, &job.name, change).await,
-        false => sends::module_move::apply(commands, &job.name, change).await,
-    })? {
+    loop {
+        let applied = if job.is_saga {
+            sagas::module_move::apply(commands, &job.name, change).await
+        } else {
+            sends::module_move::apply(commands, &job.name, change).await
+        };
+        if !conflicts.must_repeat(applied)? {
+            return Ok(());
+        }
+        // Catch up, so that the next try reads the write that has caused the conflict.
         commands.node.current_journal().await?;
     }
-    Ok(())
 }

@@ -1,4 +1,4 @@
-//! Asks one query of all shards at once.
+//! Sends one query to all shards at once, and collects their answers, such as the totals for a report.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 
 use crate::{Asking, CallOptions, ImportHandle};
 
-/// The answers of all shards to one query. Each has the name of its application, and both lists have the order of the
-/// shards.
+/// The answers of all shards to one query. Each answer comes with the application name of its shard, and both lists
+/// are in the order of the shards.
 #[derive(Clone, Debug, PartialEq)]
 #[must_use = "a shard may be down, so check `failures`"]
 #[non_exhaustive]
@@ -20,11 +20,13 @@ pub struct ShardAnswers<R, E> {
 }
 
 impl ImportHandle {
-    /// Asks `query` of all [shards](super::Shards) with this name, and waits up to `within` for them. In a handler, that
-    /// should be well below its own deadline. The replies are no snapshot: each shard answers at a time of its own.
+    /// Sends `query` to all [shards](super::Shards) of this import, and waits up to `within` for their answers. In a
+    /// handler, `within` should be well below the handler's own deadline.
+    ///
+    /// The replies are not a snapshot, since each shard answers at a different moment.
     ///
     /// # Errors
-    /// `not-found` if the node imports no such shards, or their contract lacks the query.
+    /// `not-found` if the node imports no shards with this name, or their contract lacks the query.
     pub async fn ask_all<M: Query + Clone>(
         &self,
         query: M,
@@ -32,11 +34,13 @@ impl ImportHandle {
     ) -> Result<ShardAnswers<M::Reply, M::Error>, Fault> {
         let node = self.node.get()?;
         let name = &self.application;
-        let has_query = |_: &_| node.applications.sharded.contains(&(M::NAME, name.clone()));
-        let Some(applications) = node.program.inventory.shards.get(name).filter(has_query) else {
+        let has_query = node.applications.sharded.contains(&(M::NAME, name.clone()));
+        let shards = if has_query { node.program.inventory.shards.get(name) } else { None };
+        let Some(applications) = shards else {
             let message = format!("this node does not import `{}` from shards `{name}`", M::NAME);
             return Err(Fault::new(FaultCode::NotFound, message).of_call());
         };
+
         let ask = |number| Asking::of_shard(&node, query.clone(), number).deadline(within);
         let asked = join_all((0..applications.len() as u16).map(ask));
         let mut all = ShardAnswers { replies: Vec::new(), failures: Vec::new() };

@@ -1,3 +1,5 @@
+//! Defines [`Shards`], by which a program declares its shards and the key that chooses the shard of each message.
+
 use std::any::{Any, TypeId};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -10,11 +12,21 @@ use crate::base::placement::Placement;
 /// The most shards of one program.
 const SHARDS_MAX: usize = 1024;
 
-/// The key of a message, as that of a stream.
+/// Extracts the key of a message; none if the message has another type. The key is returned as the name of a stream
+/// without a category, so that a message and a stream with equal keys get the same shard.
 type KeyOf = dyn Fn(&dyn Any) -> Option<StreamName> + Send + Sync;
 
-/// The applications that run one program, and the key by which each message finds its own. The shards and their callers
-/// share this declaration; see [`Import::sharded`](crate::Import::sharded) and [`Builder::shard`](crate::Builder::shard).
+/// A type of messages whose key chooses the shard.
+#[derive(Clone)]
+struct KeyedMessage {
+    message: MessageType,
+    key_of: Arc<KeyOf>,
+}
+
+/// The applications that run one program as shards, and the key that chooses the shard of each message.
+///
+/// The shards and their callers share this declaration; see [`Import::sharded`](crate::Import::sharded) and
+/// [`Builder::shard`](crate::Builder::shard).
 ///
 /// ```
 /// # use catga::prelude::*;
@@ -23,16 +35,17 @@ type KeyOf = dyn Fn(&dyn Any) -> Option<StreamName> + Send + Sync;
 /// # #[command(name = "account.deposit")]
 /// # struct Deposit { account: u64 }
 ///
-/// let shards = Shards::hashed("accounts", 4).key(|it: &Deposit| it.account);
+/// let shards = Shards::hashed("accounts", 4).key(|deposit: &Deposit| deposit.account);
 /// assert_eq!(shards.applications()[3], "accounts-3");
 /// ```
 #[derive(Clone)]
 #[must_use = "shards have an effect once they are passed to `Import::sharded`"]
 pub struct Shards {
     pub(crate) placement: Arc<Placement>,
-    keys: Vec<(MessageType, Arc<KeyOf>)>,
-    /// As they are stored.
+    keys: Vec<KeyedMessage>,
+    /// The categories that [`streams`](Self::streams) has declared, in the form that they have in the names of streams.
     pub(super) categories: Vec<String>,
+    /// The names of the messages that [`local`](Self::local) has declared.
     pub(crate) local: Vec<&'static str>,
 }
 
@@ -43,6 +56,7 @@ impl Shards {
     /// modulo `count`.
     pub fn hashed(name: impl Into<String>, count: usize) -> Self {
         let name = name.into();
+        // One shard too many is enough to fail the check at the start, and a huge `count` then allocates little.
         let numbers = 0..count.min(SHARDS_MAX + 1);
         let applications = numbers.map(|number| format!("{name}-{number}")).collect();
         Self::of(Placement { name, applications, function: None })
@@ -51,8 +65,8 @@ impl Shards {
     /// The `applications`, among which `place` chooses by the [text of a key](StreamName::key). A later release may
     /// append applications.
     ///
-    /// Once `place` has given a number for a key, it must give that number in all releases. So it must give none for the
-    /// keys that a later shard may get.
+    /// Once `place` has given a number for a key, it must give that number in all releases. So `place` must return
+    /// `None` for the keys that a later shard may get.
     pub fn placed(
         name: impl Into<String>,
         applications: impl IntoIterator<Item = impl Into<String>>,
@@ -63,18 +77,23 @@ impl Shards {
     }
 
     fn of(placement: Placement) -> Self {
-        let (keys, categories, local) = Default::default();
-        Self { placement: Arc::new(placement), keys, categories, local }
+        Self {
+            placement: Arc::new(placement),
+            keys: Vec::new(),
+            categories: Vec::new(),
+            local: Vec::new(),
+        }
     }
 
-    /// Sends each `M` to the shard of its `key`. Each command of the contract needs a key. A query without one
-    /// [asks all shards](crate::ImportHandle::ask_all).
+    /// Sends each `M` to the shard of its `key`. Each command of the contract needs a key. A query without a key can
+    /// only be [sent to all shards](crate::ImportHandle::ask_all).
     pub fn key<M: Request, K: StreamKey>(
         mut self,
         key: impl Fn(&M) -> K + Send + Sync + 'static,
     ) -> Self {
-        let key = move |it: &dyn Any| Some(StreamName::new("", &key(it.downcast_ref()?)));
-        self.keys.push((MessageType::of::<M>(), Arc::new(key)));
+        let key_of =
+            move |message: &dyn Any| Some(StreamName::new("", &key(message.downcast_ref()?)));
+        self.keys.push(KeyedMessage { message: MessageType::of::<M>(), key_of: Arc::new(key_of) });
         self
     }
 
@@ -85,8 +104,8 @@ impl Shards {
         self
     }
 
-    /// Declares that each shard handles `M` by itself. That is a command or a query outside of the contract, or an
-    /// imported event with a subscriber.
+    /// Declares that each shard handles `M` by itself. `M` is a command or a query outside of the contract, or an
+    /// imported event that has a subscriber.
     pub fn local<M: Message>(mut self) -> Self {
         self.local.push(M::NAME);
         self
@@ -97,7 +116,7 @@ impl Shards {
         &self.placement.name
     }
 
-    /// The application of each shard, by its number.
+    /// The application name of each shard. The index is the number of the shard.
     pub fn applications(&self) -> &[String] {
         &self.placement.applications
     }
@@ -109,40 +128,43 @@ impl Shards {
 
     /// The messages that have a key.
     pub(crate) fn keyed(&self) -> impl Iterator<Item = MessageType> {
-        self.keys.iter().map(|(message, _)| *message)
+        self.keys.iter().map(|keyed| keyed.message)
     }
 
     pub(crate) fn has_key(&self, message: TypeId) -> bool {
-        self.keyed().any(|it| it.id == message)
+        self.keyed().any(|keyed| keyed.id == message)
     }
 
-    /// The number of the shard that has the key of `message`.
+    /// The number of the shard that has the key of `message`. None if the message has no key, if the program's function
+    /// for the key panics, or if no shard has the key.
     pub(crate) fn owner_of(&self, message: &dyn Any) -> Option<usize> {
-        let (_, key) = self.keys.iter().find(|(it, _)| it.id == (*message).type_id())?;
-        let key = catch_unwind(AssertUnwindSafe(|| key(message))).ok()??;
+        let keyed = self.keys.iter().find(|keyed| keyed.message.id == (*message).type_id())?;
+        let key = catch_unwind(AssertUnwindSafe(|| (keyed.key_of)(message))).ok()??;
         self.placement.number_of(&key.key())
     }
 
-    /// Says what is wrong with the declaration by itself.
+    /// Returns the first mistake in this declaration. The builder makes the checks that also need the services.
     pub(crate) fn check(&self) -> Result<(), String> {
         let all = self.applications();
-        let least = 1 + usize::from(self.placement.function.is_some());
+        let least = if self.placement.function.is_some() { 2 } else { 1 };
         catga_calls::check_application(self.name())?;
         if !(least..=SHARDS_MAX).contains(&all.len()) {
             return Err(format!("there must be {least} to {SHARDS_MAX} shards"));
         }
-        if let Some(twice) = (0..all.len()).find(|at| all[..*at].contains(&all[*at])) {
-            return Err(format!("two shards are called `{}`", all[twice]));
+        if let Some(repeated) = (0..all.len()).find(|number| all[..*number].contains(&all[*number]))
+        {
+            return Err(format!("two shards are called `{}`", all[repeated]));
         }
-        let is_twice = |message: &MessageType| {
+
+        let is_declared_twice = |message: &MessageType| {
             self.local.contains(&message.name)
-                || self.keyed().filter(|it| it.id == message.id).count() > 1
+                || self.keyed().filter(|keyed| keyed.id == message.id).count() > 1
         };
-        match self.keyed().find(is_twice) {
-            Some(it) => Err(format!("`{}` is declared twice; give it one key", it.name)),
+        match self.keyed().find(is_declared_twice) {
+            Some(message) => Err(format!("`{}` is declared twice; give it one key", message.name)),
             None => Ok(()),
         }
     }
 }
 
-catga_core::debug_struct!(Shards, |it| name: it.name(), applications: it.applications());
+catga_core::debug_struct!(Shards, |shards| name: shards.name(), applications: shards.applications());

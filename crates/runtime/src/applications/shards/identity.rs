@@ -1,4 +1,20 @@
-//! Keeps a journal the same shard of the same list, since no data moves between shards.
+//! Ensures at the start of a node that its journal stays the same shard of the same list of shards.
+//!
+//! No data ever moves between shards. If a journal started as another shard, or with another number of hashed shards,
+//! nodes would look for stored keys in the wrong journals. So each shard records its identity in its journal, and each
+//! start compares that record with the program:
+//!
+//! | the journal has         | the program is             | result                                                |
+//! |-------------------------|----------------------------|-------------------------------------------------------|
+//! | no identity             | no shard                   | the node starts                                       |
+//! | no identity             | shard 0                    | the identity is recorded, unless other shards object  |
+//! | no identity             | another shard              | the identity is recorded, once shard 0 confirms it    |
+//! | an identity             | the same shard             | the node starts                                       |
+//! | that of a placed shard  | the same, in a longer list | the new identity is recorded                          |
+//! | an identity             | anything else              | the start fails                                       |
+//!
+//! A journal without an identity may be an empty directory that has replaced the real journal by mistake. The other
+//! shards remember the journal that they have called, and *object* to such a replacement.
 
 use std::time::Duration;
 
@@ -19,41 +35,49 @@ use crate::scheduler::conflicts::Conflicts;
 
 const LOG_TARGET: &str = "catga_runtime::node::shards::identity";
 
-/// How long the first start of a shard waits for shard 0, and how often it asks.
-const FIRST_WAIT: Duration = Duration::from_mins(1);
+/// How long the first start of a shard waits for an answer of shard 0.
+const FIRST_SHARD_WAIT: Duration = Duration::from_mins(1);
+
+/// The pause between two requests to shard 0 during that wait.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// How many other shards can object to the journal of a shard, and how long the first start of shard 0 waits for them.
+/// How many of the other shards can object to the journal of a shard. They are the first ones in the list.
 pub(crate) const NEXT_ASKED: usize = 3;
-const NEXT_WAIT: Duration = Duration::from_secs(1);
 
-/// The variable that names a shard which is to begin again without its data.
+/// How long the first start of shard 0 waits for their objections.
+const OBJECTION_WAIT: Duration = Duration::from_secs(1);
+
+/// The environment variable by which an operator lets the named shard begin again without its data.
 const EMPTY_SHARD: &str = "CATGA_EMPTY_SHARD";
 
-/// The first events of the journal, whose streams a start checks. They show a function that moves many keys.
+/// How many of the journal's first events a start checks for streams of other shards. This sample is enough to notice a
+/// placement function that gives many keys to other shards.
 const EVENTS_CHECKED: usize = 1000;
 
-/// The parts that a shard adds to the start. As a trait, only a program with shards has their code.
+/// The steps that a shard adds to the start of a node. They are behind a trait, so that a program without shards does
+/// not link their code.
 pub(crate) trait ShardStart: Send + Sync {
-    /// Fails if `journal` has other keys than this shard. It precedes all work of the node.
+    /// Fails if `journal` belongs to another shard, or has keys of other shards. It runs before any work of the node.
     fn check<'a>(&'a self, journal: &'a dyn Journal) -> BoxFuture<'a, Result<(), Fault>>;
 
-    /// Records which shard the journal is. It precedes all calls.
+    /// Records the identity of this shard in the journal. It runs before the node makes or serves calls.
     fn record<'a>(&'a self, calls: &'a Calls) -> BoxFuture<'a, Result<(), Fault>>;
 }
 
+/// The key of the record that holds the identity.
 fn key() -> StreamName {
     StreamName::from_stored("catga.agenda/shard")
 }
 
-/// Fails unless the node is the `shard` that its `journal` is, or neither is one.
+/// Fails unless `journal` fits this node. `shard` is none if the node belongs to no shard, and then the journal must
+/// not be that of a shard either.
 pub(crate) async fn check(
     journal: &dyn Journal,
     shard: Option<&dyn ShardStart>,
 ) -> Result<(), Fault> {
     match shard {
         Some(shard) => shard.check(journal).await,
-        // The journal of another backend may have no scheduler.
+        // A journal without `time_ms` comes from a backend that has no scheduler, and so cannot have this record.
         None if journal.time_ms().is_some() && journal.record(&key()).await?.is_some() => {
             Err(refused("this journal is a shard, and has only some keys; start it as that shard"))
         }
@@ -64,13 +88,15 @@ pub(crate) async fn check(
 impl ShardStart for OwnShard {
     fn check<'a>(&'a self, journal: &'a dyn Journal) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            if recorded(self, journal).await?.is_none() {
-                check_unused(self, journal).await?;
+            if recorded_identity(self, journal).await?.is_none() {
+                check_no_unsharded_data(self, journal).await?;
             }
-            // Damage in old history must not stop a start.
+
+            // An error of this read is ignored, since damage in old history must not stop a start.
             let page = journal.page(Offset::ZERO, &Filter::All, EVENTS_CHECKED).await;
-            let mut streams = page.iter().flat_map(|it| &it.events).map(|it| &it.meta.stream);
-            match streams.find(|it| self.check_stream(it).is_err()) {
+            let Ok(page) = page else { return Ok(()) };
+            let mut streams = page.events.iter().map(|event| &event.meta.stream);
+            match streams.find(|stream| self.check_stream(stream).is_err()) {
                 Some(stream) => Err(refused(&format!(
                     "this journal has the stream `{stream}`, whose key is not one of {}; no data moves, so each \
                      stored key must keep its shard",
@@ -86,27 +112,30 @@ impl ShardStart for OwnShard {
             let own = self.identity();
             let mut conflicts = Conflicts::default();
             loop {
-                let former = recorded(self, calls.journal()).await?;
+                let former = recorded_identity(self, calls.journal()).await?;
                 match &former {
                     Some((_, former)) if *former == own => return Ok(()),
-                    None if self.number > 0 => ask_first_shard(self, calls).await?,
-                    None => ask_next_shards(self, calls).await?,
+                    // The list of shards has grown, which `recorded_identity` has allowed.
                     Some(_) => {}
+                    None if self.number > 0 => confirm_with_first_shard(self, calls).await?,
+                    None => ask_for_objections(self, calls).await?,
                 }
+
                 let mut writes = Writes::default();
                 writes.require(key(), former.map(|(offset, _)| offset));
                 writes.put(key(), encode(&own));
                 if !conflicts.must_repeat(calls.commands.request_writes(writes).await)? {
                     return Ok(());
                 }
+                // Another node of this shard has written the record first. Catch up, and compare again.
                 calls.node.current_journal().await?;
             }
         })
     }
 }
 
-/// The record of `journal`, if that may go on as `shard`.
-async fn recorded(
+/// Reads the identity in `journal`, with the offset of its record. Fails if that journal must not go on as `shard`.
+async fn recorded_identity(
     shard: &OwnShard,
     journal: &dyn Journal,
 ) -> Result<Option<(Offset, ShardIdentity)>, Fault> {
@@ -120,8 +149,10 @@ async fn recorded(
     }
 }
 
-/// Fails if the hash would spread keys that this journal has from its time as one application.
-async fn check_unused(shard: &OwnShard, journal: &dyn Journal) -> Result<(), Fault> {
+/// Fails if `journal` has run keyed commands before the program had shards, and the shards are hashed. The hash would
+/// give most of the stored keys to other shards.
+async fn check_no_unsharded_data(shard: &OwnShard, journal: &dyn Journal) -> Result<(), Fault> {
+    // A placement function can leave the stored keys here, and so does the hash if there is only one shard.
     if shard.shards.placement.function.is_some() || shard.others().next().is_none() {
         return Ok(());
     }
@@ -137,20 +168,26 @@ async fn check_unused(shard: &OwnShard, journal: &dyn Journal) -> Result<(), Fau
     Ok(())
 }
 
-/// An empty journal cannot know that the list was shorter before, and would take keys that other journals have.
-async fn ask_first_shard(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
+/// Fails unless shard 0 has the same list of shards as this new `shard`, and does not object to its journal.
+///
+/// An empty journal cannot know that the list was shorter before. Without this check, the new shard would take keys
+/// whose data is in other journals.
+async fn confirm_with_first_shard(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
     let host = &calls.node.host;
     let first = &shard.shards.applications()[0];
     let link = calls.links.get(first).map_err(Fault::internal)?;
-    let until = host.now() + FIRST_WAIT;
+    let until = host.now() + FIRST_SHARD_WAIT;
     tracing::info!(target: LOG_TARGET, "a new shard waits until `{first}` has confirmed the list of shards");
+
     let why = loop {
         match link.describe(calls).await {
-            Ok(first) => match first.shard_mismatch(link) {
-                None => return check_not_lost(calls, &first).await,
+            Ok(description) => match description.shard_mismatch(link) {
+                None => return check_not_lost(calls, &description).await,
                 Some(why) => break why,
             },
+            // The time is over, or no retry can help.
             Err(fault) if host.now() >= until || fault.is_permanent() => break fault.to_string(),
+            // Shard 0 may still be starting.
             Err(_) => host.sleep(PAUSE).await,
         }
     };
@@ -159,25 +196,33 @@ async fn ask_first_shard(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
     )))
 }
 
-/// Shard 0 starts first, so it goes on without an answer.
-async fn ask_next_shards(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
+/// Runs at the first start of shard 0, and fails if another shard objects to its journal.
+///
+/// In a new installation, shard 0 starts before all others. So it goes on if they do not answer.
+async fn ask_for_objections(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
+    // A journal in memory is new at each start, so no shard can object to it.
     if calls.journal().guarantees().survives == Survives::Nothing {
         return Ok(());
     }
-    let links = shard.others().take(NEXT_ASKED).filter_map(|it| calls.links.get(it).ok());
-    let asked = links.map(|link| timeout(&*calls.node.host, NEXT_WAIT, link.describe(calls)));
+
+    let links = shard.others().take(NEXT_ASKED).filter_map(|other| calls.links.get(other).ok());
+    let asked = links.map(|link| timeout(&*calls.node.host, OBJECTION_WAIT, link.describe(calls)));
     for answer in join_all(asked.collect::<Vec<_>>()).await {
-        if let Ok(Ok(other)) = answer {
-            check_not_lost(calls, &other).await?;
+        if let Ok(Ok(description)) = answer {
+            check_not_lost(calls, &description).await?;
         }
     }
     Ok(())
 }
 
-/// Fails if the `other` shard knows another journal of this one, whose keys would begin again.
+/// Fails if this shard has lost its journal, according to the description of an `other` shard.
+///
+/// The other shard remembers an incarnation of this shard. If this journal neither has that incarnation nor was
+/// restored from it, every key of this shard would begin again without its data.
 pub(crate) async fn check_not_lost(calls: &Calls, other: &Description) -> Result<(), Fault> {
     let Some((own, known)) = &other.journal_of_caller else { return Ok(()) };
-    if Environment::of_process().text(EMPTY_SHARD).is_ok_and(|it| it.as_ref() == Some(own)) {
+    // An operator has accepted the loss.
+    if Environment::of_process().text(EMPTY_SHARD).is_ok_and(|name| name.as_ref() == Some(own)) {
         return Ok(());
     }
     origin::check_descends(calls.journal(), *known).await.map_err(|_| {

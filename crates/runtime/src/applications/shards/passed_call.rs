@@ -1,7 +1,8 @@
-//! Keeps the caller of a direct call that one shard passes to another.
+//! Carries the idempotency key and the grants of a direct call that one shard passes on to another.
 //!
-//! The retry of a client may arrive at any shard, also at the one that has the key. So the idempotency key must have the
-//! same scope on each way.
+//! An ordinary call between applications has a hash of the key, and no grants. Between shards that is not enough. The
+//! retry of a client may arrive at any shard, including the shard that runs the command. So that shard must see the
+//! same key with the same owner, whether the call was passed on or not.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use catga_calls::{Headers, header};
@@ -10,7 +11,7 @@ use prost::Message;
 
 use super::passed_job;
 
-/// It is a format: shards of different releases exchange it.
+/// The value of the header `PASSED`. The fields are a stable format, since shards of different releases exchange them.
 #[derive(Clone, PartialEq, Message)]
 struct PassedCall {
     #[prost(string, optional, tag = "1")]
@@ -21,6 +22,7 @@ struct PassedCall {
     grants: Vec<String>,
 }
 
+/// Adds the key and the grants in `context` to the `headers` of a request to another shard.
 pub(crate) fn write(context: &Context, headers: &mut Headers) {
     let call = PassedCall {
         key: context.key.as_deref().map(str::to_owned),
@@ -32,19 +34,24 @@ pub(crate) fn write(context: &Context, headers: &mut Headers) {
     }
 }
 
-/// Completes the `context` of a request from another shard.
+/// Restores the key and the grants in the `context` of a request from another shard.
 pub(crate) fn read(headers: &Headers, context: &mut Context) -> Result<(), Fault> {
+    // A send or a step has a key of its own and no grants. It is only marked, so that it skips the edge layers.
     if headers.get(header::JOB_SINCE).is_some() {
         passed_job::mark(context);
         return Ok(());
     }
-    let bytes = BASE64_STANDARD.decode(headers.get(header::PASSED).unwrap_or_default());
-    let Some(call) = bytes.ok().and_then(|it| PassedCall::decode(&*it).ok()) else {
+
+    // A missing header decodes as a call without a key and without grants.
+    let decoded = BASE64_STANDARD.decode(headers.get(header::PASSED).unwrap_or_default());
+    let Some(call) = decoded.ok().and_then(|bytes| PassedCall::decode(&*bytes).ok()) else {
         return Err(Fault::invalid(format!("the header `{}` is malformed", header::PASSED)));
     };
-    // Otherwise the other shard has made a key for its own repetitions.
+
+    // If the client has set no key, the context keeps the key that the other shard has made for its own repetitions.
     if let Some(key) = call.key {
-        (context.key, context.key_owner) = (Some(key.into()), call.key_owner.map(Into::into));
+        context.key = Some(key.into());
+        context.key_owner = call.key_owner.map(Into::into);
     }
     context.grants = call.grants.into_iter().collect();
     Ok(())

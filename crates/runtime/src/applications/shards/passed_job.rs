@@ -1,5 +1,7 @@
-//! Lets the sends and steps of other shards skip the edge layers, as they do within one journal. They have no grants,
-//! so a layer that authorizes callers would reject them.
+//! Lets the sends and steps of other shards skip the edge layers, as sends and steps do within one journal.
+//!
+//! Such jobs have no grants, so an edge layer that authorizes callers would reject them. The export therefore marks the
+//! context of each such job, and [`UnlessPassedJob`] bypasses the layers for a marked context.
 
 use std::sync::{Arc, LazyLock};
 
@@ -8,28 +10,32 @@ use futures_util::future::Either;
 
 use crate::command::admission::job_keys::OWNER;
 
-/// The owner of the keys of all jobs. Its address marks a job of another shard: no request can name that, and no nested
-/// call inherits it.
+/// The mark of a job from another shard. Its text is the key owner that all jobs of other applications have, and only
+/// its address in memory is special. So no request can forge the mark, and a nested call does not inherit it.
 static MARK: LazyLock<Arc<str>> = LazyLock::new(|| OWNER.into());
 
+/// Marks `context` as that of a job from another shard.
 pub(super) fn mark(context: &mut Context) {
     context.key_owner = Some(Arc::clone(&MARK));
 }
 
+/// True if `context` is that of a job from another shard.
 #[inline]
 pub(crate) fn is_marked(context: &Context) -> bool {
     context.key_owner.as_ref().is_some_and(|owner| Arc::ptr_eq(owner, &MARK))
 }
 
-/// The edge layers of a service, or all layers of a saga.
+/// Applies the layers `E` to every call, except to a job from another shard. `E` is the edge layers of a service, or
+/// all layers of a saga.
 pub(crate) struct UnlessPassedJob<E>(pub(crate) Arc<E>);
 
 impl<E: Layer> Layer for UnlessPassedJob<E> {
     #[inline]
     fn around<C: Call>(&self, call: C) -> impl Future<Output = C::Outcome> + Send {
-        match is_marked(call.context()) {
-            true => Either::Left(call.proceed()),
-            false => Either::Right(self.0.around(call)),
+        if is_marked(call.context()) {
+            Either::Left(call.proceed())
+        } else {
+            Either::Right(self.0.around(call))
         }
     }
 }

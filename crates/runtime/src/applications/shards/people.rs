@@ -1,6 +1,8 @@
-//! Fetches the keys of people from the shards that have them, and erases a person on all shards.
+//! Fetches the key of a person from another shard, and erases a person on all shards.
 //!
-//! A key travels encrypted with its root key, and is kept only for one response or one value.
+//! Each shard has its own key for a person, and an encrypted value names the shard that has encrypted it. To decrypt a
+//! value of another shard, a node asks that shard for the key. The key travels encrypted with a root key, which all
+//! shards share. The asking node keeps the key only for one response or one value.
 
 use std::sync::Arc;
 
@@ -15,65 +17,85 @@ use crate::calls::{Calls, Repeat, decryption, request};
 use crate::command::people::keys::RecordedPerson;
 use crate::command::people::{AllShards, Asked, erase_here};
 
-/// Only shards may ask it. The reply is a [`decryption`] with the key: empty if erased, and none if unknown.
+/// The name of the query, which only other shards may send.
+///
+/// The reply has the format of a [`decryption`], with the key of the person in place of the text. The key is empty if
+/// the person was erased, and absent if the shard does not know the person.
 pub(crate) const NAME: &str = "catga.people";
 
-/// It is a format: shards of different releases exchange it.
+/// The body of the query. The fields are a stable format, since shards of different releases exchange them.
 #[derive(Clone, PartialEq, Message)]
 struct Wanted {
+    /// The id of the person.
     #[prost(string, tag = "1")]
     id: String,
-    /// The reason to erase the person first. Also an unknown one is erased, and so never gets a key.
+    /// If set, the shard first erases the person, and records this text as the reason. A shard also erases a person
+    /// whom it does not know, so that the person never gets a key there.
     #[prost(string, optional, tag = "2")]
     erasure: Option<String>,
 }
 
+/// Reaches the people of all shards from the given shard, through the links of its node.
 pub(crate) struct ShardPeople(pub(crate) Arc<OwnShard>, pub(crate) Late<Calls>);
 
 catga_core::format_by!(Debug for ShardPeople, |_, f| f.write_str("ShardPeople"));
 
 impl AllShards for ShardPeople {
     fn own(&self) -> u16 {
-        self.0.number as u16
+        let Self(own, _) = self;
+        own.number as u16
     }
 
     fn key_for<'a>(&'a self, id: &'a str, value: &'a [u8]) -> Asked<'a, Option<Bytes>> {
         Box::pin(async move {
-            let shard = shard_of(value, self.0.shards.applications())?;
+            let Self(own, _) = self;
+            let shard = shard_of(value, own.shards.applications())?;
             let Some(key) = self.ask(shard, id, None).await? else {
                 let why = format!("`{shard}` has never recorded the key of person `{id}`");
                 return Err(Fault::new(FaultCode::Unreadable, why));
             };
-            Ok((!key.is_empty()).then_some(key))
+            let is_erased = key.is_empty();
+            Ok(if is_erased { None } else { Some(key) })
         })
     }
 
     fn ask_all<'a>(&'a self, id: &'a str, erasure: Option<&'a str>) -> Asked<'a, bool> {
-        let all = join_all(self.0.shards.applications().iter().map(|it| self.ask(it, id, erasure)));
+        let Self(own, _) = self;
+        let shards = own.shards.applications().iter();
+        let replies = join_all(shards.map(|shard| self.ask(shard, id, erasure)));
         Box::pin(async {
-            all.await.into_iter().try_fold(false, |any, it| Ok(it?.is_some() || any))
+            // Every shard is asked before a failure is returned, so an erasure reaches all shards that are up.
+            let mut is_known = false;
+            for reply in replies.await {
+                is_known |= reply?.is_some();
+            }
+            Ok(is_known)
         })
     }
 }
 
 impl ShardPeople {
+    /// Sends the [query](NAME) about the person `id` to `shard`, which may be this node's own shard.
     async fn ask(
         &self,
         shard: &str,
         id: &str,
-        erase: Option<&str>,
+        erasure: Option<&str>,
     ) -> Result<Option<Bytes>, Fault> {
-        let wanted = Wanted { id: id.to_owned(), erasure: erase.map(str::to_owned) };
-        let calls = self.1.get()?;
+        let Self(own, calls) = self;
+        let wanted = Wanted { id: id.to_owned(), erasure: erasure.map(str::to_owned) };
+        let calls = calls.get()?;
         let body = Bytes::from(wanted.encode_to_vec());
-        let reply = if shard == self.0.shards.applications()[self.0.number] {
+
+        let reply = if shard == own.shards.applications()[own.number] {
             answer(&calls, body).await
         } else {
             let link = calls.links.get(shard).map_err(Fault::internal)?;
             let within = link.patience(calls.node.limits.deadline);
-            let request = request::new((NAME, 1), body, &NO_CONTEXT);
+            let request = request::new(NAME, 1, body, &NO_CONTEXT);
             link.reply(&calls, request, Repeat::Query, within).await
         };
+
         let reply = reply.map_err(|fault| {
             let why = format!("cannot reach the people of `{shard}`: {}", fault.message());
             Fault::new(fault.code(), why).with_outcome(fault.outcome())
@@ -82,22 +104,26 @@ impl ShardPeople {
     }
 }
 
+/// Answers the [query](NAME) from the journal of this shard.
 pub(crate) async fn answer(calls: &Calls, body: Bytes) -> Result<Bytes, Fault> {
     let wanted = Wanted::decode(body).map_err(|why| Fault::invalid(why.to_string()))?;
-    // A key and an erasure count from their acknowledgement.
+    // Catch up first, so that the reply reflects every key and every erasure that was acknowledged.
     calls.node.confirmed_head(calls.node.limits.deadline).await?;
     if let Some(reason) = &wanted.erasure {
         Box::pin(erase_here(&calls.commands, &wanted.id, reason)).await?;
     }
-    Ok(decryption::encode_reply(match calls.commands.people.recorded_person(&wanted.id).await? {
+
+    let key = match calls.commands.people.recorded_person(&wanted.id).await? {
         RecordedPerson::Known { key, .. } => Some(key.into()),
         RecordedPerson::Erased => Some(Vec::new()),
         RecordedPerson::Unknown => None,
-    }))
+    };
+    Ok(decryption::encode_reply(key))
 }
 
-/// The one of `shards` that has encrypted `value`.
+/// The application name of the shard that has encrypted `value`. `shards` has the names of all shards.
 pub(crate) fn shard_of<'a>(value: &[u8], shards: &'a [String]) -> Result<&'a String, Fault> {
+    let (number, _) = split_shard_mark(value);
     let unknown = || Fault::new(FaultCode::Unreadable, "the data is of an unknown shard");
-    shards.get(usize::from(split_shard_mark(value).0)).ok_or_else(unknown)
+    shards.get(usize::from(number)).ok_or_else(unknown)
 }

@@ -1,4 +1,7 @@
-//! Finds a saga by its idempotency key, which does not tell its shard. A client may fetch the answer at any shard.
+//! Finds a saga by its idempotency key, on whichever shard has the saga.
+//!
+//! A client that has begun a saga over HTTP may fetch its answer later, from any shard. The idempotency key does not
+//! tell which shard runs the saga. So a node looks in its own journal first, and then asks all other shards at once.
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, NO_CONTEXT};
@@ -11,20 +14,22 @@ use crate::calls::{Calls, Repeat, request};
 use crate::sagas::SagaRuntime;
 use crate::{Node, RecordedCall, Sagas};
 
-/// The query, which only shards may ask.
+/// The name of the query, which only other shards may send.
 pub(crate) const NAME: &str = "catga.saga";
 
-/// [`search`]. Only a shard has such a pointer, and so that code.
+/// A pointer to [`search`]. Only the builder of a shard creates one, so other programs do not link that code.
 pub(crate) type Search =
     for<'a> fn(&'a OwnShard, &'a Calls, WantedSaga) -> BoxFuture<'a, Result<RecordedCall, Fault>>;
 
-/// It is a format: shards of different releases exchange it.
+/// The body of the query. The fields are a stable format, since shards of different releases exchange them.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct WantedSaga {
     #[prost(string, tag = "1")]
     command: String,
+    /// The idempotency key with which the saga was begun.
     #[prost(string, tag = "2")]
     key: String,
+    /// The owner of the idempotency key.
     #[prost(string, optional, tag = "3")]
     owner: Option<String>,
 }
@@ -36,7 +41,7 @@ impl Node {
         self.0.applications.shard.is_some()
     }
 
-    /// The saga that `owner` has begun with `key`, here or on another shard.
+    /// Finds the call by which `owner` has begun the saga `command` with `key`, on this shard or on another one.
     #[doc(hidden)]
     pub async fn recorded_call(
         &self,
@@ -58,36 +63,39 @@ impl Node {
     }
 }
 
+/// Asks all other shards at once, and returns the first saga that one of them finds.
 pub(crate) fn search<'a>(
     shard: &'a OwnShard,
     calls: &'a Calls,
     wanted: WantedSaga,
 ) -> BoxFuture<'a, Result<RecordedCall, Fault>> {
     let ask = |application: &'a String| {
-        let request = request::new((NAME, 1), wanted.encode_to_vec().into(), &NO_CONTEXT);
+        let request = request::new(NAME, 1, wanted.encode_to_vec().into(), &NO_CONTEXT);
         Box::pin(async move {
             let link = calls.links.get(application).map_err(Fault::internal)?;
             let reply = link.reply(calls, request, Repeat::Query, calls.node.limits.deadline);
             RecordedCall::decode(reply.await?).map_err(|why| link.unreadable(&why))
         })
     };
-    let mut asked: Vec<_> = shard.others().map(ask).collect();
+    let mut pending: Vec<_> = shard.others().map(ask).collect();
+
     Box::pin(async move {
-        let mut why = Fault::new(FaultCode::NotFound, "no shard has a saga with this key");
-        while !asked.is_empty() {
-            let (found, _, others) = select_all(asked).await;
+        let mut failure = Fault::new(FaultCode::NotFound, "no shard has a saga with this key");
+        while !pending.is_empty() {
+            let (found, _, others) = select_all(pending).await;
             match found {
                 Ok(call) => return Ok(call),
-                // That shard may have the saga.
-                Err(fault) if fault.code() != FaultCode::NotFound => why = fault,
+                // A shard that has failed may have the saga, so the result must no longer be `not-found`.
+                Err(fault) if fault.code() != FaultCode::NotFound => failure = fault,
                 Err(_) => {}
             }
-            asked = others;
+            pending = others;
         }
-        Err(why)
+        Err(failure)
     })
 }
 
+/// Answers the query of another shard from the journal of this shard.
 pub(crate) async fn answer(sagas: &SagaRuntime, body: Bytes) -> Result<Bytes, Fault> {
     let wanted = WantedSaga::decode(body).map_err(|why| Fault::invalid(why.to_string()))?;
     Ok(find_here(sagas, &wanted).await?.encode_to_vec().into())
@@ -96,8 +104,11 @@ pub(crate) async fn answer(sagas: &SagaRuntime, body: Bytes) -> Result<Bytes, Fa
 async fn find_here(sagas: &SagaRuntime, wanted: &WantedSaga) -> Result<RecordedCall, Fault> {
     let saga = Sagas(sagas).get(&wanted.command, &wanted.key, wanted.owner.as_deref());
     let call = saga.status().await?.call;
-    // The route sends the input again, which would begin a second saga there.
-    if call.input.as_ref().is_some_and(|input| sagas.scheduler.catalog.callee_of(input).is_some()) {
+
+    // The HTTP route fetches the answer by sending the input of the saga again. If the key of that input chose another
+    // shard, the route would begin a second saga on that shard.
+    let catalog = &sagas.scheduler.catalog;
+    if call.input.as_ref().is_some_and(|input| catalog.callee_of(input).is_some()) {
         let why = "the input of this saga is unreadable, or has the key of another shard";
         return Err(Fault::new(FaultCode::WrongShard, why));
     }

@@ -1,3 +1,5 @@
+//! Tests which errors share a cause. In the templates, `§` marks the part in which two errors differ.
+
 use super::cause;
 
 #[test]

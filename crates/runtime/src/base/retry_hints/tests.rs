@@ -49,6 +49,18 @@ fn a_fault_within_a_string_keeps_its_wait_and_its_reason() {
 }
 
 #[test]
+fn a_fault_that_prints_another_one_keeps_its_own_values_and_gains_the_others() {
+    let text = "billing: overloaded: its rate limit is reached (retry after 7 ms)";
+    let outer = Fault::new(FaultCode::DependencyUnavailable, text);
+    let code = Some(FaultCode::DependencyUnavailable);
+    let hints = RetryHints { code, reason: Some(Reason::Queued), wait_ms: 7 };
+    assert_eq!(RetryHints::of_fault(&outer), hints);
+
+    let with_own_wait = outer.with_retry_after(Duration::from_millis(9));
+    assert_eq!(RetryHints::of_fault(&with_own_wait), RetryHints { wait_ms: 9, ..hints });
+}
+
+#[test]
 fn an_internal_fault_may_quote_the_operating_system() {
     let is_io = |fault: Fault| RetryHints::of_fault(&fault).reason == Some(Reason::Io);
     let text = format!("cannot read: {}", std::io::Error::from_raw_os_error(5));

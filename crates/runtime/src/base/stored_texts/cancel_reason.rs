@@ -1,43 +1,55 @@
-//! The reason of a cancel in the answer of a saga, and the part of it that the caller gets.
+//! Writes and parses the message with which a cancelled saga answers: `saga NAME was cancelled: REASON`.
 //!
-//! A private reason is a text with a mark at its end. So a leader of an earlier build copies the mark into the answer.
+//! A reason may be *private*, so that operators can read it, but not the saga's caller. The privacy is a mark at the
+//! end of the reason's text, and no separate field. So even a leader of an earlier build, which knows nothing of
+//! private reasons, copies the mark into the answer.
 
 use crate::base::error_texts::shortened;
 
+/// The reason if the saga's deadline has passed.
 pub(crate) const BY_DEADLINE: &str = "its deadline has passed";
+
+/// The reason if the parent saga has given up this child.
 pub(crate) const BY_PARENT: &str = "its parent does not wait for it any more";
+
+/// The reason if another application has withdrawn the call that started the saga.
 pub(crate) const BY_CALLER: &str = "the application that has called it has withdrawn its step";
 
-/// Follows one of the first two if the saga was retrying a step, or was paused.
+/// Follows [`BY_DEADLINE`] or [`BY_PARENT`] if the saga was retrying a step, or was paused.
 const WHILE_FAILING: &str = ", and it was failing";
 
+/// Follows the name of the saga.
 const CANCELLED: &str = " was cancelled";
+
+/// Ends a private reason.
 const PRIVATE: &str = " [not shown to its caller]";
 
-/// `reason` as a request records it if only operators may read it.
+/// Shortens `reason`, and marks it as private. The request to cancel the saga records the result.
 pub(crate) fn private(reason: &str) -> String {
     shortened(reason) + PRIVATE
 }
 
-/// The message of the fault with which `saga` answers a request that has `reason`.
+/// The message of the fault with which `saga` answers after it was cancelled for `reason`.
 pub(crate) fn message(saga: &impl std::fmt::Display, reason: &str, is_failing: bool) -> String {
-    let is_noted = is_failing && matches!(reason, BY_DEADLINE | BY_PARENT);
-    format!("saga {saga}{CANCELLED}: {reason}{}", if is_noted { WHILE_FAILING } else { "" })
+    let mentions_failing = is_failing && matches!(reason, BY_DEADLINE | BY_PARENT);
+    format!("saga {saga}{CANCELLED}: {reason}{}", if mentions_failing { WHILE_FAILING } else { "" })
 }
 
-/// The part of such a message that a caller or a parent gets.
+/// The part of a [`message`] that the caller or the parent of the saga gets. A private reason is cut off.
 pub(crate) fn public_part(message: &str) -> &str {
     if !message.ends_with(PRIVATE) {
         return message;
     }
-    &message[..message.find(CANCELLED).map_or(0, |at| at + CANCELLED.len())]
+    let end = message.find(CANCELLED).map_or(0, |at| at + CANCELLED.len());
+    &message[..end]
 }
 
-/// True if such a message says that the deadline has passed while the saga was not failing.
+/// True if a [`message`] says that the deadline has passed, and the saga was not failing at that time.
 pub(crate) fn is_only_late(message: &str) -> bool {
     message.ends_with(BY_DEADLINE)
 }
 
+/// True if a [`message`] says that the saga was failing when it was cancelled.
 pub(crate) fn was_failing(message: &str) -> bool {
     message.ends_with(WHILE_FAILING)
 }

@@ -10,7 +10,10 @@ fn no_wording_breaks_the_format_of_a_stored_text() {
         let words: String = input.iter().map(part).collect();
         crate::base::error_cause::cause(&(words.clone() + &String::from_utf8_lossy(input)));
         assert!(split_message_name(&words).is_none_or(|(name, _)| words.starts_with(name)));
-        assert!(split_name(&words).is_none_or(|(parts, _)| parts.join("`") == words));
+        assert!(
+            split_name(&words)
+                .is_none_or(|split| [split.before, split.name, split.after].join("`") == words)
+        );
         let answer = cancel_reason::message(&"k", &cancel_reason::private(&words), true);
         assert_eq!(cancel_reason::public_part(&answer), "saga k was cancelled");
     });

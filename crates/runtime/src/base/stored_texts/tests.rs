@@ -1,4 +1,4 @@
-//! Texts as earlier builds store, send and read them. They are never changed.
+//! Pins the texts that earlier builds store, send and parse. Never change an expected text here.
 
 use std::time::Duration;
 
@@ -22,8 +22,10 @@ fn a_fault_writes_its_code_and_its_wait() {
 fn the_reason_of_a_blocked_saga_has_a_name_and_a_quote() {
     let reason = "the compensation `refund` was rejected: no: `ann`";
     assert_eq!(split_quote(reason), Some(("the compensation `refund` was rejected", "no: `ann`")));
-    assert!(matches!(split_name(reason), Some(([_, "refund", _], true))));
-    assert_eq!(split_name("it has panicked: no `ann`"), None);
+    assert!(
+        split_name(reason).is_some_and(|split| split.name == "refund" && split.is_compensation)
+    );
+    assert!(split_name("it has panicked: no `ann`").is_none());
 }
 
 #[test]

@@ -1,61 +1,205 @@
+//! Runs one attempt at an item of background work, such as the delivery of an event to a subscriber.
+//!
+//! [`Work::attempt`] runs the program's code with a time limit, and catches its panic. While the code runs, an
+//! [`Attempt`] exists, by which the supervisor notices code that hangs. After a crash of the process, the attempt is
+//! also noted in a file before it begins, so that [`suspects`](super::suspects) can find an item that causes the
+//! crashes.
+
+use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
+use catga_core::CatchPanic;
+use catga_host::timeout;
+use xxhash_rust::xxh3::Xxh3Default;
+
 use super::Work;
-use super::suspects::Noted;
+use super::suspects::{Noted, Suspicion};
+use crate::base::race::unless;
 use crate::base::retry_hints::text::TIMED_OUT;
 use crate::base::stored_texts::QUOTE;
 
-/// An attempt that is running. Dropping it shows that it did not end the process.
+/// The longest time for which a suspect keeps the other suspects waiting. A step may run for hours, and the others must
+/// not wait for its end.
+const TURN_MAX: Duration = Duration::from_secs(10);
+
+/// An attempt that is running. Dropping it ends the attempt, and proves that the attempt has not crashed the process.
 #[derive(Debug)]
 #[must_use = "the attempt ends when this is dropped"]
 pub(crate) struct Attempt {
-    pub(super) work: Work,
-    /// Where the attempt is written down, if it is.
-    pub(super) slot: Option<Noted>,
-    /// True if the program lets it take long.
-    pub(super) is_long: bool,
-    /// Its group in the [`Ages`](super::ages::Ages); none while it rests.
-    pub(super) group: Option<u64>,
+    work: Work,
+    /// The note of the attempt in the file of suspects; none if it needs no note.
+    noted: Option<Noted>,
+    /// True if the program allows the attempt to take longer than `limits.stall_wait`.
+    is_long: bool,
+    /// The group of the attempt in the [`Ages`](super::ages::Ages); none while the attempt rests.
+    group: Option<u64>,
 }
 
-impl Attempt {
-    /// Notes progress of an attempt with several parts, and of its work.
-    pub(crate) fn advanced(&mut self) {
-        self.work.advance(|progress| progress.set_ageing(self.is_long, &mut self.group, true));
-    }
-
-    /// A harmless attempt only waits for another application, so a crash is not held against it.
-    pub(crate) fn set_harmless(&self, is_harmless: bool) {
-        if let Some(noted) = self.slot {
-            self.work.set_harmless(noted, is_harmless);
-        }
-    }
-
-    /// A resting attempt does not age: it waits for parts that are [watched](Work::watch) themselves.
-    pub(crate) fn set_resting(&mut self, is_resting: bool) {
-        if self.group.is_none() != is_resting {
-            self.work.change(|it| it.set_ageing(self.is_long, &mut self.group, !is_resting));
-        }
-    }
-}
-
-impl Drop for Attempt {
-    fn drop(&mut self) {
-        self.work.end_attempt(self);
-    }
-}
-
-/// Why an attempt has no result.
+/// Why the supervisor has ended or refused an attempt, which therefore has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Interrupted {
     #[error("{text} {0:?} (`limits.attempt_timeout`)", text = TIMED_OUT)]
     TimedOut(Duration),
     #[error("the attempt panicked{mark}{0}", mark = QUOTE)]
     Panicked(String),
-    /// The attempt did not begin. Only an operator should repeat it.
+    /// The attempt did not begin, because the process has ended during this many earlier attempts at the item. Only an
+    /// operator should repeat it.
     #[error(
         "the process has ended during each of the last {0} attempts, as after a stack overflow, an abort or a lack \
          of memory"
     )]
     Crashed(u16),
+}
+
+impl Work {
+    /// Runs the program's `code` for `item`, and catches its panic. While jobs are on hold, the attempt of a job never
+    /// begins.
+    ///
+    /// `item` must have the same hash after a restart, so that crashes are counted for it.
+    ///
+    /// # Errors
+    /// When the code panics or exceeds `time_limit`, or when earlier attempts at `item` have crashed the process too
+    /// often.
+    pub(crate) async fn attempt<T>(
+        &self,
+        item: impl Hash,
+        time_limit: Duration,
+        code: impl Future<Output = T>,
+    ) -> Result<T, Interrupted> {
+        let (_attempt, pass_turn) = self.admit_suspected(self.suspicion(item)).await?;
+        let running = timeout(&*self.0.supervisor.host, time_limit, CatchPanic::new(code));
+        match unless(pass_turn, running).await.expect("passing the turn never ends") {
+            Ok(done) => done.map_err(Interrupted::Panicked),
+            Err(_) => Err(Interrupted::TimedOut(time_limit)),
+        }
+    }
+
+    /// Begins an attempt like [`attempt`](Self::attempt), but leaves it to the caller to run the code.
+    ///
+    /// The caller must poll the returned future while the code runs. That future never ends. If `item` is a suspect
+    /// that runs alone, the future lets the next suspect begin after [`TURN_MAX`].
+    pub(crate) fn admit(
+        &self,
+        item: impl Hash,
+    ) -> impl Future<Output = Result<(Attempt, impl Future<Output = ()> + Send), Interrupted>> + Send
+    {
+        self.admit_suspected(self.suspicion(item))
+    }
+
+    /// Waits until an attempt may begin, and begins it. Returns the same as [`admit`](Self::admit).
+    async fn admit_suspected(
+        &self,
+        suspicion: Option<Suspicion>,
+    ) -> Result<(Attempt, impl Future<Output = ()> + Send), Interrupted> {
+        let supervisor = &*self.0.supervisor;
+        if self.is_held() {
+            // A hold lasts until the process ends.
+            std::future::pending::<()>().await;
+        }
+
+        let turn = supervisor.suspects.turn(suspicion).await;
+        let pass_turn = async move {
+            // The turn is dropped after the sleep, or earlier if the attempt ends and drops this future.
+            if let Some(_turn) = turn {
+                supervisor.host.sleep(TURN_MAX).await;
+            }
+            std::future::pending::<()>().await;
+        };
+        Ok((self.begin_suspected(suspicion)?, pass_turn))
+    }
+
+    /// Begins an attempt at `item`, which lasts until the result is dropped. This is for code that cannot be
+    /// interrupted, such as a fold. It waits neither for a hold nor for other suspects.
+    pub(crate) fn begin(&self, item: impl Hash) -> Result<Attempt, Interrupted> {
+        self.begin_suspected(self.suspicion(item))
+    }
+
+    /// Writes the note of the attempt if there is a `suspicion`, and starts to watch the attempt.
+    fn begin_suspected(&self, suspicion: Option<Suspicion>) -> Result<Attempt, Interrupted> {
+        let suspects = &self.0.supervisor.suspects;
+        let noted = suspicion.map(|suspicion| suspects.note(suspicion)).transpose()?;
+        let mut attempt = self.watch(None);
+        attempt.noted = noted;
+        Ok(attempt)
+    }
+
+    /// Watches one part of an attempt, such as a step of a saga, until the result is dropped. No crash is counted for
+    /// it.
+    ///
+    /// The part stalls after `limits.stall_wait`, or after `patience` if that is longer. The work stores only one
+    /// patience, so all its parts that have one must have the same.
+    pub(crate) fn watch(&self, patience: Option<Duration>) -> Attempt {
+        let is_long = patience.is_some();
+        let mut group = None;
+        self.change(|progress| {
+            progress.attempts_running += 1;
+            progress.restart_ageing(is_long, &mut group);
+            if let Some(patience) = patience {
+                progress.grace = patience.saturating_sub(self.0.supervisor.stall_wait);
+            }
+        });
+        Attempt { work: self.clone(), noted: None, is_long, group }
+    }
+
+    /// Decides whether the attempt at `item` needs a note in the file of suspects. Unless the previous process has
+    /// crashed, it needs none, and `item` is not even hashed.
+    fn suspicion(&self, item: impl Hash) -> Option<Suspicion> {
+        if !self.0.supervisor.suspects.follows_crash() {
+            return None;
+        }
+        self.suspicion_of(&|hasher| item.hash(hasher))
+    }
+
+    /// The part of [`suspicion`](Self::suspicion) that is compiled once for all types of items.
+    #[cold]
+    fn suspicion_of(&self, hash_item: &dyn Fn(&mut Xxh3Default)) -> Option<Suspicion> {
+        let mut hasher = Xxh3Default::new();
+        (self.0.kind.word(), &self.0.name).hash(&mut hasher);
+        hash_item(&mut hasher);
+        self.0.supervisor.suspects.suspicion(&self.0.probation, hasher.finish())
+    }
+}
+
+impl Attempt {
+    /// Notes that one of several parts of the attempt is done. The attempt then ages from zero, and its work has
+    /// advanced.
+    pub(crate) fn advanced(&mut self) {
+        self.work.advance(|progress| progress.restart_ageing(self.is_long, &mut self.group));
+    }
+
+    /// Says whether the attempt only waits for another application. It cannot crash the process during such a wait, so
+    /// a crash is not counted for its item.
+    pub(crate) fn set_harmless(&self, is_harmless: bool) {
+        if let Some(noted) = self.noted {
+            self.work.0.supervisor.suspects.set_harmless(noted, is_harmless);
+        }
+    }
+
+    /// Says whether the attempt only waits for parts that are [watched](Work::watch) separately. It does not age while
+    /// it rests, and ages from zero afterwards.
+    pub(crate) fn set_resting(&mut self, is_resting: bool) {
+        let was_resting = self.group.is_none();
+        if is_resting == was_resting {
+            return;
+        }
+        self.work.change(|progress| {
+            if is_resting {
+                progress.stop_ageing(self.is_long, &mut self.group);
+            } else {
+                progress.restart_ageing(self.is_long, &mut self.group);
+            }
+        });
+    }
+}
+
+impl Drop for Attempt {
+    fn drop(&mut self) {
+        self.work.change(|progress| {
+            progress.attempts_running -= 1;
+            progress.stop_ageing(self.is_long, &mut self.group);
+        });
+        if let Some(noted) = self.noted {
+            self.work.0.supervisor.suspects.clear(noted);
+        }
+    }
 }

@@ -1,18 +1,26 @@
-//! A start with all jobs held, so that an operator can reach a node whose jobs keep it from running.
+//! Lets an operator start a node with all its jobs on hold.
+//!
+//! A job may keep a node from running, for example by using up its memory. With `CATGA_HOLD_JOBS=true`, the node begins
+//! no attempt of any job, so that the operator can reach the node and repair the job. The hold lasts until the process
+//! ends.
 
 use catga_host::Environment;
 
 use crate::{Finding, FindingCode, StartFault};
 
-/// Every program reads this variable, also one without a configuration: the remedy must not need a release.
+/// Every program reads this variable, even one that loads no configuration, so that the remedy needs no new release.
 const VARIABLE: &str = "CATGA_HOLD_JOBS";
 
-/// True if `variables` ask for the hold.
+/// True if the environment asks for the hold.
+///
+/// # Errors
+/// When the variable is set to a value that means neither true nor false.
 pub(crate) fn is_hold_requested(variables: &Environment) -> Result<bool, StartFault> {
     let invalid =
         |value, why: &str| StartFault::BadOption { option: VARIABLE, value, why: why.to_owned() };
     let value = variables.text(VARIABLE).map_err(|_| invalid(String::new(), "it is no text"))?;
     let Some(value) = value else { return Ok(false) };
+
     match value.to_ascii_lowercase().as_str() {
         "1" | "true" | "yes" | "on" => Ok(true),
         "0" | "false" | "no" | "off" => Ok(false),
@@ -20,6 +28,7 @@ pub(crate) fn is_hold_requested(variables: &Environment) -> Result<bool, StartFa
     }
 }
 
+/// The finding that reminds operators of the hold.
 pub(super) fn finding() -> Finding {
     let message = format!(
         "this node runs no subscriber, bridge, send, schedule or saga step: start it without {VARIABLE} after the repair"

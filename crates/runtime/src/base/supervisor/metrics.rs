@@ -1,3 +1,5 @@
+//! Exports as Prometheus gauges how long each piece of background work has waited, and how many findings the node has.
+
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
@@ -8,8 +10,11 @@ use crate::base::metrics::Family;
 /// The metrics of background work and of findings.
 #[derive(Debug, Default)]
 pub(crate) struct WorkMetrics {
+    /// For each piece of work: the seconds for which it has been due without advancing.
     waited: Family<Gauge>,
+    /// For each piece of work: 1 if it has stalled, and otherwise 0.
     stalled: Family<Gauge>,
+    /// For each code of a finding: the number of findings with that code.
     findings: Family<Gauge>,
 }
 
@@ -18,12 +23,15 @@ impl WorkMetrics {
         let metrics = Self::default();
         let help = "Time for which background work has been due without progress";
         registry.register_with_unit("work_waited", help, Unit::Seconds, metrics.waited.clone());
+
         let help = "1 if background work has been due without progress for `limits.stall_wait`";
         registry.register("work_stalled", help, metrics.stalled.clone());
+
         registry.register("findings", "Findings of the health", metrics.findings.clone());
         metrics
     }
 
+    /// Sets all gauges anew. They are cleared first, so that work and findings that have ended leave no series behind.
     pub(crate) fn update(&self, supervisor: &Supervisor, findings: &[Finding]) {
         self.waited.clear();
         self.stalled.clear();
@@ -31,6 +39,7 @@ impl WorkMetrics {
             self.waited.set(&work.labels(), work.waited().as_secs());
             self.stalled.set(&work.labels(), work.is_stalled().into());
         }
+
         self.findings.clear();
         for finding in findings {
             let count = findings.iter().filter(|other| other.code == finding.code).count();

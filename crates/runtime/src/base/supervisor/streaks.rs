@@ -1,8 +1,13 @@
-//! Counts the attempts since the last success, over all sends of a command, or over one step of all sagas of a command.
+//! Reports a send or a saga's step that has not succeeded in any attempt for some time.
 //!
-//! The failures that an item records miss two cases: items that end early, such as a send that is replaced or a step
-//! with `within`, and items that are postponed without end. The sends of one name also have a streak of their own,
-//! which a success under another name does not end.
+//! A *streak* counts the attempts since the last success. It covers all sends of one command, or the same step in all
+//! sagas of one command. Each send and step also records its own failures, but those records miss two cases:
+//!
+//! - Each item ends before it has failed often, such as a send that is replaced, or a step with `within`.
+//! - An item is postponed without end, which does not count as a failure.
+//!
+//! Named sends also have one streak for each name. So a name that always fails is reported although other names
+//! succeed.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -14,24 +19,28 @@ use parking_lot::Mutex;
 use super::WorkKind;
 use crate::{Finding, FindingCode};
 
-/// A streak is a finding once it has this many attempts, over at least this time.
+/// A streak is reported once it has this many attempts, and has lasted for [`LENGTH_MIN`].
 const ATTEMPTS_MIN: u32 = 10;
+
+/// The least time between the first and the last attempt of a reported streak.
 const LENGTH_MIN: Duration = Duration::from_mins(1);
 
-/// How long a streak without further attempts is a finding, and how long it can be continued.
+/// How long a streak is still reported if no further attempt is made.
 const SHOWN_FOR: Duration = Duration::from_mins(15);
+
+/// How long a streak without further attempts is remembered, so that a rare attempt still continues it.
 const KEPT_FOR: Duration = Duration::from_hours(48);
 
-/// The names of steps and sends may contain ids. With more streaks, the weakest of a named send is dropped, or else the
-/// streak whose last attempt is oldest.
+/// The most streaks that a node remembers. A limit is needed, since the names of steps and sends may contain ids.
 const STREAKS_MAX: usize = 256;
 
-/// The sends of a command, or a step of its sagas.
+/// What a streak is about: the sends of a command, or one step of the sagas of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Subject<'a> {
     pub(crate) command: &'a str,
+    /// The name of the step; none for sends.
     pub(crate) step: Option<&'a str>,
-    /// Selects the sends of one name.
+    /// If set, the streak covers only the sends with this name.
     pub(crate) send: Option<&'a str>,
 }
 
@@ -39,32 +48,36 @@ pub(crate) struct Subject<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setback<'a> {
     pub(crate) error: &'a str,
-    /// Zero after a failure.
+    /// How long the attempt was postponed; zero if it has failed.
     pub(crate) postponed_for: Duration,
-    /// True if another finding names the item or the cause.
+    /// True if another finding already names the item or the cause. The streak then adds no finding of its own.
     pub(crate) is_reported: bool,
 }
 
 /// The streaks of the jobs that this node runs.
 #[derive(Debug, Default)]
 pub(crate) struct Streaks {
-    /// Spares a success the lock.
+    /// True if `all` is not empty. Usually it is empty, and a successful attempt then need not take the lock.
     has_any: AtomicBool,
-    /// In the order of their last attempts.
+    /// Ordered by the time of the last attempt, the oldest first.
     all: Mutex<Vec<Streak>>,
 }
 
+/// The attempts at one [`Subject`] since its last success.
 #[derive(Debug, Default)]
 struct Streak {
     command: String,
     step: Option<String>,
     send: Option<String>,
     attempts: u32,
+    /// The time of the first attempt, on the host's clock.
     began: Duration,
+    /// The time from the first attempt to the last.
     length: Duration,
-    /// Attempts before this time are not counted: a backlog that waits for one turn has missed none.
-    next_turn: Duration,
-    /// None while another finding covers it.
+    /// The time of the last counted attempt, plus the time for which it was postponed. Attempts before then are not
+    /// counted. So a backlog of a thousand sends that are all postponed until the same time counts as one attempt.
+    next_due: Duration,
+    /// The error of the last attempt; none if another finding reports it.
     error: Option<String>,
 }
 
@@ -73,9 +86,12 @@ impl Streaks {
         self.has_any.load(Relaxed)
     }
 
+    /// Adds a failed or postponed attempt to the streak of `subject`, and begins that streak if there is none.
     pub(crate) fn extend(&self, subject: Subject<'_>, setback: Setback<'_>, now: Duration) {
         let mut all = self.all.lock();
-        let known = all.iter().position(|it| it.subject() == subject).map(|at| all.remove(at));
+        // The streak is taken out and pushed again, which keeps the list ordered by the last attempt.
+        let index = all.iter().position(|streak| streak.subject() == subject);
+        let known = index.map(|index| all.remove(index));
         let mut streak = known.unwrap_or_else(|| Streak {
             command: subject.command.to_owned(),
             step: subject.step.map(str::to_owned),
@@ -83,42 +99,50 @@ impl Streaks {
             began: now,
             ..Streak::default()
         });
-        if now >= streak.next_turn {
+
+        if now >= streak.next_due {
             streak.attempts = streak.attempts.saturating_add(1);
-            streak.next_turn = now.saturating_add(setback.postponed_for);
+            streak.next_due = now.saturating_add(setback.postponed_for);
         }
         streak.length = now.saturating_sub(streak.began);
         streak.error = (!setback.is_reported).then(|| setback.error.to_owned());
+
         if all.len() >= STREAKS_MAX {
-            let named = all.iter().enumerate().filter(|(_, it)| it.send.is_some());
-            let weakest = named.min_by_key(|(_, it)| it.is_recent(now).then_some(it.attempts));
-            let at = weakest.map_or(0, |(at, _)| at);
-            all.remove(at);
+            let index = least_important(&all, now);
+            all.remove(index);
         }
         all.push(streak);
         self.has_any.store(true, Relaxed);
     }
 
-    /// Notes that an attempt has a result.
+    /// Ends the streak of `subject`, since an attempt has a result.
     pub(crate) fn end(&self, subject: Subject<'_>) {
-        self.retain(&|it| it.subject() != subject);
+        self.retain(&|streak| streak.subject() != subject);
     }
 
-    /// Forgets all, since another node may run the jobs.
+    /// Forgets all streaks. This is for a node that stops running the jobs, and so would not learn of their successes.
     pub(crate) fn clear(&self) {
         self.retain(&|_| false);
     }
 
+    /// Reports the long streaks, and forgets the streaks that have expired.
     pub(super) fn findings(&self, now: Duration) -> Vec<Finding> {
-        self.retain(&|it| now.saturating_sub(it.next_turn) < KEPT_FOR);
+        self.retain(&|streak| now.saturating_sub(streak.next_due) < KEPT_FOR);
+
+        // The sends of a command get at most one finding. The streak of all those sends is preferred to the streak of
+        // one name, and sorts first because its `send` is none.
         let all = self.all.lock();
         let mut streaks = Vec::from_iter(all.iter());
-        // The sends of a command have one finding, about all of them if possible.
-        sort_by_key(&mut streaks, |&it| &it.send);
+        sort_by_key(&mut streaks, |&streak| &streak.send);
+
         let mut shown = VecSet::new();
         let mut found = Vec::new();
-        for it in &streaks {
-            found.extend(it.finding(now).filter(|_| shown.insert((&it.command, &it.step))));
+        for streak in &streaks {
+            if let Some(finding) = streak.finding(now)
+                && shown.insert((&streak.command, &streak.step))
+            {
+                found.push(finding);
+            }
         }
         found
     }
@@ -137,14 +161,19 @@ impl Streak {
         Subject { command: &self.command, step: self.step.as_deref(), send: self.send.as_deref() }
     }
 
+    /// True unless the attempts have stopped for [`SHOWN_FOR`].
     fn is_recent(&self, now: Duration) -> bool {
-        now.saturating_sub(self.next_turn) < SHOWN_FOR
+        now.saturating_sub(self.next_due) < SHOWN_FOR
     }
 
     fn finding(&self, now: Duration) -> Option<Finding> {
         let is_shown =
             self.attempts >= ATTEMPTS_MIN && self.length >= LENGTH_MIN && self.is_recent(now);
-        let error = self.error.as_ref().filter(|_| is_shown)?;
+        if !is_shown {
+            return None;
+        }
+
+        let error = self.error.as_ref()?;
         let subject = self.subject();
         let seconds = self.length.as_secs();
         let message =
@@ -163,4 +192,16 @@ impl fmt::Display for Subject<'_> {
             (None, None) => write!(f, "send `{}`", self.command),
         }
     }
+}
+
+/// The index of the streak that is dropped when the list is full.
+///
+/// The streaks of named sends go first: one that is not recent, or else the one with the fewest attempts. If there are
+/// none, the streak whose last attempt is oldest goes.
+fn least_important(streaks: &[Streak], now: Duration) -> usize {
+    let of_named_sends = streaks.iter().enumerate().filter(|(_, streak)| streak.send.is_some());
+    // `None` is less than any number of attempts.
+    let weakest =
+        of_named_sends.min_by_key(|(_, streak)| streak.is_recent(now).then_some(streak.attempts));
+    weakest.map_or(0, |(index, _)| index)
 }

@@ -1,3 +1,5 @@
+//! Tests the findings, time limits, crash detection and hold of the supervisor.
+
 use std::future::pending;
 use std::mem::forget;
 use std::pin::pin;
@@ -19,7 +21,8 @@ fn codes(supervisor: &Supervisor) -> Vec<&'static str> {
     supervisor.findings().iter().map(|finding| finding.code).collect()
 }
 
-/// Starts a process that ends during its attempts at `items`, and returns which of them began.
+/// Simulates a process that crashes during its attempts at `items`, by leaking the attempts. Returns the items whose
+/// attempts were allowed to begin.
 fn crash_during(dir: &Path, items: &[&'static str]) -> Vec<&'static str> {
     let work = start(Some(dir)).work(WorkKind::Send, "mail");
     items.iter().copied().filter(|item| work.begin(item).map(forget).is_ok()).collect()

@@ -12,7 +12,8 @@ use catga_telemetry::{NodeTracer, Span, Work};
 pub(crate) fn job_span(
     tracer: &NodeTracer,
     name: &str,
-    (parent, started): (Option<TraceContext>, Duration),
+    parent: Option<TraceContext>,
+    started: Duration,
     error: Option<&str>,
 ) -> Option<Span> {
     let open = tracer.open_child(parent)?;

@@ -1,4 +1,7 @@
-//! Repeats one request until it has an answer.
+//! Repeats the request of one call until it has a final answer, or its time is over.
+//!
+//! Several attempts may run at once, since a request that has no response may be lost. [`Attempts`] remembers whether any
+//! of them may have run the command, so that the call does not report "not executed" wrongly.
 
 use std::future::poll_fn;
 use std::task::{Poll, ready};
@@ -12,7 +15,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
 use super::pace::Pace;
-use super::{Link, NODES_TRIED, PATIENCE, Repeat};
+use super::{CallPlan, Link, NODES_TRIED, PATIENCE, Repeat};
 use crate::base::context::NodeContext;
 use crate::base::retry_hints::text::AT_WORK;
 use crate::calls::answer::{CallAnswer, Said};
@@ -31,17 +34,20 @@ pub(super) struct Attempts {
     /// True if an attempt that has ended may have run.
     pub(super) is_in_doubt: bool,
     pub(super) has_response: bool,
+    /// How many attempts have failed, for the backoff.
     failures: u32,
     pub(super) last_error: Option<Fault>,
 }
 
 /// How a call goes on after one attempt.
 enum Next {
+    /// The call ends with this answer.
     Answer(CallAnswer),
-    /// Waits for the other attempts, and makes no further one: the callee is at work.
+    /// The call makes no further attempt, and waits for those that run. The callee's handler may be running already.
     Stop,
-    /// Waits for the other attempts, since one of them may have been admitted.
+    /// The callee was too busy for this attempt. The call waits for its other attempts, which may have been admitted.
     Wait(Fault),
+    /// The call makes another attempt after a pause.
     Retry(Fault),
 }
 
@@ -49,22 +55,27 @@ impl Attempts {
     /// Makes attempts until one has a final answer, or the time is over.
     pub(super) async fn make(
         &mut self,
-        (link, node): (&Link, &NodeContext),
+        link: &Link,
+        node: &NodeContext,
         mut request: CallRequest,
-        (kind, repeat, within): (CallKind, Repeat, Duration),
+        plan: CallPlan,
     ) -> Option<CallAnswer> {
+        let CallPlan { kind, repeat, within } = plan;
         let host = &node.host;
         let mut running = FuturesUnordered::new();
-        let mut pace = Pace::new(link, (kind, repeat), host.now());
+        let mut pace = Pace::new(link, kind, repeat, host.now());
         let until = host.now().saturating_add(within);
         let is_command = repeat == Repeat::Command;
         let mut probing = None;
         let answer = loop {
+            // Only a few jobs keep trying a callee that seems down. Each other job ends here, and is postponed.
             let seems_down = || self.failures > NODES_TRIED || link.is_down();
             if kind == CallKind::Job && probing.is_none() && running.is_empty() && seems_down() {
                 let Ok(permit) = link.probing.try_acquire() else { break None };
                 probing = Some(permit);
             }
+
+            // The call ends when its time is over, or when no attempt runs and none is planned.
             let now = host.now();
             if now >= until || (pace.next_at.is_none() && running.is_empty()) {
                 break None;
@@ -79,6 +90,8 @@ impl Attempts {
                 running.push(response.map(move |response| (response, ticket)));
                 pace.note_begun(now, is_alone, left);
             }
+
+            // Waits for the end of an attempt, or for the time of the next one.
             let ended = poll_fn(|cx| {
                 ready!(running.poll_next_unpin(cx)).map_or(Poll::Pending, Poll::Ready)
             });
@@ -86,7 +99,8 @@ impl Attempts {
             let Ok((ended, ticket)) = node.deadlines.by(wake_at, ended).await else {
                 continue;
             };
-            let read = |it| CallAnswer::read(&request.name, it).map_err(CallError::Unknown);
+            let read =
+                |response| CallAnswer::read(&request.name, response).map_err(CallError::Unknown);
             let answer = ended.and_then(read);
             if answer.is_ok() {
                 pace.note_response(ticket);
@@ -101,7 +115,8 @@ impl Attempts {
                 Next::Wait(fault) => self.note(fault),
                 Next::Retry(fault) => {
                     self.note(fault);
-                    // The attempt for which the callee has refused a repetition has not arrived.
+                    // The callee may have refused a repetition in favour of an earlier attempt. Now that no attempt can
+                    // have arrived, the command may be sent again.
                     if is_command && !self.is_in_doubt && running.is_empty() {
                         pace.resume();
                     }
@@ -110,9 +125,11 @@ impl Attempts {
                 }
             }
         };
+
+        // An attempt that is dropped without a response may still run.
         self.is_in_doubt |= !running.is_empty();
         let was_not_sent =
-            self.last_error.as_ref().is_some_and(|it| it.outcome() == Outcome::NotExecuted);
+            self.last_error.as_ref().is_some_and(|fault| fault.outcome() == Outcome::NotExecuted);
         self.is_in_doubt &= !(was_not_sent && Failpoint::NotSentHidesDoubt.is_active());
         answer
     }
@@ -122,7 +139,7 @@ impl Attempts {
         self.last_error = Some(fault);
     }
 
-    /// `was_last` is true if no other attempt is running.
+    /// Decides what follows the `answer` of one attempt. `was_last` is true if no other attempt is running.
     fn next(
         &self,
         answer: Result<CallAnswer, CallError>,
@@ -131,7 +148,8 @@ impl Attempts {
         has_time: impl Fn() -> bool,
     ) -> Next {
         match answer {
-            // A node that was killed in its turn may be back, and only that node can go on with the job.
+            // Only the node that has begun a job without a `Tx` may run it again. If that node was killed and has
+            // restarted, another attempt may reach it.
             Ok(CallAnswer { said: Said::NotRepeated, .. })
                 if kind == CallKind::Job && was_last && self.failures < NODES_TRIED =>
             {
@@ -149,7 +167,7 @@ impl Attempts {
                 is_external: false,
                 ..
             }) if is_of_one_node(&fault) => Next::Retry(fault),
-            // The callee has no permit, and no handler has got the call.
+            // The callee has refused the call before any handler got it, so a direct call may try again.
             Ok(CallAnswer {
                 said: Said::Fault(fault), recorded_at: None, postponed: None, ..
             }) if fault.code() == FaultCode::Overloaded
@@ -174,7 +192,7 @@ fn callee_at_work() -> Fault {
     Fault::new(FaultCode::InDoubt, AT_WORK).with_reason(FaultReason::CalleeAtWork)
 }
 
-/// Gives the callee a little less than the time `left`. Returns that time, within its limit.
+/// Tells the callee a deadline a little before the time `left` ends. Returns `left`, cut to the longest useful time.
 fn set_deadline(request: &mut CallRequest, left: Duration) -> Duration {
     let left = left.min(request::DEADLINE_MAX * 2);
     request.headers.set(header::DEADLINE, (left - RETURN_TIME_MAX.min(left / 10)).as_millis());

@@ -1,4 +1,7 @@
-//! Decides when the next attempt of a call begins.
+//! Decides when the next attempt of one call begins.
+//!
+//! After a failure, the next attempt follows a backoff. If an attempt stays without a response for [`PATIENCE`], a hedged
+//! attempt begins beside it, provided that the link's [`Budget`] allows one.
 
 use std::time::Duration;
 
@@ -9,18 +12,23 @@ use crate::calls::permits::CallKind;
 /// The pause of a call that must wait for the [`Budget`] of further attempts.
 const HEDGE_PAUSE: Duration = Duration::from_millis(250);
 
+/// The plan for the further attempts of one call.
 pub(super) struct Pace<'a> {
     link: &'a Link,
-    call: (CallKind, Repeat),
+    kind: CallKind,
+    repeat: Repeat,
     /// None if no further attempt is planned.
     pub(super) next_at: Option<Duration>,
     may_repeat: bool,
+    /// How long the latest attempt may stay without a response before the next one begins.
     patience: Duration,
+    /// The ticket of the latest attempt.
     last: Ticket,
+    /// No hedged attempt begins before this time, while the transport would [report a loss](Self::is_watched).
     watched_until: Option<Duration>,
 }
 
-/// What the link learns if one attempt gets a response.
+/// Identifies one attempt to the link's [hedging](crate::calls::hedging), for the case that it gets a response.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Ticket {
     /// How many attempts up to this one were paid from the budget.
@@ -29,21 +37,24 @@ pub(super) struct Ticket {
 }
 
 impl<'a> Pace<'a> {
-    pub(super) fn new(link: &'a Link, call: (CallKind, Repeat), now: Duration) -> Self {
+    pub(super) fn new(link: &'a Link, kind: CallKind, repeat: Repeat, now: Duration) -> Self {
         Self {
             link,
-            call,
+            kind,
+            repeat,
             next_at: Some(now),
-            may_repeat: call.1 != Repeat::Never,
+            may_repeat: repeat != Repeat::Never,
             patience: PATIENCE,
             last: Ticket::default(),
             watched_until: None,
         }
     }
 
-    /// Returns a ticket if an attempt with `bytes` begins now.
+    /// Returns a ticket if an attempt with a body of `bytes` may begin now. `is_alone` is true if no other attempt runs.
     pub(super) fn admit(&mut self, now: Duration, is_alone: bool, bytes: usize) -> Option<Ticket> {
-        self.next_at.filter(|at| *at <= now)?;
+        if self.next_at? > now {
+            return None;
+        }
         let hedging = &self.link.hedging;
         let is_free = is_alone || (self.is_command() && hedging.is_free(self.last.number, bytes));
         if !is_free && self.watched_until > Some(now) && self.is_watched() {
@@ -59,7 +70,7 @@ impl<'a> Pace<'a> {
         Some(self.last)
     }
 
-    /// Plans the attempt after the one that has begun `now`, and has the time `left`.
+    /// Notes that an attempt has begun `now`, with the time `left`, and plans the hedged attempt after it.
     pub(super) fn note_begun(&mut self, now: Duration, is_alone: bool, left: Duration) {
         if !is_alone {
             self.patience *= 2;
@@ -73,13 +84,14 @@ impl<'a> Pace<'a> {
         self.link.hedging.note_response(ticket.number);
     }
 
-    /// Has no effect while repetitions are stopped.
+    /// Plans the next attempt, unless repetitions are stopped.
     pub(super) fn repeat_at(&mut self, at: Duration) {
         self.next_at = self.may_repeat.then_some(at);
     }
 
     pub(super) fn stop(&mut self) {
-        (self.may_repeat, self.next_at) = (false, None);
+        self.may_repeat = false;
+        self.next_at = None;
     }
 
     pub(super) fn resume(&mut self) {
@@ -87,12 +99,14 @@ impl<'a> Pace<'a> {
     }
 
     fn is_command(&self) -> bool {
-        self.call.1 == Repeat::Command
+        self.repeat == Repeat::Command
     }
 
-    /// True if a silent query is only slow. One late repetition covers a loss that the transport has missed.
+    /// True for a direct query on a transport that reports lost requests. A query without a response is then only slow,
+    /// so it is hedged just once, shortly before its deadline, in case the transport has missed a loss.
     fn is_watched(&self) -> bool {
-        self.call == (CallKind::Direct, Repeat::Query)
+        self.kind == CallKind::Direct
+            && self.repeat == Repeat::Query
             && self.link.transport.reports_loss(&self.link.application)
     }
 

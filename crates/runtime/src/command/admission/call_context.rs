@@ -51,7 +51,7 @@ pub(super) fn owner_and_command(key: &IdempotencyKey) -> (&str, &str) {
 ///
 /// That is the case if the key belongs to the program itself, or to a principal that the program has named. Two tenants
 /// can then use the same key by mistake, which [`check_tenant`] detects.
-pub(crate) fn tenant_beside_key(context: &Context) -> Option<&str> {
+pub(crate) fn tenant_outside_key_scope(context: &Context) -> Option<&str> {
     let tenant = context.tenant.as_deref()?;
     let is_scope_without_tenant =
         context.key.is_some() && context.key_owner.as_deref().is_none_or(str::is_empty);
@@ -71,7 +71,7 @@ pub(crate) fn check_tenant(
     context: &Context,
     recorded_tenant: Option<&str>,
 ) -> Result<(), Fault> {
-    if tenant_beside_key(context).is_none_or(|tenant| recorded_tenant == Some(tenant)) {
+    if tenant_outside_key_scope(context).is_none_or(|tenant| recorded_tenant == Some(tenant)) {
         return Ok(());
     }
 

@@ -18,7 +18,8 @@ impl Admission {
     /// When the key or id was used here but its answer cannot be returned, or the journal cannot be read.
     pub(crate) async fn answer_before_move(
         &self,
-        (name, version): (&str, u32),
+        name: &str,
+        version: u32,
         hashes: PayloadHashes,
         context: &Context,
     ) -> Result<Option<StepResult>, Fault> {

@@ -24,7 +24,7 @@ pub(crate) enum ShedReason<'a> {
 
 impl Admission {
     /// The reason to reject a command that the program has sent on this node, or `None` if it may be admitted.
-    pub(crate) fn overload_of_call(
+    pub(crate) fn reason_to_shed_call(
         &self,
         name: &str,
         hashes: PayloadHashes,
@@ -141,6 +141,6 @@ pub(super) fn is_call_rejectable() -> bool {
 }
 
 /// True if `fault` says that a command was rejected at its admission, because of the backlog or a lagging table.
-pub(crate) fn is_of_backlog(fault: &Fault) -> bool {
+pub(crate) fn is_overload_rejection(fault: &Fault) -> bool {
     fault.retry_after().is_some() && fault.code() == FaultCode::Overloaded
 }

@@ -24,7 +24,7 @@ use crate::FindingCode;
 use crate::base::context::{NodeContext, last_event};
 use crate::command::commit::Writes;
 use crate::command::handled;
-use crate::command::sends::ids::{saga_parts, saga_stream};
+use crate::command::sends::ids::{SagaParts, saga_parts, saga_stream};
 
 /// Remembers the commands that have no marker record, so that their transactions need not read the journal.
 #[derive(Debug, Default)]
@@ -111,7 +111,7 @@ pub(crate) fn admit_forwarded(journal: &dyn Journal, effect: &Effect) -> Result<
         let Condition::StreamAbsent { stream } = condition else { continue };
         let Some((CATEGORY, saga_name)) = stream.as_str().split_once('/') else { continue };
 
-        let (command, key, owner) = saga_parts(saga_name);
+        let SagaParts { command, key, principal: owner } = saga_parts(saga_name);
         check_no_tx(journal, &scoped_key(owner.as_deref(), &command, key))?;
     }
     Ok(())

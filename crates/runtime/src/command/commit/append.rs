@@ -36,7 +36,8 @@ impl Committer {
     pub(crate) async fn append_answer(
         &self,
         call: &mut AdmittedCommand<'_>,
-        (answer, code): (RecordedAnswer, Option<&str>),
+        answer: RecordedAnswer,
+        code: Option<&str>,
         context: &Context,
     ) -> Result<(), Fault> {
         let mut effect = self.effect(call, context, answer, Vec::new(), Vec::new());
@@ -93,7 +94,7 @@ impl Committer {
                             leader_call.failed_locally(&fault);
                         }
                         // The fault is final, unless this node finds that an earlier try has counted.
-                        Err(fault) => break leader_call.conclude(fault).await,
+                        Err(fault) => break leader_call.conclude(fault).await.into_result(),
                         Ok(offset) => break Ok(offset),
                     }
                 }
@@ -106,11 +107,11 @@ impl Committer {
                         // The request must be sent again.
                         Ok(None) => call.set_in_doubt(leader_call.is_in_doubt()),
                         // Without an answer, this node has applied the effect or the call has failed.
-                        Err(resolution) => break resolution,
+                        Err(resolution) => break resolution.into_result(),
                     }
                 }
                 // While it waited for a leader, this node has applied the effect or the call has failed.
-                Err(resolution) => break resolution,
+                Err(resolution) => break resolution.into_result(),
             }
         };
         call.set_in_doubt(appended.is_err() && leader_call.is_in_doubt());

@@ -23,7 +23,7 @@ use self::proposal::Proposed;
 use super::conflict::{Conflict, Subject};
 use super::run::{Execution, Run};
 use super::stream_reader::StreamReader;
-use super::typed_call::Handled;
+use super::typed_call::UntypedAnswer;
 use crate::base::telemetry::Stage;
 use crate::command::commit::changed_meanwhile;
 use crate::command::effect::{self, HandlerRun};
@@ -31,18 +31,18 @@ use crate::command::faults::{invalid_effect, too_late};
 use crate::command::streams::queues::EffectDecision;
 use crate::command::views::{Decider, Guard, GuardedViews};
 
-/// One run of a handler, and what decides about its effect.
-pub(super) struct Attempt<'r, 'a> {
+/// One run of the handler of a command, with the state that is needed to commit the effect and to explain a conflict.
+pub(super) struct CommandAttempt<'r, 'a> {
     run: &'r mut Run<'a>,
     reader: Arc<StreamReader>,
-    /// The order of the lists in the message, which the digest of the effect includes.
+    /// The hash of the order of the lists in the message. It is mixed into the digest that the effect records.
     order: u64,
     /// How far the views were when the attempt began.
     guard: Guard,
     /// What the handler has read and called while it ran.
     scope: HandlerScope,
-    /// What each condition of the transaction is about, by its index in the effect. The conditions of a joined job or
-    /// of a key come after these, and have no subject.
+    /// The stream or tag of each condition of the transaction, by the index of the condition in the effect. The
+    /// conditions of a joined job or of an idempotency key come later in the effect, and have no subject.
     subjects: SmallVec<[Subject; 1]>,
     /// True if the required tags must never have been used, since the handler has read an incomplete view.
     distrusts_views: bool,
@@ -60,13 +60,14 @@ impl From<Fault> for Unanswered {
     }
 }
 
-impl<'r, 'a> Attempt<'r, 'a> {
+impl<'r, 'a> CommandAttempt<'r, 'a> {
     pub(super) fn begin(run: &'r mut Run<'a>, reader: Arc<StreamReader>) -> Self {
         let commands = &*run.path.commands;
         run.call.enter(Stage::Handler);
         let has_digest = run.call.joined.is_none() && commands.committer.records_digests();
+        let order = if has_digest { with_blank_passwords(|| run.typed.order()).0 } else { 0 };
         Self {
-            order: if has_digest { with_blank_passwords(|| run.typed.order()).0 } else { 0 },
+            order,
             guard: run.path.views.guarded.begin(commands.node.journal.applied().get()),
             scope: HandlerScope::default(),
             subjects: SmallVec::new(),
@@ -126,7 +127,7 @@ impl<'r, 'a> Attempt<'r, 'a> {
     }
 
     /// Runs the handler inside its layers, and drops it at the deadline.
-    async fn handle(&mut self, tx: &mut Tx) -> Result<Handled, Fault> {
+    async fn handle(&mut self, tx: &mut Tx) -> Result<UntypedAnswer, Fault> {
         let path = self.run.path;
         let context = self.run.context;
         let until = self.run.call.until;
@@ -145,7 +146,7 @@ impl<'r, 'a> Attempt<'r, 'a> {
     }
 
     /// Turns `tx` and `answer` into an effect, and proposes the effect.
-    async fn propose(&mut self, tx: Tx, answer: &Handled) -> Result<Proposed, Unproposed> {
+    async fn propose(&mut self, tx: Tx, answer: &UntypedAnswer) -> Result<Proposed, Unproposed> {
         let path = self.run.path;
         let context = self.run.context;
         let run = HandlerRun {
@@ -165,10 +166,15 @@ impl<'r, 'a> Attempt<'r, 'a> {
         author.propose(draft)
     }
 
-    /// Ends an attempt whose `result` is not recorded. No condition guards such a result, so it is valid only if the
-    /// undecided effects from which the handler started have counted.
-    async fn unrecorded(&self, result: Result<Handled, Fault>) -> Result<Execution, Unanswered> {
-        if !self.reader.start_counted().await {
+    /// Ends an attempt whose `result` is not recorded.
+    ///
+    /// The handler may have started from effects that had no verdict yet. Without an effect, no condition checks that
+    /// those have committed, so this function waits for their verdicts. If one has failed, the attempt conflicts.
+    async fn unrecorded(
+        &self,
+        result: Result<UntypedAnswer, Fault>,
+    ) -> Result<Execution, Unanswered> {
+        if !self.reader.confirm_start_state().await {
             return Err(self.conflict(Conflict::RAN_AHEAD));
         }
         Ok(Execution::Completed(result?, None))

@@ -1,4 +1,7 @@
-//! Times, counts and logs each call of a command.
+//! Times, counts and logs each call of a command that the program makes on this node.
+//!
+//! A dispatcher creates an [`ObservedCall`] when the call begins, and passes the answer to it at the end. Slow and
+//! failed calls also go into the list of slow commands that operators can read.
 
 use std::time::Duration;
 
@@ -12,27 +15,31 @@ use crate::base::metrics::HandlerMetrics;
 use crate::base::telemetry::{
     AnsweredCommand, CommandOrigin, CommandResult, SlowCommands, Stopwatch,
 };
-use crate::command::admission::is_of_backlog;
+use crate::command::admission::is_overload_rejection;
 
 const LOG_TARGET: &str = "catga_runtime::command::durable::command_log";
 
-/// A call that is under way. Commands, sagas and the commands of other nodes all end through it.
+/// The measurements of a call that has begun. Besides commands with a `Tx`, it is used for calls that start a saga, and
+/// for commands whose handler is on another node or in another application.
 pub(crate) struct ObservedCall {
-    /// None without telemetry.
+    /// Measures the stages of the call; none without telemetry.
     pub(crate) stopwatch: Option<Box<Stopwatch>>,
+    /// When the call began, on the host's clock.
     started: Duration,
+    /// Needed to encrypt the text of a fault for the list of slow commands.
     watch: ErrorWatch,
 }
 
-/// An answer without its types.
-struct Ended<'a> {
+/// How a call has ended, without the types of its reply and its rejection.
+struct EndedCall<'a> {
     command: &'static str,
     result: CommandResult<'a>,
-    /// Also that of a saga which goes on, and which counts as done.
+    /// The fault that the caller gets. It is also set for `saga-running`, although `result` counts such a call as done.
     fault: Option<&'a Fault>,
 }
 
 impl ObservedCall {
+    /// Starts the measurements. With telemetry, the stopwatch may add the call's span to the context in `envelope`.
     #[inline]
     pub(crate) fn begin(
         metrics: &HandlerMetrics,
@@ -44,26 +51,29 @@ impl ObservedCall {
         Self { stopwatch, started: node.host.now(), watch: node.error_texts.watch() }
     }
 
-    /// Counts and logs the call, and gives its caller the `report`, which an admitted call has.
+    /// Counts and logs the call, and passes `report` to a caller that has asked for it. `report` is none if the call
+    /// was never admitted.
     #[inline]
     pub(crate) fn finish<M: Request>(
         &self,
-        (metrics, node): (&HandlerMetrics, &NodeContext),
+        metrics: &HandlerMetrics,
+        node: &NodeContext,
         answer: &Answer<M::Reply, M::Error>,
         report: Option<Report>,
         envelope: Option<&Envelope>,
     ) {
         let fault = if let Err(Failure::Fault(fault)) = answer { Some(fault) } else { None };
-        let ended =
-            Ended { command: M::NAME, result: CommandResult::of(answer, DomainError::code), fault };
+        let result = CommandResult::of(answer, DomainError::code);
+        let ended = EndedCall { command: M::NAME, result, fault };
         self.record(metrics, node, &ended, report, envelope);
     }
 
+    /// The part of [`finish`](Self::finish) that is compiled once for all commands.
     fn record(
         &self,
         metrics: &HandlerMetrics,
         node: &NodeContext,
-        ended: &Ended<'_>,
+        ended: &EndedCall<'_>,
         report: Option<Report>,
         envelope: Option<&Envelope>,
     ) {
@@ -71,6 +81,7 @@ impl ObservedCall {
         let result = ended.result;
         let is_slow = took >= metrics.slow_threshold;
         metrics.record(result, took);
+
         if is_slow || matches!(result, CommandResult::Failed(_)) {
             let command = AnsweredCommand {
                 message: ended.command,
@@ -85,18 +96,23 @@ impl ObservedCall {
             };
             SlowCommands::note(node, &command);
         }
+
         log(metrics, ended, report.as_ref(), envelope, took);
         if let Some(stopwatch) = &self.stopwatch {
             stopwatch.finish(result, report.map(|report| report.message_id));
         }
-        if let Some((report, cell)) = report.zip(envelope.and_then(|it| it.report.as_ref())) {
-            // Never set before: a call is dispatched once.
+
+        if let Some(report) = report
+            && let Some(cell) = envelope.and_then(|envelope| envelope.report.as_ref())
+        {
+            // This cannot fail: a call is dispatched only once, so the cell is still empty.
             let _ = cell.set(report);
         }
     }
 }
 
-/// The answer of a call whose layer has panicked. Only an admitted command may have been recorded.
+/// The answer of a call whose edge layer has panicked. The outcome is unknown if the command was admitted, since its
+/// effect may have been recorded.
 #[cold]
 pub(crate) fn layer_panicked<M: Request>(
     panic: &str,
@@ -105,15 +121,17 @@ pub(crate) fn layer_panicked<M: Request>(
     Err(Failure::Fault(panic_of_layer(M::NAME, panic, is_admitted)))
 }
 
+/// The part of [`layer_panicked`] that is compiled once for all commands.
 fn panic_of_layer(command: &str, panic: &str, is_admitted: bool) -> Fault {
     let fault =
         Fault::new(FaultCode::Panicked, format!("a layer of `{command}` panicked: {panic}"));
     fault.with_outcome(if is_admitted { Outcome::Unknown } else { Outcome::NotExecuted })
 }
 
+/// Writes the one log line of a call: a warning for a fault, and a debug line for anything else.
 fn log(
     metrics: &HandlerMetrics,
-    ended: &Ended<'_>,
+    ended: &EndedCall<'_>,
     report: Option<&Report>,
     envelope: Option<&Envelope>,
     took: Duration,
@@ -122,6 +140,7 @@ fn log(
     let id = report.map(|report| tracing::field::display(report.message_id));
     let command = ended.command;
     let duration_ms = took.as_secs_f64() * 1e3;
+
     match (ended.result, ended.fault) {
         (CommandResult::Rejected(code), _) => {
             tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, code, "rejected");
@@ -129,11 +148,13 @@ fn log(
         (_, None) => {
             tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, "done")
         }
+        // The call has started a saga, which is still running.
         (CommandResult::Done, Some(_)) => {
             tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, "running")
         }
-        // A warning per command would add to the overload, which is logged separately.
-        (_, Some(fault)) if is_of_backlog(fault) => {
+        // The node has shed the command. A warning for each such command would add to the overload, and the overload
+        // has a log line of its own.
+        (_, Some(fault)) if is_overload_rejection(fault) => {
             tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, %fault, "failed");
         }
         (_, Some(fault)) => {

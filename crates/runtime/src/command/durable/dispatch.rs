@@ -1,4 +1,7 @@
-//! Takes the call of a command on this node through the edge layers.
+//! Starts a command that the program calls on this node, such as by `node.send(…)`.
+//!
+//! [`DurableDispatch`] runs the edge layers, which wrap the whole call with all its attempts. Inside them, [`EdgeCall`]
+//! passes the call on to the [`CommandPath`]. A program compiles this file for each command, so it does little else.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -15,11 +18,13 @@ use super::command_log::{ObservedCall, layer_panicked};
 use super::typed_call::{CallOf, LayeredService};
 use crate::base::telemetry::Stopwatch;
 
-/// Runs a handler that takes a `Tx` for the callers on this node.
+/// The entry of a handler that takes a `Tx`, for the callers on this node.
+///
+/// `S` is the service, `E` the edge layers, and `H` the layers around each attempt.
 pub(crate) struct DurableDispatch<S, E, H> {
     pub(crate) path: Arc<CommandPath>,
     pub(crate) service: Arc<LayeredService<S, H>>,
-    /// The layers around each call.
+    /// The edge layers. They run once for each call, however many attempts the call takes.
     pub(crate) edge: Arc<E>,
 }
 
@@ -42,7 +47,10 @@ where
         slot.start(cx, || async move {
             let path = &*self.path;
             let observed = ObservedCall::begin(&path.metrics, &path.commands.node, &mut envelope);
+
+            // The path sets this report once it has admitted the command.
             let mut report = None;
+            // The block drops the future of the layers, which borrows `typed` and `report`.
             let answered = {
                 let context = context_of(envelope.as_deref());
                 let stopwatch = observed.stopwatch.as_deref();
@@ -54,9 +62,13 @@ where
             };
             let answer =
                 answered.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
+
             let node = &*path.commands.node;
-            observed.finish::<M>((&path.metrics, node), &answer, report, envelope.as_deref());
-            if let (Err(Failure::Fault(fault)), Some(report)) = (&answer, &report) {
+            observed.finish::<M>(&path.metrics, node, &answer, report, envelope.as_deref());
+            // The fault `expired` may mean that the journal has closed this node's session.
+            if let Err(Failure::Fault(fault)) = &answer
+                && let Some(report) = &report
+            {
                 path.commands.ids.check_expired(report.message_id, fault);
             }
             answer
@@ -69,12 +81,13 @@ fn context_of(envelope: Option<&Envelope>) -> &Context {
     envelope.map_or(&NO_CONTEXT, |envelope| &envelope.context)
 }
 
+/// The context, such as the command's span, that is inherited by any call that a layer or the handler makes.
 #[inline]
 fn current_call(stopwatch: Option<&Stopwatch>, context: &Context) -> CurrentCall {
-    stopwatch.map_or(CurrentCall::NONE, |it| it.current_call(context))
+    stopwatch.map_or(CurrentCall::NONE, |stopwatch| stopwatch.current_call(context))
 }
 
-/// The call inside the edge layers.
+/// The call as the edge layers see it. When the innermost layer proceeds, the command is admitted and run.
 struct EdgeCall<'a, M: Request, S, H> {
     path: &'a CommandPath,
     typed: &'a mut CallOf<M, S, H>,
@@ -101,11 +114,12 @@ where
     }
 
     fn proceed(self) -> impl Future<Output = Self::Outcome> + Send {
-        // An `async fn` would store `self` twice.
+        // `proceed` is not an `async fn`, because that future would store `self` twice: as the argument, and as these
+        // variables.
         let Self { path, typed, context, report, stopwatch } = self;
         async move {
-            let handled = path.start(&mut *typed, context, report, stopwatch).await;
-            typed.take_answer(handled)
+            let untyped = path.start(&mut *typed, context, report, stopwatch).await;
+            typed.take_answer(untyped)
         }
     }
 }

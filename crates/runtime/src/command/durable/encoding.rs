@@ -1,3 +1,9 @@
+//! Encodes a command, and computes the hashes by which a retry of the command is recognized.
+//!
+//! Passwords need care here. The handler must get them, possibly on another node, but no stored hash may depend on
+//! them. So a command with a `Password` is encoded twice: with blank passwords for the hashes, and in full for the
+//! handler.
+
 use bytes::Bytes;
 use catga_core::secret_fields::{with_blank_passwords, with_passwords};
 use catga_core::{Fault, Format, ReadBackError, Request, encoded, read_back_encoded};
@@ -9,31 +15,34 @@ use crate::command::admission::{PayloadForm, PayloadHashes, PayloadShape};
 use crate::command::faults::unencodable;
 use crate::command::payload_order::{list_order, tuple_order};
 
-/// A command on the way to its handler.
+/// An encoded command on the way to its handler.
 pub(crate) struct Payload {
-    /// The encoded command with its passwords, which must not be stored.
+    /// The encoded command. It contains the passwords, so it must never be stored.
     pub(crate) bytes: Bytes,
     /// The hashes of the command without its passwords.
     pub(crate) hashes: PayloadHashes,
+    /// True if the command has `Private` fields, so that its hashes must be keyed before they are recorded.
     pub(crate) has_private: bool,
 }
 
-/// Encodes the command and hashes it.
+/// Encodes the command in `message`, and hashes it.
 ///
-/// With peers, the message is replaced by the decoded one, so that the handler sees the same value on
-/// every node, and a command that peers cannot decode is rejected at once.
+/// On a node with peers, the payload is also decoded again, and the result replaces `message`. So the handler sees the
+/// same value on whichever node it runs, and a command that peers could not decode is rejected at once.
 pub(crate) fn payload<M: Request>(
     message: &mut Option<M>,
     has_peers: bool,
 ) -> Result<Payload, Fault> {
-    let command = unhandled(message);
+    let command = kept_message(message);
     let encode = || encoded::<M::Format, _>(command).map_err(|error| unencodable(M::NAME, error));
+
     let (blank, fields) = with_blank_passwords(encode);
     let mut bytes = blank?;
     let hashes = PayloadHashes::of::<M::Format>(&bytes);
     if fields.has_password {
         bytes = with_passwords(encode)?;
     }
+
     if has_peers {
         let read = with_passwords(|| read_back_encoded::<M::Format, _>(command, &bytes));
         let read = read.map_err(|error| error.fault(format_args!("command `{}`", M::NAME)))?;
@@ -43,7 +52,10 @@ pub(crate) fn payload<M: Request>(
     Ok(Payload { bytes, hashes, has_private: fields.has_private })
 }
 
-/// Reports a retry whose payload stands for another value too. A node with peers has rejected it.
+/// Raises a finding if a call got a recorded answer, although its payload does not decode to the same command.
+///
+/// Two different commands can then have one payload, as with `Some(None)` and `None`, and the answer may belong to the
+/// other command. A node with peers needs no check, since [`payload`] has rejected such a command.
 #[cold]
 pub(super) fn check_retry(node: &NodeContext, name: &str, typed: &dyn TypedCall, payload: &Bytes) {
     if node.peers.is_none()
@@ -56,11 +68,14 @@ pub(super) fn check_retry(node: &NodeContext, name: &str, typed: &dyn TypedCall,
     }
 }
 
+/// Decodes `payload`, to compare it with a recorded command whose bytes differ.
 #[cold]
 pub(super) fn shape_of<M: Request>(payload: &[u8]) -> PayloadShape {
     let Ok(message) = &M::Format::decode_stored::<M>(payload) else {
+        // Nothing is known about the payload, so assume that equal commands may be encoded differently.
         return PayloadShape { has_unordered_data: true, ..PayloadShape::default() };
     };
+
     let form = || {
         let bytes = encoded::<M::Format, _>(message).ok()?;
         let hashes = PayloadHashes::of::<M::Format>(&bytes);
@@ -76,14 +91,17 @@ fn shape(
 ) -> PayloadShape {
     let (blank, fields) = with_blank_passwords(form);
     let orders = blank.as_ref().map(|form| form.orders).unwrap_or_default();
+
     let mut password_forms = Vec::new();
     if fields.has_password {
+        // A release in which the field was a plain `String` has hashed the password too, so both forms are compared.
         password_forms.extend(blank);
         password_forms.extend(with_passwords(form));
     }
     PayloadShape { has_unordered_data: with_passwords(has_unordered_data), orders, password_forms }
 }
 
-pub(super) fn unhandled<M>(message: &Option<M>) -> &M {
+/// The message of a call, which the handler must not have taken yet.
+pub(super) fn kept_message<M>(message: &Option<M>) -> &M {
     message.as_ref().expect("a call has its message until the handler takes it")
 }

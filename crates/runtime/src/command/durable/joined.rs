@@ -1,3 +1,9 @@
+//! Runs the command of a job: of a send, of a saga's step, or of a message in an inbox.
+//!
+//! The job *joins* its own writes to the effect of the command, so that both commit together or not at all. For
+//! example, the effect of a sent command also removes the record of the send, which therefore cannot run twice. The
+//! handler always runs on this node, and no edge layers run.
+
 use std::future::poll_fn;
 use std::pin::pin;
 
@@ -8,11 +14,13 @@ use catga_host::BoxFuture;
 
 use super::UntypedDispatch;
 use super::run::{Execution, Run};
+use super::typed_call::{TypedCall, UntypedAnswer};
+use crate::base::error_texts::{ErrorTexts, ErrorWatch};
 use crate::base::telemetry::{AnsweredCommand, CommandOrigin, CommandResult, SlowCommands};
 use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{JoinedError, JoinedHandler};
 use crate::command::commit::JoinedJob;
-use crate::command::faults::of_job;
+use crate::command::faults::with_remedy_for_job;
 
 impl JoinedHandler for UntypedDispatch {
     fn try_joined<'a>(
@@ -25,11 +33,14 @@ impl JoinedHandler for UntypedDispatch {
         Box::pin(async move {
             let path = &*self.path;
             let commands = &*self.path.commands;
+
+            // The stopwatch may write its span into the context. Only in that case is the context copied.
             let mut traced = None;
             let stopwatch = path.metrics.stopwatch(CommandOrigin::Local, || {
                 &mut **traced.insert(Box::new(context.clone()))
             });
             let context = traced.as_deref().unwrap_or(context);
+
             let started = commands.node.host.now();
             let admitted =
                 commands.admission.admit(path.name, payload, PayloadHashes::default(), context);
@@ -37,29 +48,38 @@ impl JoinedHandler for UntypedDispatch {
             let mut typed = (self.new_call)();
             let mut run = Run { path, typed: &mut *typed, payload, context, call };
             if let Some((key, hashes)) = key {
-                (run.call.key, run.call.hashes) = (Some(key), hashes);
+                run.call.key = Some(key);
+                run.call.hashes = hashes;
             }
-            (run.call.joined, run.call.stopwatch) = (Some(joined), stopwatch.as_deref());
+            run.call.joined = Some(joined);
+            run.call.stopwatch = stopwatch.as_deref();
+
             let id = run.call.id;
             let watch = commands.node.error_texts.watch();
             let mut current = CurrentCall::of(context);
             let executed = {
-                let mut running = pin!(run.locally(false));
+                // No lookup is needed: the command has a new id, and the job's conditions reject a second effect.
+                let may_be_retry = false;
+                let mut running = pin!(run.locally(may_be_retry));
                 poll_fn(|cx| current.enter(|| running.as_mut().poll(cx))).await
             };
+
             let (answer, offset) = match executed {
                 Ok(Execution::Completed(answer, offset)) => (answer, offset),
                 Ok(Execution::Recorded(offset, _)) => {
-                    stopwatch.iter().for_each(|it| it.finish(CommandResult::Done, Some(id)));
+                    if let Some(stopwatch) = &stopwatch {
+                        stopwatch.finish(CommandResult::Done, Some(id));
+                    }
                     return Ok(offset);
                 }
                 Err(fault) => {
                     commands.ids.check_expired(id, &fault);
-                    (Err(Failure::Fault(of_job(fault))), None)
+                    (Err(Failure::Fault(with_remedy_for_job(fault))), None)
                 }
             };
+
             let took = commands.node.host.now().saturating_sub(started);
-            let result = CommandResult::of(&answer, |it| it.code);
+            let result = CommandResult::of(&answer, |rejection| rejection.code);
             path.metrics.record(result, took);
             let is_slow = took >= path.metrics.slow_threshold;
             if is_slow || matches!(result, CommandResult::Failed(_)) {
@@ -77,19 +97,30 @@ impl JoinedHandler for UntypedDispatch {
                 SlowCommands::note(&commands.node, &command);
             }
             if let Some(stopwatch) = &stopwatch {
-                // Within the call, the log line of a slow command gets the correlation id.
+                // This runs inside the current call, so that the log line of a slow command gets the correlation id.
                 current.enter(|| stopwatch.finish(result, Some(id)));
             }
-            let texts = &commands.node.error_texts;
-            offset.ok_or_else(|| match answer {
-                Err(Failure::Domain(_)) => {
-                    Failure::Domain(texts.clean(watch, run.typed.rejection_text()))
-                }
-                Err(Failure::Fault(fault)) => {
-                    Failure::Fault(texts.clean_fault(watch, fault.unwrapped()))
-                }
-                Ok(()) => Failure::Domain(String::new()),
+
+            // A recorded rejection is a success here, since the job's writes have committed with it.
+            offset.ok_or_else(|| {
+                error_for_job(answer, &*run.typed, &commands.node.error_texts, watch)
             })
         })
+    }
+}
+
+/// Turns an answer that was not recorded into the error of the job. The job stores the text of this error, so the text
+/// is encrypted if the node has root keys.
+fn error_for_job(
+    answer: UntypedAnswer,
+    typed: &dyn TypedCall,
+    texts: &ErrorTexts,
+    watch: ErrorWatch,
+) -> JoinedError {
+    match answer {
+        Err(Failure::Domain(_)) => Failure::Domain(texts.clean(watch, typed.rejection_text())),
+        Err(Failure::Fault(fault)) => Failure::Fault(texts.clean_fault(watch, fault.unwrapped())),
+        // Not reached, since a reply is always recorded.
+        Ok(()) => Failure::Domain(String::new()),
     }
 }

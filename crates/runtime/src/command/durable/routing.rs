@@ -1,38 +1,65 @@
-//! Runs a command in a cluster: at the leader, or on a balanced node with the leader ordering its effect.
+//! Chooses the node that runs a command in a cluster, and tries again after a failover.
+//!
+//! Normally a follower forwards the command to the leader. A balanced follower runs the handler itself, and the leader
+//! only orders the effect. Each pass through [`Router::try_next`] finds the leader, and then takes one of these steps:
+//!
+//! | situation | step |
+//! |---|---|
+//! | this node leads | run the handler here |
+//! | this node is not balanced, or its release is outdated | forward the command to the leader |
+//! | the last pass has chosen a receiver, which is still valid | forward the command to that receiver |
+//! | otherwise | ask the leader for its head, and run the handler here |
+//!
+//! A pass chooses a receiver for the next pass in these cases:
+//!
+//! | case | receiver |
+//! |---|---|
+//! | the effect has conflicted, and the stream's queue is on another node | the node with the queue |
+//! | an older release cannot read the events | a node of that release that has the handler |
+//! | this node lags, and the leader has the handler | the leader |
+//! | the leader's release has no balanced execution | the leader |
+//! | the leader has not answered, or a peer is still running the command | the same node again |
 
 use catga_core::{Fault, FaultCode, NodeName};
 
 use super::run::{Execution, Run};
 use crate::base::telemetry::Stage;
 use crate::command::forward::{
-    CommandParts, EncodedAnswer, LeaderCall, NextStep, OnConflict, Orderer, Placement, Resolution,
-    Target, is_retried_at_leader,
+    CommandParts, EncodedAnswer, LeaderCall, NextStep, OnConflict, Orderer, Placement, Receiver,
+    Resolution, Target, is_retried_at_leader,
 };
 
-/// The answer of a command, by the node that ran it.
+/// The answer of a routed command, and where it came from.
 pub(super) enum Routed {
+    /// This node has run the handler, or has found the answer in its journal.
     Here(Execution),
     /// Another node has run the handler.
     Elsewhere(EncodedAnswer),
 }
 
-/// The routing state of a command.
+/// What the router knows about the earlier attempts at a command.
 pub(super) struct Route {
+    /// True if the command may be recorded already, so that it is looked up before the handler runs.
     pub(super) may_be_retry: bool,
-    /// The fault of an attempt on this node as the leader, if there was one.
-    pub(super) failed: Option<Fault>,
-    /// True if the command queues up on this node. It may then be forwarded only to the leader.
+    /// The fault of an attempt that this node has made as the leader, before the routing began.
+    pub(super) local_fault: Option<Fault>,
+    /// True if the command waits for its streams on this node after a conflict. It may then be forwarded only to the
+    /// leader, and to no other peer.
     pub(super) is_queued_here: bool,
 }
 
-/// Chooses the node for each attempt at a command. A [`Resolution`] ends the attempts.
+/// Chooses the node for each attempt at a command.
+///
+/// The steps return a [`Resolution`] as their error, which ends the routing: either this node has applied the effect of
+/// the command, or the command has failed.
 pub(super) struct Router<'r, 'a> {
     run: &'r mut Run<'a>,
     command: CommandParts<'a>,
     route: Route,
+    /// Tracks the leader and the backoff, and whether an attempt is in doubt.
     leader_call: LeaderCall<'a>,
-    /// The node that is asked to run the handler.
-    pass_to: Option<(NodeName, Placement)>,
+    /// Where the next pass forwards the command. If none, a balanced node runs the handler itself.
+    pass_to: Option<Receiver>,
 }
 
 impl<'r, 'a> Router<'r, 'a> {
@@ -40,16 +67,22 @@ impl<'r, 'a> Router<'r, 'a> {
     pub(super) async fn route(run: &'r mut Run<'a>, route: Route) -> Result<Routed, Fault> {
         let node = &*run.path.commands.node;
         let mut router = Self::new(run, route);
+
         let resolution = loop {
             match router.try_next().await {
                 Ok(Some(routed)) => return Ok(router.answered(routed)),
+                // The next pass waits for a new leader or for the backoff, and fails once the deadline has passed.
                 Ok(None) => {}
                 Err(resolution) => break resolution,
             }
         };
+
+        // No answer has arrived. If this node has applied the effect nevertheless, the answer is in its journal.
         let recorded = match resolution {
-            Ok(offset) => node.outcome(offset).await.map(|outcome| (offset, outcome)),
-            Err(fault) => Err(fault),
+            Resolution::Applied(offset) => {
+                node.outcome(offset).await.map(|outcome| (offset, outcome))
+            }
+            Resolution::Failed(fault) => Err(fault),
         };
         router.finish(recorded.is_ok());
         let (offset, outcome) = recorded?;
@@ -58,54 +91,71 @@ impl<'r, 'a> Router<'r, 'a> {
 
     fn new(run: &'r mut Run<'a>, mut route: Route) -> Self {
         let path = run.path;
-        let sent = path.versions.sent(run.payload, path.versions.build(&path.commands.node));
-        let command = (path.name, sent, run.payload, run.context);
+        let build = path.versions.build(&path.commands.node);
+        let sent = path.versions.sent(run.payload, build);
+        let command = CommandParts {
+            name: path.name,
+            version: sent,
+            payload: run.payload,
+            context: run.context,
+        };
+
         let mut leader_call = path.commands.forwarder.leader_call(&run.call);
-        if let Some(fault) = route.failed.take() {
+        if let Some(fault) = route.local_fault.take() {
             leader_call.failed_locally(&fault);
             route.may_be_retry = true;
         }
         Self { run, command, route, leader_call, pass_to: None }
     }
 
-    /// Runs the command on one node; none if it must be tried again.
+    /// Makes one pass: tries the command on one node. Returns none if another pass is needed.
     async fn try_next(&mut self) -> Result<Option<Routed>, Resolution> {
         self.run.call.enter(Stage::Forward);
         let target = self.leader_call.next_target().await?;
         self.run.call.orderer = None;
+
         if let Target::Remote(leader) = target {
-            if let Some((to, placement)) = self.receiver(&leader) {
-                return self.forward(to, placement, &leader).await;
+            if let Some(Receiver { node, placement }) = self.receiver(&leader) {
+                return self.forward(node, placement, &leader).await;
             }
             self.ask_for_head(leader).await?;
             if self.run.call.orderer.is_none() {
+                // No head has arrived, or the leader must run the handler.
                 return Ok(None);
             }
         }
+
         match Box::pin(self.run.locally(self.route.may_be_retry)).await {
             Ok(execution) => Ok(Some(Routed::Here(execution))),
             Err(fault) => self.failed_here(fault).await.map(|()| None),
         }
     }
 
-    /// The node to which the command is sent, if it does not run here.
-    fn receiver(&mut self, leader: &NodeName) -> Option<(NodeName, Placement)> {
+    /// The peer to which this pass forwards the command; none if the handler is to run on this node.
+    fn receiver(&mut self, leader: &NodeName) -> Option<Receiver> {
         let commands = &*self.run.path.commands;
         let pass_to = self.pass_to.take();
-        let is_current = commands.releases.outdated().is_none();
-        let Some(balance) = commands.balancer.balance.as_ref().filter(|_| is_current) else {
-            return Some((leader.clone(), Placement::Leader));
+        let is_outdated = commands.releases.outdated().is_some();
+        let balance = match &commands.balancer.balance {
+            Some(balance) if !is_outdated => balance,
+            // An outdated node runs no handler, since it cannot read all events.
+            _ => return Some(Receiver::leader(leader.clone())),
         };
-        match pass_to? {
-            (to, Placement::Leader) => (to == *leader).then_some((to, Placement::Leader)),
-            (to, placement) if balance.directory.knows(&to) => Some((to, placement)),
-            _ => {
-                self.route.is_queued_here = true;
-                None
-            }
+
+        let chosen = pass_to?;
+        if chosen.placement == Placement::Leader {
+            // This choice holds only as long as the chosen node leads.
+            (chosen.node == *leader).then_some(chosen)
+        } else if balance.directory.knows(&chosen.node) {
+            Some(chosen)
+        } else {
+            // The chosen peer is not announced, so the command stays on this node.
+            self.route.is_queued_here = true;
+            None
         }
     }
 
+    /// Sends the command to the peer `to`. Returns none if no answer has arrived, and another pass is needed.
     async fn forward(
         &mut self,
         to: NodeName,
@@ -116,66 +166,80 @@ impl<'r, 'a> Router<'r, 'a> {
         let call = &mut self.run.call;
         match forwarder.forward(&mut self.leader_call, call, self.command, &to, placement).await? {
             Some(answer) => return Ok(Some(Routed::Elsewhere(answer))),
+            // The leader is asked again, and so is a peer that is still running the command.
             None if to == *leader || self.leader_call.is_running() => {
-                self.pass_to = Some((to, placement));
+                self.pass_to = Some(Receiver { node: to, placement });
             }
+            // Any other peer may be down, so this node takes the command back.
             None => self.route.is_queued_here = true,
         }
         self.route.may_be_retry = true;
         Ok(None)
     }
 
-    /// Makes `leader` the orderer of the command, if the handler is to run here.
+    /// Asks `leader` for its head. If the head arrives, `leader` becomes the orderer of the command, and the handler
+    /// can run on this node.
     async fn ask_for_head(&mut self, leader: NodeName) -> Result<(), Resolution> {
         let path = self.run.path;
         match self.leader_call.head(&path.commands.balancer, &leader, path.name).await? {
             NextStep::RunHere(head) => {
-                let on_conflict = match (head.has_handler, self.route.is_queued_here) {
-                    (true, _) => OnConflict::ToLeader,
-                    (false, false) => OnConflict::ToPeer,
-                    (false, true) => OnConflict::Stay,
+                let on_conflict = if head.has_handler {
+                    OnConflict::ToLeader
+                } else if self.route.is_queued_here {
+                    OnConflict::Stay
+                } else {
+                    OnConflict::ToPeer
                 };
                 self.run.call.orderer =
                     Some(Box::new(Orderer { leader, head, on_conflict, queue_at: None }));
             }
-            NextStep::ForwardToLeader => self.pass_to = Some((leader, Placement::Leader)),
+            NextStep::ForwardToLeader => self.pass_to = Some(Receiver::leader(leader)),
             NextStep::AskAgain => {}
         }
         Ok(())
     }
 
-    /// Decides where the command is tried after it has ended in `fault` on this node.
+    /// Decides where the command is tried next, after it has ended in `fault` on this node. Ends the routing if no
+    /// other try can help.
     async fn failed_here(&mut self, fault: Fault) -> Result<(), Resolution> {
         let name = self.run.path.name;
         let commands = &*self.run.path.commands;
         let call = &mut self.run.call;
         let leader_call = &mut self.leader_call;
         self.route.may_be_retry = true;
+
         match call.orderer.take() {
+            // This node ran the command as the leader, and has lost the leadership or the verdict.
             None if is_retried_at_leader(&fault) => leader_call.failed_locally(&fault),
+            // The leader that was to order the effect has changed, or has not confirmed the effect.
             Some(_) if is_retried_at_leader(&fault) => leader_call.failed_remotely(&fault),
+            // The effect has conflicted, and the leader has named the node at which the command must queue.
             Some(orderer) if orderer.queue_at.is_some() => {
                 let placement = match orderer.on_conflict {
                     OnConflict::ToLeader => Placement::Leader,
                     _ => Placement::Queue,
                 };
-                self.pass_to = orderer.queue_at.map(|to| (to, placement));
+                self.pass_to = orderer.queue_at.map(|node| Receiver { node, placement });
             }
+            // Some nodes cannot read the events of this release yet, so a node of the older release runs the command.
             Some(orderer)
                 if fault.code() == FaultCode::UpgradePending
                     && let Some(older) = commands.gate.older_handler(name, &orderer) =>
             {
-                // Until that node has announced itself, the handler runs here again.
-                if older.1 != Placement::Leader && !commands.balancer.takes_commands(&older.0) {
+                // Until the older node has announced itself, the next pass runs the handler here again. The backoff
+                // keeps that from being a busy loop.
+                if older.placement != Placement::Leader
+                    && !commands.balancer.takes_commands(&older.node)
+                {
                     leader_call.postpone(fault.message().to_owned());
                 }
                 self.pass_to = Some(older);
             }
-            // This node lags, and the leader does not.
+            // This node has not caught up in time, so the leader runs the command.
             Some(orderer)
                 if orderer.head.has_handler && fault.code() == FaultCode::PositionNotReached =>
             {
-                self.pass_to = Some((orderer.leader, Placement::Leader));
+                self.pass_to = Some(Receiver::leader(orderer.leader));
             }
             _ => {
                 leader_call.note_doubt(&fault);
@@ -186,23 +250,29 @@ impl<'r, 'a> Router<'r, 'a> {
         Ok(())
     }
 
+    /// Ends the routing with an answer. An unrecorded fault of this node gets the outcome `Unknown` if an earlier
+    /// attempt may have committed.
     fn answered(&mut self, routed: Routed) -> Routed {
-        self.finish(match &routed {
+        let is_recorded = match &routed {
             Routed::Here(Execution::Completed(_, offset)) => offset.is_some(),
             Routed::Here(Execution::Recorded(..)) => true,
             Routed::Elsewhere(answer) => answer.offset.is_some(),
-        });
+        };
+        self.finish(is_recorded);
+
         match routed {
-            Routed::Here(Execution::Completed(Err(failure), None)) => Routed::Here(
-                Execution::Completed(Err(self.run.call.mark_if_in_doubt(failure)), None),
-            ),
+            Routed::Here(Execution::Completed(Err(failure), None)) => {
+                let failure = self.run.call.mark_if_in_doubt(failure);
+                Routed::Here(Execution::Completed(Err(failure), None))
+            }
             routed => routed,
         }
     }
 
+    /// Starts the last stage of the stopwatch, and notes whether the command ends in doubt.
     fn finish(&mut self, is_recorded: bool) {
         self.run.call.enter(Stage::Show);
-        // An answer that is not recorded says nothing about earlier attempts.
+        // Only a recorded answer ends the doubt. After any other, an earlier attempt may still commit.
         self.run.call.set_in_doubt(!is_recorded && self.leader_call.is_in_doubt());
     }
 }

@@ -1,4 +1,18 @@
-//! Runs an admitted command on this node: finds its recorded answer, or attempts it again after each conflict.
+//! Runs an admitted command on this node: returns the recorded answer of a retry, or makes attempts until one has an
+//! answer.
+//!
+//! | state | event | next state |
+//! |---|---|---|
+//! | looking up | the journal has the command's id or key | answered, by the recorded answer |
+//! | looking up | the command is new, or cannot be a retry | catching up |
+//! | catching up | the journal and the views are current | attempting |
+//! | attempting | the effect commits, or the answer is not to be recorded | answered |
+//! | attempting | the first unrecorded rejection on a node with peers | catching up, once the leader is confirmed |
+//! | attempting | a conflict | queued |
+//! | attempting | the same conflict again, or a conflict after `limits.reruns` reruns | failed |
+//! | attempting | a conflict, and the stream's queue is on another node | failed; the router forwards the command |
+//! | queued | the command has its turn at the tag and the stream of the conflict | catching up |
+//! | any | a fault | failed |
 
 use std::sync::Arc;
 
@@ -9,19 +23,23 @@ use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
 
 use super::CommandPath;
-use super::attempt::{Attempt, Unanswered};
+use super::attempt::{CommandAttempt, Unanswered};
 use super::conflict::Conflict;
-use super::outcome::{contention, emitted_without_load, not_repeatable, undecodable};
+use super::faults::{
+    contention, emitted_without_load, not_repeatable, position_not_reached, undecodable,
+};
 use super::stream_reader::StreamReader;
-use super::typed_call::{Handled, TypedCall};
+use super::typed_call::{TypedCall, UntypedAnswer};
 use crate::base::telemetry::Stage;
 use crate::command::admission::call_context::check_tenant;
 use crate::command::admission::{AdmittedCommand, CommandLookup};
 
-/// A command from its admission to its answer.
+/// One call of a command, from its admission to its answer.
 pub(super) struct Run<'a> {
     pub(super) path: &'a CommandPath,
+    /// Holds the message before the handler runs, and the reply or the rejection afterwards.
     pub(super) typed: &'a mut dyn TypedCall,
+    /// The encoded message. The handler consumes the message, so each rerun decodes it from these bytes.
     pub(super) payload: &'a Bytes,
     pub(super) context: &'a Context,
     pub(super) call: AdmittedCommand<'a>,
@@ -29,30 +47,39 @@ pub(super) struct Run<'a> {
 
 /// The answer of a command on this node.
 pub(super) enum Execution {
-    /// The handler's answer and the offset at which it is recorded; none if it is not.
-    Completed(Handled, Option<Offset>),
-    /// The answer that an earlier attempt recorded. Boxed, since each result on the path has the size of this type.
+    /// The handler has run. The offset is that of the effect; none if the answer is not recorded, as for a fault.
+    Completed(UntypedAnswer, Option<Offset>),
+    /// An earlier call or attempt has recorded this answer at this offset. The answer is boxed, since every result on
+    /// the path of a command is as large as this enum.
     Recorded(Offset, Box<RecordedOutcome>),
 }
 
 impl Run<'_> {
-    /// Runs the command on this node, unless it is recorded.
+    /// Runs the command on this node. If it `may_be_retry`, the journal is first searched for a recorded answer.
     pub(super) async fn locally(&mut self, may_be_retry: bool) -> Result<Execution, Fault> {
         let commands = &*self.path.commands;
         self.call.enter(Stage::CatchUp);
+
+        // The command of a job bypasses the router, so on a follower it still needs a leader to order its effect.
         if self.call.joined.is_some() && commands.balancer.is_balanced_follower() {
             Box::pin(commands.forwarder.find_orderer(&mut self.call)).await?;
         }
         commands.committer.bind_to_term(&mut self.call);
-        // Catch up before the lookup: the command may be recorded in entries that this node has not applied yet.
+
+        // A follower catches up before the lookup, since the command may be recorded in entries that it has not
+        // applied.
         if self.call.orderer.is_some() {
             Box::pin(self.catch_up(None)).await?;
         }
+
+        // While this guard lives, a concurrent retry of the same command waits and does not run the handler.
         let in_flight = if may_be_retry {
             let inspect = || self.typed.shape_of(self.payload);
             match commands.admission.look_up(&self.call, &inspect).await {
                 Ok(CommandLookup::Recorded(offset, outcome)) => {
                     if self.call.orderer.is_some() {
+                        // This follower may have applied the effect before the leader. The caller's next command starts
+                        // from the leader's head, and must not miss the effect.
                         Box::pin(commands.balancer.wait_for_leader(offset)).await;
                     }
                     return self.for_caller(offset, outcome);
@@ -63,7 +90,9 @@ impl Run<'_> {
         } else {
             None
         };
+
         let execution = self.attempt_until_answered().await;
+        // An injected bug for the simulator: after a panic, the command seems to run forever.
         if Failpoint::PanicStaysUnderWay.is_active()
             && let Ok(Execution::Completed(Err(Failure::Fault(fault)), _)) = &execution
             && fault.code() == FaultCode::Panicked
@@ -73,14 +102,16 @@ impl Run<'_> {
         execution
     }
 
-    /// Runs the handler, again after each conflict.
+    /// Runs the handler, and runs it again after each conflict, at most `limits.reruns` times.
     async fn attempt_until_answered(&mut self) -> Result<Execution, Fault> {
         let path = self.path;
         let commands = &*self.path.commands;
         let mut last_conflict: Option<Box<Conflict>> = None;
-        let mut is_current = commands.node.peers.is_none();
+        let mut is_leader_confirmed = commands.node.peers.is_none();
         let mut conflicts = 0;
+        // A rerun decodes the payload. If that gives a different command, the handler may run only once.
         let runs_once = with_passwords(|| self.typed.is_lossy(self.payload));
+
         while conflicts <= commands.node.limits.reruns {
             let reader = Arc::new(match last_conflict.as_deref() {
                 None => StreamReader::new(commands.streams.clone(), &self.call),
@@ -88,7 +119,8 @@ impl Run<'_> {
                 Some(conflict) => {
                     self.call.enter(Stage::CatchUp);
                     path.metrics.reruns.inc();
-                    // Wait before reading the views, so that they include the changes of the previous command.
+                    // The command waits for its turn before it catches up, so that the views include the effect of the
+                    // previous command in the queue.
                     let streams = commands.streams.clone();
                     Box::pin(StreamReader::after_conflict(streams, self.call.until, conflict)).await
                 }
@@ -97,14 +129,17 @@ impl Run<'_> {
             commands.releases.check_release()?;
             self.typed
                 .restore(self.payload)
-                .map_err(|it| undecodable(path.name, &self.call, it))?;
-            // A statement of its own, so that the attempt has released its streams before the next wait.
-            let attempted = Attempt::begin(self, reader).execute().await;
+                .map_err(|error| undecodable(path.name, &self.call, error))?;
+
+            // This is a statement of its own, so that the attempt is dropped here and releases its streams before the
+            // next wait.
+            let attempted = CommandAttempt::begin(self, reader).execute().await;
             let conflict = match attempted {
-                // An unrecorded rejection bypasses the log, so leadership must be confirmed separately.
-                Ok(Execution::Completed(Err(Failure::Domain(_)), None)) if !is_current => {
+                // An unrecorded rejection bypasses the log, so a deposed leader could reject from stale state. The
+                // leader is therefore confirmed by a quorum, and the handler runs once more.
+                Ok(Execution::Completed(Err(Failure::Domain(_)), None)) if !is_leader_confirmed => {
                     commands.forwarder.confirm_leadership(&self.call).await?;
-                    is_current = true;
+                    is_leader_confirmed = true;
                     continue;
                 }
                 Ok(execution) => return Ok(execution),
@@ -112,32 +147,41 @@ impl Run<'_> {
                 Err(Unanswered::Conflict(conflict)) => conflict,
             };
             conflict.report(&commands.node, path.name);
-            // The router forwards the command to the node that has the stream's queue.
-            if self.call.orderer.as_ref().is_some_and(|it| it.queue_at.is_some()) {
+
+            // The command must queue on another node. The router sees `queue_at`, ignores the fault that this function
+            // returns, and forwards the command to that node.
+            if self.call.orderer.as_ref().is_some_and(|orderer| orderer.queue_at.is_some()) {
                 path.metrics.reruns.inc();
                 break;
             }
-            // The same conflict again: the handler does not load the stream, which exists or has ended.
-            if !conflict.is_on_tag
-                && last_conflict.is_some_and(|last| !last.ran_ahead && last.at == conflict.at)
-            {
+
+            // A handler that loads the stream would have seen the effect of the last conflict. If it conflicts with
+            // that effect again, it appends without a load to a stream that exists or has ended, and no rerun can help.
+            let is_same_conflict = !conflict.is_on_tag
+                && last_conflict.is_some_and(|last| !last.ran_ahead && last.at == conflict.at);
+            if is_same_conflict {
                 if let Some(stream) = &conflict.stream {
                     Box::pin(commands.streams.check_conflicting(stream, self.context)).await?;
                 }
                 return Err(emitted_without_load(path.name, conflict.at));
             }
+
             conflicts += 1;
             last_conflict = Some(conflict);
         }
         Err(contention(path.name, &commands.node))
     }
 
-    /// Waits until the journal and the service's views reach the highest of these offsets: the head when the command
-    /// arrived, the position that its caller has seen, and the last conflict. A lagging view could reject a command
-    /// that depends on an acknowledged one. After a conflict on a tag, it waits for all views that the condition covers.
+    /// Waits until the journal and the service's views have everything that the command may depend on. Otherwise a
+    /// lagging view could reject a command that builds on an acknowledged one.
+    ///
+    /// The wait is for the highest of these offsets: what this node has applied, what the leader had applied if this
+    /// node follows, the position that the caller has seen, and the effect of the last `conflict`. After a conflict on
+    /// a tag, the wait includes all views that the condition on the tag covers.
     async fn catch_up(&self, conflict: Option<&Conflict>) -> Result<(), Fault> {
         let commands = &*self.path.commands;
         let views = &self.path.views;
+
         let mut wanted = commands.node.journal.applied().get();
         if let Some(seen) = self.context.after {
             wanted = wanted.max(seen.offset);
@@ -148,10 +192,12 @@ impl Run<'_> {
         wanted = wanted.max(conflict.map_or(Offset::ZERO, |conflict| conflict.at));
         let is_on_tag = conflict.is_some_and(|conflict| conflict.is_on_tag);
         let applied = commands.node.journal.applied();
-        // The usual case, which reads no clock.
+
+        // Usually everything has caught up already, and then no clock is read.
         if !is_on_tag && applied.get() >= wanted && views.are_at_after_yield(wanted).await {
             return Ok(());
         }
+
         let reached = async {
             applied.reach(wanted).await;
             views.reach(wanted).await;
@@ -159,32 +205,18 @@ impl Run<'_> {
                 Box::pin(views.guarded.reach(wanted)).await;
             }
         };
-        let until = self
-            .call
-            .until
-            .min(commands.node.host.now().saturating_add(commands.node.limits.visible_wait));
-        commands.node.deadlines.by(until, reached).await.map_err(|_| {
-            let message = if applied.get() < wanted {
-                format!(
-                    "this node did not apply offset {wanted} in time, on which the command may \
-                     depend; try again"
-                )
-            } else {
-                format!(
-                    "a view or table of the command's service did not reach offset {wanted} in time; try \
-                     again, and see whether `/health` reports a full disk or a database that is down"
-                )
-            };
-            Fault::new(FaultCode::PositionNotReached, message)
-        })
+        let longest_wait = commands.node.limits.visible_wait;
+        let until = self.call.until.min(commands.node.host.now().saturating_add(longest_wait));
+        let waited = commands.node.deadlines.by(until, reached).await;
+        waited.map_err(|_| position_not_reached(wanted, applied.get()))
     }
 
-    /// The answer that is recorded at `offset`.
+    /// Reads the answer that is recorded at `offset`.
     pub(super) async fn recorded(&self, offset: Offset) -> Result<Execution, Fault> {
         self.for_caller(offset, self.path.commands.node.outcome(offset).await?)
     }
 
-    /// Withholds an answer that was recorded for another tenant.
+    /// Returns a recorded answer, or fails if the answer was recorded for a tenant other than that of the caller.
     pub(super) fn for_caller(
         &self,
         offset: Offset,
@@ -195,15 +227,19 @@ impl Run<'_> {
         Ok(Execution::Recorded(offset, Box::new(outcome)))
     }
 
-    /// The offset at which the command is recorded with its sets and maps in another order.
+    /// Checks that this command is the one that is recorded under its id or key, although the bytes differ, as when a
+    /// set was encoded in another order. Returns the offset of the recorded effect.
     pub(super) async fn same_command(&self) -> Result<Offset, Fault> {
         let inspect = || self.typed.shape_of(self.payload);
         self.path.commands.admission.same_command(&self.call, &inspect).await
     }
 
-    /// Compares the command again if `fault` is the `payload-mismatch` of a peer. The order of lists is hashed from the
-    /// decoded command, so a release with a further field does not recognize a retry that this one has recorded.
-    pub(super) async fn compare_here(&self, fault: Fault) -> Result<Execution, Fault> {
+    /// Compares the command with the recorded one on this node, if a peer has answered `payload-mismatch`. Any other
+    /// `fault` is returned as it is.
+    ///
+    /// The peer can be wrong, because the order of lists is hashed from the decoded command. If the release of the peer
+    /// has added a field, it gets another hash, and misses the retry of a command that this release has recorded.
+    pub(super) async fn recheck_peer_mismatch(&self, fault: Fault) -> Result<Execution, Fault> {
         if fault.code() == FaultCode::PayloadMismatch
             && let Ok(offset) = self.same_command().await
         {
@@ -212,6 +248,7 @@ impl Run<'_> {
         Err(fault)
     }
 
+    /// Replaces the fault `payload-mismatch` if the recorded command may have had another version.
     pub(super) async fn check_mismatch(&self, fault: Fault) -> Fault {
         self.path.versions.check_mismatch(&self.path.commands, &self.call, fault).await
     }

@@ -1,3 +1,9 @@
+//! Loads streams for one attempt at a command, and keeps the attempt's place in the queues of those streams.
+//!
+//! The commands on one stream take turns by a permit (see [`queues`](crate::command::streams::queues)). A first attempt
+//! may *run ahead*: it starts from the state after the previous command's effect, although that effect has no verdict
+//! yet. For example, ten deposits to one account then need not wait for ten syncs of the log, one after the other.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,26 +22,29 @@ use crate::command::streams::Streams;
 use crate::command::streams::queues::{EffectDecision, StreamPermit, UndecidedEffect};
 use crate::command::streams::tag_turn::TagTurn;
 
-/// Reads streams for one attempt at a command, in the order of the commands on each stream.
+/// The [`Source`] from which the `Tx` of one attempt reads.
 ///
-/// The attempt waits for one permit at most. For other streams it takes a permit only if that is free, so that
+/// The attempt waits for one permit at most. For further streams it takes a permit only if the permit is free, so that
 /// commands cannot deadlock.
 pub(super) struct StreamReader {
     streams: Arc<Streams>,
     /// The deadline of the command.
     until: Duration,
-    /// False if the attempt must start from recorded effects only.
+    /// True if the attempt may start from the state after an effect that has no verdict yet.
     may_run_ahead: bool,
-    /// False if the queues are at the leader.
+    /// False on a balanced follower whose commands queue at the leader. The attempt then takes no permits.
     queues_up: bool,
     used: Mutex<UsedStreams>,
 }
 
+/// What an attempt has taken so far.
 #[derive(Default)]
 struct UsedStreams {
+    /// The permits of the loaded streams, in the order in which they were taken.
     permits: Vec<StreamPermit>,
     /// The undecided effects from whose states the attempt started.
     started_from: Vec<UndecidedEffect>,
+    /// The attempt's turn at the tag on which the previous attempt has conflicted.
     tag: Option<Box<TagTurn>>,
 }
 
@@ -46,20 +55,23 @@ impl StreamReader {
         Self {
             streams,
             until: call.until,
-            // The leader gives each effect of another node a new attempt id, which no condition can name.
+            // A follower cannot run ahead. That needs a condition on the attempt id of the previous effect, and the
+            // leader gives each effect of a follower a new attempt id.
             may_run_ahead: on_conflict.is_none(),
             queues_up: on_conflict != Some(OnConflict::ToLeader),
             used: Mutex::default(),
         }
     }
 
-    /// A reader for an attempt after `conflict`, once it is the command's turn.
+    /// Waits until it is the turn of the command at the tag and the stream of `conflict`, and returns the reader for
+    /// the rerun. A rerun starts only from committed effects.
     pub(super) async fn after_conflict(
         streams: Arc<Streams>,
         until: Duration,
         conflict: &Conflict,
     ) -> Self {
         let mut used = UsedStreams::default();
+        // Every command waits for its tag before its stream, so that commands cannot deadlock.
         if let Some(tag) = &conflict.tag {
             used.tag = TagTurn::wait(&streams, tag, until).await;
         }
@@ -67,13 +79,16 @@ impl StreamReader {
         Self { streams, until, may_run_ahead: false, queues_up: true, used: Mutex::new(used) }
     }
 
-    /// The index of a condition of `staged` on a tag whose queue the command must join. A first attempt that overtook
-    /// the queue would make its commands lose again.
+    /// Checks whether a first attempt would overtake the commands that take turns at a tag. Returns the index of the
+    /// condition on that tag in `staged`. The attempt must then join the queue, or the waiting commands would conflict
+    /// again.
+    ///
+    /// A rerun gives up its turn here if `staged` has no event with the tag.
     pub(super) fn must_queue(&self, staged: &Staged) -> Option<usize> {
         if let Some(turn) = &mut self.used().tag {
             turn.keep_for(staged);
         }
-        self.may_run_ahead.then(|| TagTurn::overtaken_by(&self.streams, staged))?
+        if self.may_run_ahead { TagTurn::overtaken_by(&self.streams, staged) } else { None }
     }
 
     /// True if the attempt started from undecided effects.
@@ -81,17 +96,20 @@ impl StreamReader {
         !self.used().started_from.is_empty()
     }
 
-    /// Releases the permits and waits for the verdicts on the effects from which the attempt started. True if all were
-    /// recorded, so the handler saw valid state.
-    pub(super) async fn start_counted(&self) -> bool {
+    /// Releases the permits, and waits for the verdicts on the undecided effects from which the attempt started.
+    /// Returns true if all have committed, which means that the handler has seen valid state.
+    pub(super) async fn confirm_start_state(&self) -> bool {
         let UsedStreams { permits, started_from, tag } = std::mem::take(&mut *self.used());
-        drop((permits, tag));
+        drop(permits);
+        drop(tag);
+
         if Failpoint::UndecidedStateAnswered.is_active() {
             return true;
         }
         started_from.is_empty() || Box::pin(self.have_counted(started_from)).await
     }
 
+    /// Waits for the verdicts on `effects`, and returns true if all have committed.
     async fn have_counted(&self, effects: Vec<UndecidedEffect>) -> bool {
         for effect in effects {
             if !self.streams.has_counted(&effect, self.until).await {
@@ -108,8 +126,10 @@ impl StreamReader {
         streams.filter(|stream| staged.changes(stream)).cloned().collect()
     }
 
-    /// Releases the permits after the effect of `attempt` is proposed. The effect appends to the streams `changed` and
-    /// results in `states`.
+    /// Lets the next commands run, once the effect of `attempt` is proposed. The effect appends to the streams
+    /// `changed`, and leaves them in `states`.
+    ///
+    /// Returns the handle by which the next commands are told the verdict; none if `changed` is empty.
     pub(super) fn pass_on(
         &self,
         attempt: AttemptId,
@@ -122,31 +142,38 @@ impl StreamReader {
         }
         let permits = std::mem::take(&mut used.permits);
         drop(used);
+
+        // The effect is announced before the permits are dropped, so that the next command finds it.
         let decision = (!changed.is_empty())
             .then(|| EffectDecision::announce(&self.streams.queues, attempt, changed, states));
         drop(permits);
         decision
     }
 
-    /// Takes the permit of `stream`, and waits for it if the attempt has no other. Returns the last effect on the
-    /// stream, unless it is decided.
-    async fn enter(&self, stream: &StreamName) -> Option<UndecidedEffect> {
+    /// Tries to take the permit of `stream`, and waits for it only if the attempt holds no other permit.
+    ///
+    /// Returns the last effect on the stream if that effect has no verdict yet. Without the permit, returns none.
+    async fn take_permit(&self, stream: &StreamName) -> Option<UndecidedEffect> {
         if !self.queues_up {
             return None;
         }
+
         let queues = &self.streams.queues;
         let has_permit = {
             let used = self.used();
-            // A transaction reads each stream once, so only the permit from a conflict can be held already.
+            // A transaction reads each stream once. So the attempt can hold this permit already only if
+            // `after_conflict` has taken it, and then it is the first in the list.
             if let Some(own) = used.permits.first().filter(|permit| permit.stream() == stream) {
                 return own.undecided();
             }
             !used.permits.is_empty()
         };
-        let permit = match has_permit {
-            true => queues.try_get(stream),
-            false => queues.wait(stream, &self.streams.node).await,
-        }?;
+
+        let permit = if has_permit {
+            queues.try_get(stream)?
+        } else {
+            queues.wait(stream, &self.streams.node).await?
+        };
         let undecided = permit.undecided();
         self.used().permits.push(permit);
         undecided
@@ -157,6 +184,7 @@ impl StreamReader {
     }
 }
 
+/// Only `read_aggregate` and `check_tenant` concern the queues. The other methods delegate to [`Streams`].
 impl Source for StreamReader {
     fn read_stream<'a>(
         &'a self,
@@ -171,8 +199,9 @@ impl Source for StreamReader {
         aggregate: AggregateType,
     ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
         Box::pin(async move {
-            if let Some(effect) = self.enter(stream).await {
+            if let Some(effect) = self.take_permit(stream).await {
                 match &effect.state {
+                    // Run ahead: start from the state that the previous command has left in the queue.
                     Some(state) if self.may_run_ahead && state.is(aggregate.id) => {
                         let state = state.clone();
                         self.used().started_from.push(effect);
@@ -181,6 +210,7 @@ impl Source for StreamReader {
                             ..AggregateSlice::default()
                         });
                     }
+                    // The attempt cannot use that state, so it waits for the verdict and then reads the journal.
                     _ => self.streams.wait_for_decision(&effect, stream, self.until).await,
                 }
             }
@@ -221,7 +251,9 @@ impl Source for StreamReader {
             if self.streams.tenants.admit(stream, Some(tenant)).await?.is_none() {
                 return Ok(());
             }
-            // The state came from an undecided effect, and the journal does not know the tenant yet.
+
+            // The journal does not have the stream. If the state came from an undecided effect, that effect may be
+            // about to begin the stream, and the tenant is known only after its verdict.
             let effect = self.used().started_from.last().cloned();
             if let Some(effect) = effect {
                 self.streams.wait_for_decision(&effect, stream, self.until).await;

@@ -1,4 +1,8 @@
-//! The part of a call that knows the type of its message: the handler, its layers and the codec.
+//! Hides the Rust types of a command behind the trait [`TypedCall`].
+//!
+//! Only the handler, its layers and the codec need the types of the message and of the answer. [`CallOf`] keeps the
+//! typed values, and the rest of the path works with the trait object. So a program compiles the path once, and not for
+//! each of its commands.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,40 +17,44 @@ use catga_core::{
 use catga_journal::RecordedOutcome;
 
 use super::CommandVersions;
-use super::encoding::{Payload, payload, shape_of, unhandled};
+use super::encoding::{Payload, kept_message, payload, shape_of};
 use crate::command::admission::PayloadShape;
 use crate::command::payload_order::{has_empty_some, list_order};
 
-/// An answer whose reply or rejection stays in the [`TypedCall`].
-pub(super) type Handled = Answer<(), Rejected>;
+/// Says whether a call has a reply, a rejection or a fault. The reply or the rejection itself stays in the
+/// [`TypedCall`].
+pub(super) type UntypedAnswer = Answer<(), UntypedRejection>;
 
-/// What decides whether and how a rejection is recorded.
-pub(super) struct Rejected {
+/// The properties of a rejection that decide whether and how it is recorded.
+pub(super) struct UntypedRejection {
     pub(super) code: &'static str,
     pub(super) kind: RejectionKind,
     pub(super) is_transient: bool,
 }
 
-/// One call of a command. It keeps the message until the handler takes it, and then the reply or the rejection.
+/// One call of a command. It holds the message until the handler takes it, and afterwards the reply or the rejection.
 pub(super) trait TypedCall: Send + Sync {
-    /// Checks the fields of the message.
+    /// Validates the fields of the message.
     fn check(&self) -> Result<(), Fault>;
 
-    /// Returns the [`payload`] of the message.
+    /// Encodes and hashes the message, as [`payload`] describes.
     fn encode(&mut self, has_peers: bool) -> Result<Payload, Fault>;
 
-    /// Decodes the message, unless the call has it.
+    /// Makes sure that the call holds its message. Decodes `payload` if an earlier attempt has taken the message, or if
+    /// the command has arrived encoded.
     fn restore(&mut self, payload: &[u8]) -> Result<(), DecodeError>;
 
-    /// Fails if the call has its message, and `payload` is not decoded as that.
+    /// Checks that `payload` decodes to the message that the call holds. Succeeds if the call holds no message.
     fn read_back(&self, payload: &Bytes) -> Result<(), ReadBackError>;
 
-    /// True if `payload` has lost a `Some(None)` of the message, so that it would run again as another command.
+    /// True if the message has a `Some(None)` that `payload` decodes as `None`. A rerun would then get a different
+    /// command.
     fn is_lossy(&self, payload: &Bytes) -> bool;
 
     /// The [`list_order`] of the message.
     fn order(&self) -> u64;
 
+    /// Decodes `payload`, to compare it with a recorded command whose bytes differ.
     fn shape_of(&self, payload: &[u8]) -> PayloadShape;
 
     /// Starts the handler and its layers in `slot`, and polls them once.
@@ -54,23 +62,23 @@ pub(super) trait TypedCall: Send + Sync {
         &'a mut self,
         context: &'a Context,
         tx: &'a mut Tx,
-        slot: Pin<&mut Slot<'a, Handled>>,
+        slot: Pin<&mut Slot<'a, UntypedAnswer>>,
         cx: &mut task::Context<'_>,
-    ) -> Poll<Handled>;
+    ) -> Poll<UntypedAnswer>;
 
-    /// Encodes the reply or the rejection.
+    /// Encodes the reply or the rejection of the last attempt, and checks that it can be read back unchanged.
     fn encode_answer(&self) -> Result<Bytes, ReadBackError>;
 
-    /// Keeps the answer that [`CommandVersions::decode`] returns.
+    /// Decodes the answer of a peer or of the journal by [`CommandVersions::decode`], and keeps it for the caller.
     fn decode_answer(
         &mut self,
         versions: &CommandVersions,
         payload: &[u8],
         outcome: &RecordedOutcome,
         recorded_at: Option<Offset>,
-    ) -> Handled;
+    ) -> UntypedAnswer;
 
-    /// The text of the rejection; empty without one.
+    /// The text of the rejection that the call holds; empty if it holds none.
     fn rejection_text(&self) -> String;
 }
 
@@ -80,10 +88,12 @@ pub(crate) struct LayeredService<S, H> {
     pub(crate) layers: Arc<H>,
 }
 
-/// The [`TypedCall`] of `M`.
+/// The [`TypedCall`] of the command `M`, which the service `S` handles inside the layers `H`.
 pub(super) struct CallOf<M: Request, S, H> {
     service: Arc<LayeredService<S, H>>,
+    /// None once the handler has taken the message, and before a command that has arrived encoded is decoded.
     message: Option<M>,
+    /// The last reply or rejection. A fault is not kept here, since the [`UntypedAnswer`] contains it.
     answer: Option<Result<M::Reply, M::Error>>,
 }
 
@@ -93,18 +103,19 @@ impl<M: Request, S, H> CallOf<M, S, H> {
     }
 
     pub(super) fn message(&self) -> &M {
-        unhandled(&self.message)
+        kept_message(&self.message)
     }
 
-    /// The answer that `handled` stands for.
-    pub(super) fn take_answer(&mut self, handled: Handled) -> Answer<M::Reply, M::Error> {
-        if let Err(Failure::Fault(fault)) = handled {
+    /// Turns `untyped` into the answer for the caller, by taking the reply or the rejection out of the call.
+    pub(super) fn take_answer(&mut self, untyped: UntypedAnswer) -> Answer<M::Reply, M::Error> {
+        if let Err(Failure::Fault(fault)) = untyped {
             return Err(Failure::Fault(fault));
         }
         self.answer.take().expect("a call keeps its last answer").map_err(Failure::Domain)
     }
 
-    fn keep(&mut self, answer: Answer<M::Reply, M::Error>) -> Handled {
+    /// Stores the reply or the rejection of `answer` in the call, and returns what the path needs to know about it.
+    fn keep(&mut self, answer: Answer<M::Reply, M::Error>) -> UntypedAnswer {
         match answer {
             Ok(reply) => {
                 self.answer = Some(Ok(reply));
@@ -115,7 +126,7 @@ impl<M: Request, S, H> CallOf<M, S, H> {
                 let kind = error.kind();
                 let is_transient = error.is_transient();
                 self.answer = Some(Err(error));
-                Err(Failure::Domain(Rejected { code, kind, is_transient }))
+                Err(Failure::Domain(UntypedRejection { code, kind, is_transient }))
             }
             Err(Failure::Fault(fault)) => Err(Failure::Fault(fault)),
         }
@@ -149,6 +160,7 @@ where
     }
 
     fn is_lossy(&self, payload: &Bytes) -> bool {
+        // The search for an empty `Some` comes first, since it spares nearly all commands the decoding.
         self.message.as_ref().is_some_and(has_empty_some) && self.read_back(payload).is_err()
     }
 
@@ -164,9 +176,9 @@ where
         &'a mut self,
         context: &'a Context,
         tx: &'a mut Tx,
-        slot: Pin<&mut Slot<'a, Handled>>,
+        slot: Pin<&mut Slot<'a, UntypedAnswer>>,
         cx: &mut task::Context<'_>,
-    ) -> Poll<Handled> {
+    ) -> Poll<UntypedAnswer> {
         slot.start(cx, move || async move {
             let service = &*self.service.service;
             let layers = &*self.service.layers;
@@ -189,7 +201,7 @@ where
         payload: &[u8],
         outcome: &RecordedOutcome,
         recorded_at: Option<Offset>,
-    ) -> Handled {
+    ) -> UntypedAnswer {
         self.keep(versions.decode::<M>(payload, outcome, recorded_at))
     }
 
@@ -198,10 +210,10 @@ where
     }
 }
 
-/// One attempt inside the handler layers.
+/// One attempt as the handler layers see it. When the innermost layer proceeds, the handler runs.
 struct HandlerCall<'a, S, M> {
     service: &'a S,
-    /// Some until the handler takes it.
+    /// The message stays here until the handler takes it.
     message: &'a mut Option<M>,
     context: &'a Context,
     tx: &'a mut Tx,
@@ -216,7 +228,7 @@ where
     type Outcome = Answer<M::Reply, M::Error>;
 
     fn message(&self) -> &M {
-        unhandled(self.message)
+        kept_message(self.message)
     }
 
     fn context(&self) -> &Context {

@@ -1,17 +1,22 @@
-//! Runs encoded commands: here those that peers forward, and in `joined` those of sends and sagas.
+//! Runs a command that a peer has forwarded to this node, and builds the response for the peer.
+//!
+//! The command arrives encoded, and its edge layers have already run on the node that was called. [`UntypedDispatch`]
+//! also runs the encoded commands of jobs; that part is in [`joined`](super::joined).
 
 use std::sync::Arc;
 
-use catga_core::{CurrentCall, Durable, Failure, Fault, FaultCode, Handle, Layer, Offset, Request};
+use catga_core::{
+    CurrentCall, Durable, Failure, Fault, FaultCode, Handle, Layer, MessageId, Offset, Request,
+};
 use catga_engine::RecordedAnswer;
 use catga_host::BoxFuture;
 use catga_journal::RecordedOutcome;
 
 use super::CommandPath;
-use super::outcome::unreadable_answer;
+use super::faults::unreadable_answer;
 use super::routing::{Route, Routed, Router};
 use super::run::{Execution, Run};
-use super::typed_call::{CallOf, Handled, LayeredService, TypedCall};
+use super::typed_call::{CallOf, LayeredService, TypedCall, UntypedAnswer};
 use crate::base::context::check_incarnation;
 use crate::base::telemetry::{CommandOrigin, CommandResult, Stopwatch};
 use crate::command::catalog::JoinedHandlers;
@@ -21,39 +26,30 @@ use crate::command::forward::{
 };
 use crate::command::sends::CurrentJob;
 
-/// Runs a handler that takes a `Tx` for peers, sends and sagas.
+/// The entry of a handler that takes a `Tx`, for the commands that arrive encoded: from peers, sends, sagas and
+/// inboxes.
 #[derive(Clone)]
 pub(crate) struct UntypedDispatch {
     pub(super) path: Arc<CommandPath>,
     pub(super) new_call: Arc<NewCall>,
 }
 
-/// Makes a call that has yet to decode its message.
+/// Creates a [`TypedCall`] without a message. The first attempt decodes the message from the payload.
 type NewCall = dyn Fn() -> Box<dyn TypedCall> + Send + Sync;
 
 impl RemoteHandler for UntypedDispatch {
     fn run(&self, mut command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse> {
+        // A job on the peer has called the command, so the sends of the command inherit the cause of that job.
         if let Some(cause) = command.cause.take() {
             let journal = &*self.path.commands.node.journal;
             command.context.job = CurrentJob::of_cause(journal, *cause).handle();
         }
+
         let stopwatch = self.path.metrics.stopwatch(CommandOrigin::Peer, || &mut command.context);
         Box::pin(CurrentCall::of(&command.context).scope(async move {
             let mut response = self.run_for_peer(&command, stopwatch.as_deref()).await;
             if let Some(stopwatch) = stopwatch {
-                let result = match &response {
-                    ForwardResponse::Completed(it) if it.outcome.refused => {
-                        CommandResult::Rejected(None)
-                    }
-                    ForwardResponse::Completed(_) => CommandResult::Done,
-                    ForwardResponse::Failed { fault, .. } => CommandResult::Failed(fault),
-                    _ => CommandResult::Dropped,
-                };
-                let stages = stopwatch.finish_for_peer(result, command.id);
-                if let (ForwardResponse::Completed(answer), Some(stages)) = (&mut response, stages)
-                {
-                    answer.stages = Some(Box::new(stages));
-                }
+                finish_stopwatch(&stopwatch, command.id, &mut response);
             }
             response
         }))
@@ -71,6 +67,7 @@ impl UntypedDispatch {
         Self { path, new_call: Arc::new(new_call) }
     }
 
+    /// Makes the handler available to jobs, and to peers if the node has any.
     pub(crate) fn register(self, remote: &mut RemoteHandlers, joined: &mut JoinedHandlers) {
         if self.path.commands.node.peers.is_some() {
             remote.insert(self.path.name, Box::new(self.clone()));
@@ -78,6 +75,7 @@ impl UntypedDispatch {
         joined.insert(self.path.name, Box::new(self));
     }
 
+    /// Upcasts, admits and runs the forwarded `command`.
     async fn run_for_peer(
         &self,
         command: &ForwardedCommand,
@@ -90,53 +88,94 @@ impl UntypedDispatch {
         {
             return ForwardResponse::failed(fault);
         }
-        let payload = &match versions.received(command.version, &command.payload) {
+
+        let payload = match versions.received(command.version, &command.payload) {
             Ok(payload) => payload,
-            // The sender has the handler too, and runs the command itself.
+            // The sender has the handler too, and has forwarded the command only to queue it here. After this response,
+            // the sender runs the command itself.
             Err(fault) if command.placement == Placement::Queue => {
                 return ForwardResponse::retry(fault);
             }
             Err(fault) => return ForwardResponse::failed(fault),
         };
+
         let remaining = context.deadline.unwrap_or(commands.node.limits.deadline);
+        // An older build sends no hashes. They are then computed from the payload as it was sent, not as upcast.
         let hashes = command.hashes.unwrap_or_else(|| (versions.hashes)(&command.payload));
         let call = match commands.admission.admit_forwarded(command, hashes, remaining).await {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
         let mut typed = (self.new_call)();
-        let mut run = Run { path: &self.path, typed: &mut *typed, payload, context, call };
+        let mut run =
+            Run { path: &self.path, typed: &mut *typed, payload: &payload, context, call };
         run.call.stopwatch = stopwatch;
+
+        // Another build may have sent a field that this build would silently ignore.
         if !versions.is_own_build(&commands.node, command.build) {
-            (versions.check_peer_command)(&commands.node, payload);
+            (versions.check_peer_command)(&commands.node, &payload);
         }
         versions.infer_caller(&mut run.call, &command.payload);
-        // The peer may have sent it before, to this leader or an earlier one.
+
+        // The peer may have sent the command before, to this leader or to an earlier one.
         let may_be_retry = true;
+        // If the sender did not address this node as the leader, a balanced node routes the command like one of its
+        // own.
         let is_routed =
             command.placement != Placement::Leader && commands.balancer.balance.is_some();
         let routed = if is_routed {
             let is_queued_here = command.placement == Placement::Queue;
-            let route = Route { may_be_retry, failed: None, is_queued_here };
+            let route = Route { may_be_retry, local_fault: None, is_queued_here };
             Box::pin(Router::route(&mut run, route)).await
         } else {
             run.locally(may_be_retry).await.map(Routed::Here)
         };
-        response(&mut run, routed, is_routed)
+        response_for(&mut run, routed, is_routed)
     }
 }
 
-fn response(run: &mut Run<'_>, routed: Result<Routed, Fault>, is_routed: bool) -> ForwardResponse {
+/// Ends the measurement of the command `id`, and adds the durations of its stages to the answer in `response`.
+fn finish_stopwatch(stopwatch: &Stopwatch, id: MessageId, response: &mut ForwardResponse) {
+    let result = match &*response {
+        ForwardResponse::Completed(answer) if answer.outcome.refused => {
+            CommandResult::Rejected(None)
+        }
+        ForwardResponse::Completed(_) => CommandResult::Done,
+        ForwardResponse::Failed { fault, .. } => CommandResult::Failed(fault),
+        _ => CommandResult::Dropped,
+    };
+    let stages = stopwatch.finish_for_peer(result, id);
+    if let ForwardResponse::Completed(answer) = response
+        && let Some(stages) = stages
+    {
+        answer.stages = Some(Box::new(stages));
+    }
+}
+
+/// Turns the result of a forwarded command into the response. `is_routed` is true if the [`Router`] has run the
+/// command.
+fn response_for(
+    run: &mut Run<'_>,
+    routed: Result<Routed, Fault>,
+    is_routed: bool,
+) -> ForwardResponse {
     match routed {
         Ok(Routed::Elsewhere(answer)) => ForwardResponse::Completed(answer),
-        Ok(Routed::Here(Execution::Completed(answer, offset))) => encoded(run, answer, offset)
-            .map_or_else(ForwardResponse::failed, ForwardResponse::Completed),
-        Ok(Routed::Here(Execution::Recorded(offset, outcome))) => {
-            let outcome = *outcome;
-            let offset = Some(offset);
-            ForwardResponse::Completed(EncodedAnswer { outcome, offset, stages: None, build: 0 })
+        Ok(Routed::Here(Execution::Completed(answer, offset))) => {
+            encode_for_peer(run, answer, offset)
+                .map_or_else(ForwardResponse::failed, ForwardResponse::Completed)
         }
-        // Another node with the handler may not lag, or may reach the log.
+        Ok(Routed::Here(Execution::Recorded(offset, outcome))) => {
+            ForwardResponse::Completed(EncodedAnswer {
+                outcome: *outcome,
+                offset: Some(offset),
+                stages: None,
+                // Zero means unknown: any build may have recorded the answer.
+                build: 0,
+            })
+        }
+        // This node lags or cannot reach the log. The sender may retry, since another node with the handler may have
+        // neither problem.
         Err(fault)
             if is_routed
                 && matches!(
@@ -150,25 +189,32 @@ fn response(run: &mut Run<'_>, routed: Result<Routed, Fault>, is_routed: bool) -
     }
 }
 
-/// The answer of a handler for the peer that forwarded the command: the recorded bytes, if any.
-fn encoded(
+/// Encodes the answer of the handler for the peer. If the answer is recorded at `offset`, the peer gets exactly the
+/// recorded bytes.
+fn encode_for_peer(
     run: &mut Run<'_>,
-    answer: Handled,
+    answer: UntypedAnswer,
     offset: Option<Offset>,
 ) -> Result<EncodedAnswer, Fault> {
     let CommandPath { name, commands, versions, .. } = run.path;
-    let proposed = run.call.forwarded.as_mut().map(|it| std::mem::take(&mut it.proposed));
-    let code = answer.as_ref().err().and_then(Failure::rejection).map(|it| it.code.into());
-    let (refused, payload) = match (offset.and(proposed), answer) {
+    let forwarded = run.call.forwarded.as_mut();
+    let proposed = forwarded.map(|forwarded| std::mem::take(&mut forwarded.proposed));
+    // Without an offset, the proposed answer belongs to an attempt that has not committed.
+    let recorded = offset.and(proposed);
+    let rejection = answer.as_ref().err().and_then(Failure::rejection);
+    let code = rejection.map(|rejection| rejection.code.into());
+
+    let (refused, payload) = match (recorded, answer) {
         (Some(RecordedAnswer::Reply(payload)), _) => (false, payload),
         (Some(RecordedAnswer::Rejection(payload)), _) => (true, payload),
         (_, Err(Failure::Fault(fault))) => return Err(fault),
-        // A transient or `Forbidden` rejection is not recorded.
+        // A transient or `Forbidden` rejection is not recorded, so it has not been encoded yet.
         (_, Err(Failure::Domain(_))) => {
             (true, run.typed.encode_answer().map_err(|error| unreadable_answer(name, &error))?)
         }
         (_, Ok(())) => return Err(Fault::internal("a reply was not recorded")),
     };
+
     let message_id = run.call.id;
     let version = versions.of_answer(&run.call);
     let outcome = RecordedOutcome { message_id, refused, payload, code, version, tenant: None };

@@ -1,7 +1,12 @@
-//! Upcasts or refuses a command of a peer, and an answer of a peer or of the journal, that has another version.
+//! Converts commands and answers between the versions of a command, or refuses them if they could be misread.
 //!
-//! Earlier builds send and record no versions. Their payloads are read only if all schemas that decode them agree.
-//! A command that no past schema can have written proves that its sender and its handler had the current version.
+//! During an upgrade, a peer may send version 1 of a command to a node that has version 2. The node then *upcasts* the
+//! payload, by the past schema that the program declares for version 1. The same applies to an answer that a peer has
+//! sent, or that an earlier release has recorded in the journal.
+//!
+//! Earlier builds of Catga send and record no versions; version 0 stands for that case. Such a payload is read only if
+//! all schemas that decode it agree on its value. There is one shortcut: if no past schema can have written a command,
+//! then its sender and its handler had the current version. [`added_fields`] helps to prove that.
 
 mod added_fields;
 
@@ -16,7 +21,7 @@ use catga_journal::failpoints::Failpoint;
 use catga_journal::{AnswerVersion, RecordedOutcome};
 
 use self::added_fields::has_added_field;
-use super::outcome::unreadable_outcome;
+use super::faults::unreadable_outcome;
 use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::command::admission::{AdmittedCommand, PayloadHashes};
@@ -24,22 +29,30 @@ use crate::command::forward::SentVersion;
 use crate::command::releases::{peer_fields, renamed_fields};
 use crate::command::schemas::{CommandSchemas, PayloadSchemas};
 
-/// The past schemas of one command, and the functions that compare its payloads with those of other builds.
+/// The schemas of one command type, and the functions that compare its payloads with those of other builds.
+///
+/// The function pointers hide the Rust type of the command, so that the methods are compiled once for all commands.
 pub(crate) struct CommandVersions {
     pub(super) name: &'static str,
     schemas: CommandSchemas,
+    /// Computed at the first use, since that tries every lower version.
     past: OnceLock<PastVersions>,
+    /// Caches the result of `build_of`.
     build: OnceLock<u64>,
     build_of: fn(&NodeContext) -> u64,
     has_added_field: fn(&PayloadSchemas, u32, &[u8]) -> bool,
     rejection_without_data: fn(&Bytes) -> Result<Bytes, String>,
+    /// Hashes an encoded command.
     pub(super) hashes: fn(&[u8]) -> PayloadHashes,
+    /// Reports a field that this build ignores in a command of a peer.
     pub(super) check_peer_command: fn(&NodeContext, &[u8]),
+    /// Reports a renamed field in an answer that a peer may have encoded.
     pub(super) check_peer_answer: fn(&NodeContext, &RecordedOutcome),
+    /// Reports a renamed field in an answer that was recorded before this node started.
     pub(super) check_stored_answer: fn(&NodeContext, &RecordedOutcome),
 }
 
-/// The versions that have a past schema, ascending.
+/// The versions for which the program declares a past schema, in ascending order.
 struct PastVersions {
     commands: Vec<u32>,
     replies: Vec<u32>,
@@ -62,25 +75,26 @@ impl CommandVersions {
         }
     }
 
+    /// A hash of this node's executable and of the command's type; zero if the host does not know its build.
     pub(crate) fn build(&self, node: &NodeContext) -> u64 {
         *self.build.get_or_init(|| (self.build_of)(node))
     }
 
-    /// True if a peer with `build` certainly has the types of this node.
+    /// True if a peer that has sent `build` certainly has the same Rust types as this node.
     pub(crate) fn is_own_build(&self, node: &NodeContext, build: u64) -> bool {
         build != 0 && build == self.build(node)
     }
 
-    /// The version with which `payload` is sent to a peer.
+    /// The version information that accompanies `payload` to a peer.
     pub(crate) fn sent(&self, payload: &Bytes, build: u64) -> SentVersion {
         let is_ambiguous = self.has_past() && self.unversioned_command(payload).is_err();
         SentVersion { version: self.schemas.version, is_ambiguous, build }
     }
 
-    /// The `payload` that a peer has sent with `version`, in the current schema.
+    /// Upcasts the command `payload`, which a peer has sent with `version`, to the current schema.
     ///
     /// # Errors
-    /// When it cannot be upcast, or the peer could not read the reply.
+    /// When the payload cannot be upcast, or the peer could not read the reply.
     pub(super) fn received(&self, version: u32, payload: &Bytes) -> Result<Bytes, Fault> {
         let is_current =
             version == self.schemas.version || Failpoint::PastVersionAsCurrent.is_active();
@@ -91,7 +105,9 @@ impl CommandVersions {
             let read = self.unversioned_command(payload);
             return read.map_err(|why| self.refused(&format!("the caller's command {why}")));
         }
+
         let caller = format!("the caller has version {version}");
+        // Converting the reply for the peer would not be enough, since the peer may read it from its own journal.
         if version < self.reply_since() {
             return Err(self.refused(&format!("{caller}, whose reply has another schema")));
         }
@@ -103,7 +119,8 @@ impl CommandVersions {
         })
     }
 
-    /// Gives `call` the current version if its caller has sent none, and the `command` proves it.
+    /// Notes in `call` that the caller has the current version, if the caller has sent no version and only the current
+    /// version can have written the payload `command`.
     pub(super) fn infer_caller(&self, call: &mut AdmittedCommand<'_>, command: &[u8]) {
         if let Some(forwarded) = &mut call.forwarded
             && forwarded.version == 0
@@ -114,7 +131,7 @@ impl CommandVersions {
         }
     }
 
-    /// Fails if a caller that has sent no version might read `reply` as another value.
+    /// Fails if the caller has sent no version, and a past schema would read `reply` as a different value.
     pub(super) fn check_reply_to(
         &self,
         call: &AdmittedCommand<'_>,
@@ -127,7 +144,8 @@ impl CommandVersions {
         read.map(drop).map_err(|why| self.refused(&format!("the caller's reply {why}")))
     }
 
-    /// The versions of this node's answer to `call`; none if the command has no past schemas.
+    /// The versions that are recorded or sent with this node's answer to `call`; none if the command has no past
+    /// schemas.
     #[inline]
     pub(super) fn of_answer(&self, call: &AdmittedCommand<'_>) -> Option<AnswerVersion> {
         self.has_past().then(|| AnswerVersion {
@@ -137,7 +155,8 @@ impl CommandVersions {
         })
     }
 
-    /// Decodes the answer to `command` in `outcome`, which is recorded at `recorded_at`, or not recorded if that is none.
+    /// Decodes `outcome`, the answer to the encoded `command`. `recorded_at` is the offset of the answer; none if the
+    /// answer is not recorded.
     pub(crate) fn decode<M: Request>(
         &self,
         command: &[u8],
@@ -147,7 +166,8 @@ impl CommandVersions {
         self.decode_as::<M::Format, _, _>(command, outcome, recorded_at)
     }
 
-    /// Shared by the commands with the same types of answer.
+    /// Implements [`decode`](Self::decode). It does not depend on the type of the command, so commands with the same
+    /// types of reply and rejection share its code.
     fn decode_as<F: Format, R: Wire, E: DomainError>(
         &self,
         command: &[u8],
@@ -158,15 +178,14 @@ impl CommandVersions {
         let undecodable = |error: DecodeError| {
             unreadable_outcome(self.name, outcome, recorded_at, &error.to_string())
         };
-        match outcome.refused {
-            true => {
-                Err(Failure::Domain(outcome.rejection().decode::<F, _>().map_err(undecodable)?))
-            }
-            false => Ok(F::decode_stored(&payload).map_err(undecodable)?),
+        if outcome.refused {
+            Err(Failure::Domain(outcome.rejection().decode::<F, _>().map_err(undecodable)?))
+        } else {
+            Ok(F::decode_stored(&payload).map_err(undecodable)?)
         }
     }
 
-    /// The payload of `outcome` in the current schema.
+    /// Converts the reply or the rejection in `outcome` to the current schema.
     fn current_answer(
         &self,
         command: &[u8],
@@ -175,18 +194,50 @@ impl CommandVersions {
     ) -> Result<Bytes, Fault> {
         let is_current = match outcome.version {
             Some(version) => version.handler == self.schemas.version,
+            // The answer has no version, but the command may prove that its handler had the current one.
             None => self.is_only_current(command),
         };
-        let payload = match (is_current, outcome.refused) {
-            (true, _) => Ok(outcome.payload.clone()),
-            (false, true) => (self.rejection_without_data)(&outcome.payload),
-            (false, false) => self.current_reply(outcome),
+        let payload = if is_current {
+            Ok(outcome.payload.clone())
+        } else if outcome.refused {
+            (self.rejection_without_data)(&outcome.payload)
+        } else {
+            self.current_reply(outcome)
         };
         payload.map_err(|why| unreadable_outcome(self.name, outcome, recorded_at, &why))
     }
 
-    /// Replaces a `payload-mismatch` if the recorded command may have had another version. That fault advises a new
-    /// key, which would execute the command twice if this call is a retry.
+    /// Upcasts the reply in `outcome`, whose handler may have had another version. The error says why that is
+    /// impossible.
+    fn current_reply(&self, outcome: &RecordedOutcome) -> Result<Bytes, String> {
+        let schemas = self.schemas.reply;
+        let reply = &outcome.payload;
+        let Some(AnswerVersion { handler, reply_since, .. }) = outcome.version else {
+            // The version is unknown, so all schemas that can have written the reply must agree on its value.
+            let mut past = self.past().replies.clone();
+            past.retain(|version| !(self.has_added_field)(schemas, *version, reply));
+            return schemas.unversioned(&past, reply).map_err(|why| format!("it {why}"));
+        };
+        if (schemas.has_past)(handler) {
+            return schemas.upcast(Some(handler), reply);
+        }
+
+        // Without a past schema, the reply is readable only if its schema has not changed between the two versions.
+        let own = self.schemas.version;
+        let has_newer_schema = reply_since > own;
+        if has_newer_schema || handler < self.reply_since() {
+            return Err(format!(
+                "it has the schema of version {handler}, and this release has version {own}"
+            ));
+        }
+        Ok(reply.clone())
+    }
+
+    /// Replaces the fault `payload-mismatch` if the recorded command may have had another version. Returns any other
+    /// `fault` as it is.
+    ///
+    /// The payloads of two versions differ even for the same command. `payload-mismatch` advises the caller to use a
+    /// new key, which would execute the command twice if this call is in fact a retry.
     pub(super) async fn check_mismatch(
         &self,
         commands: &Commands,
@@ -201,16 +252,19 @@ impl CommandVersions {
         else {
             return fault;
         };
+
         let caller = self.caller_version(call);
-        let is_comparable = match commands.node.outcome(offset).await.map(|outcome| outcome.version)
-        {
+        let recorded_version = commands.node.outcome(offset).await.map(|outcome| outcome.version);
+        let is_comparable = match recorded_version {
             Ok(Some(recorded)) => recorded.caller == caller,
+            // No version is recorded. It does not matter without past schemas, and is otherwise taken to be 1.
             Ok(None) => !self.has_past() || caller == 1,
-            Err(unread) => return unread,
+            Err(read_fault) => return read_fault,
         };
         if is_comparable {
             return fault;
         }
+
         let message = format!(
             "cannot compare this `{}` with the command that is recorded under its key at offset {offset}, \
              which may have had another version; check the state before you send a new command",
@@ -219,52 +273,36 @@ impl CommandVersions {
         Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)
     }
 
-    fn current_reply(&self, outcome: &RecordedOutcome) -> Result<Bytes, String> {
-        let schemas = self.schemas.reply;
-        let reply = &outcome.payload;
-        let Some(AnswerVersion { handler, reply_since, .. }) = outcome.version else {
-            let mut past = self.past().replies.clone();
-            past.retain(|version| !(self.has_added_field)(schemas, *version, reply));
-            return schemas.unversioned(&past, reply).map_err(|why| format!("it {why}"));
-        };
-        if (schemas.has_past)(handler) {
-            return schemas.upcast(Some(handler), reply);
-        }
-        let own = self.schemas.version;
-        if reply_since > own || handler < self.reply_since() {
-            return Err(format!(
-                "it has the schema of version {handler}, and this release has version {own}"
-            ));
-        }
-        Ok(reply.clone())
-    }
-
+    /// Upcasts a command whose version is unknown. Fails unless the schemas that decode it agree on its value.
     fn unversioned_command(&self, payload: &Bytes) -> Result<Bytes, String> {
         self.schemas.command.unversioned(&self.past().commands, payload)
     }
 
-    /// True if no past version can have written `command`. One that has only a past reply has the current schema of the
-    /// command.
+    /// True if no past version can have written the payload `command`.
     fn is_only_current(&self, command: &[u8]) -> bool {
         if !self.has_past() {
             return true;
         }
+
         let schemas = self.schemas.command;
-        let past = self.past();
-        past.commands.iter().chain(&past.replies).all(|&version| {
+        let cannot_have_written = |&version: &u32| {
+            // A version that differs only in its reply has the current schema of the command, so it is never ruled out.
             (schemas.has_past)(version)
                 && (!schemas.decodes(version, command)
                     || (self.has_added_field)(schemas, version, command))
-        })
+        };
+        let past = self.past();
+        past.commands.iter().chain(&past.replies).all(cannot_have_written)
     }
 
-    /// Free for a command that has never changed.
+    /// True if the command or its reply has a past schema. For a command of version 1, this costs only one comparison.
     #[inline]
     fn has_past(&self) -> bool {
         self.schemas.version > 1
             && !(self.past().commands.is_empty() && self.past().replies.is_empty())
     }
 
+    /// The first version that has the current schema of the reply; zero if that schema has never changed.
     fn reply_since(&self) -> u32 {
         self.past().replies.last().map_or(0, |past| past + 1)
     }
@@ -276,10 +314,12 @@ impl CommandVersions {
         })
     }
 
+    /// The version of the command on the node that was called; zero if that node has sent no version.
     fn caller_version(&self, call: &AdmittedCommand<'_>) -> u32 {
         call.forwarded.as_ref().map_or(self.schemas.version, |forwarded| forwarded.version)
     }
 
+    /// The fault for a command of a peer that cannot run until all nodes are upgraded.
     #[cold]
     fn refused(&self, why: &str) -> Fault {
         let message = format!(
@@ -290,11 +330,16 @@ impl CommandVersions {
     }
 }
 
-/// Rejections have no past schemas. Only a variant without fields certainly means the same in another version.
+/// Accepts a rejection of another version only if it has no fields.
+///
+/// A program cannot declare past schemas for rejections. So only a bare variant, or a unit, certainly means the same in
+/// another version.
 fn rejection_without_data<F: Format>(payload: &Bytes) -> Result<Bytes, String> {
-    match F::decode::<String>(payload).is_ok() || F::decode::<()>(payload).is_ok() {
-        true => Ok(payload.clone()),
-        false => Err("it has fields, and may belong to another version of the command".to_owned()),
+    let has_no_fields = F::decode::<String>(payload).is_ok() || F::decode::<()>(payload).is_ok();
+    if has_no_fields {
+        Ok(payload.clone())
+    } else {
+        Err("it has fields, and may belong to another version of the command".to_owned())
     }
 }
 
@@ -320,7 +365,7 @@ mod tests {
         }
     }
 
-    /// An amount in cents. Its past schema has euros, and at most 255.
+    /// An amount in cents. The past schema has whole euros in a `u8`, so it decodes no amount above 255.
     #[derive(Serialize, Deserialize)]
     struct Pay<const VERSION: u32>(u64);
 
@@ -336,7 +381,8 @@ mod tests {
         type Error = NoError;
 
         fn past_command(schema: u32) -> Option<ReadPast<Self>> {
-            let read: ReadPast<Self> = |it| Ok(Self(u64::from(Json::decode::<u8>(it)?) * 100));
+            let read: ReadPast<Self> =
+                |bytes| Ok(Self(u64::from(Json::decode::<u8>(bytes)?) * 100));
             (VERSION == 3 && schema == 2).then_some(read)
         }
     }

@@ -31,9 +31,9 @@ pub(super) async fn find_replaced(run: &HandlerRun<'_>, tx: &Tx, ran_ahead: bool
 /// Fits the conditions to the views that the handler has read. Returns true if one of the conditions is on a tag.
 #[inline]
 pub(super) fn cover_views(run: &HandlerRun<'_>, staged: &mut Staged) -> Result<bool, Fault> {
-    let requires_tag = run.views.finish((run.guard, run.read), &mut staged.conditions)?;
+    let requires_tag = run.views.finish(run.guard, run.read, &mut staged.conditions)?;
     if requires_tag {
-        run.views.check_tags(&run.commands.node, (run.decider, run.read), staged);
+        run.views.check_tags(&run.commands.node, run.decider, run.read, staged);
     }
     Ok(requires_tag)
 }

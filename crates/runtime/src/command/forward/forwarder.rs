@@ -21,8 +21,27 @@ use crate::command::faults::too_late;
 use crate::command::sends::{CurrentJob, cause_of_call};
 use crate::command::views::Views;
 
-/// The name, the version, the payload and the context of a command.
-pub(crate) type CommandParts<'a> = (&'a str, SentVersion, &'a Bytes, &'a Context);
+/// A command as it is sent to a peer.
+#[derive(Clone, Copy)]
+pub(crate) struct CommandParts<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) version: SentVersion,
+    pub(crate) payload: &'a Bytes,
+    pub(crate) context: &'a Context,
+}
+
+/// A peer that is asked to run the handler of a command.
+pub(crate) struct Receiver {
+    pub(crate) node: NodeName,
+    /// Tells the peer why it was chosen.
+    pub(crate) placement: Placement,
+}
+
+impl Receiver {
+    pub(crate) fn leader(node: NodeName) -> Self {
+        Self { node, placement: Placement::Leader }
+    }
+}
 
 /// Sends commands and effects to the node that must handle them.
 #[derive(Debug)]
@@ -99,9 +118,9 @@ impl Forwarder {
         to: &NodeName,
         placement: Placement,
     ) -> Result<Option<EncodedAnswer>, Resolution> {
-        let (name, version, payload, context) = command;
+        let CommandParts { name, version, payload, context } = command;
         let job = CurrentJob::of_call(&*self.node.journal, context);
-        let cause = match cause_of_call(job, &*self.node.journal, (name, call.id)).await {
+        let cause = match cause_of_call(job, &*self.node.journal, name, call.id).await {
             Ok(cause) => cause,
             Err(fault) => return Err(Box::pin(leader_call.conclude(fault)).await),
         };
@@ -139,7 +158,7 @@ impl Forwarder {
         if let (Some(stopwatch), Ok(Some(answer))) = (call.stopwatch, &mut sent) {
             stopwatch.answered_by(to, answer.stages.take());
         }
-        if let Err(Err(fault)) = &sent {
+        if let Err(Resolution::Failed(fault)) = &sent {
             leader_call.note_doubt(fault);
         }
         call.set_in_doubt(leader_call.is_in_doubt());
@@ -159,7 +178,7 @@ impl Forwarder {
         let balance =
             self.balancer.balance.as_ref().expect("only a balanced node has remote commands");
         let directory = &balance.directory;
-        let (name, _, _, context) = command;
+        let CommandParts { name, context, .. } = command;
         let mut leader_call = self.leader_call(call);
         // The peer that gets the next attempt, in place of the round-robin choice.
         let mut preferred = None;
@@ -177,7 +196,9 @@ impl Forwarder {
             let to = match (handler, target) {
                 (Some(handler), _) => handler,
                 // Waiting would not help: a handler without a `Tx` never runs a forwarded command.
-                (None, _) if directory.is_plain(name) => break Err(handler_without_tx(name)),
+                (None, _) if directory.is_plain(name) => {
+                    break Resolution::Failed(handler_without_tx(name));
+                }
                 // A leader that is not balanced announces nothing, but may well have the handler.
                 (None, Target::Remote(leader)) if !directory.knows(&leader) => leader,
                 (None, _) => {
@@ -195,12 +216,12 @@ impl Forwarder {
                 // A peer that is still running the command is asked again, since it will have the answer.
                 Ok(None) => preferred = leader_call.is_running().then_some(to),
                 // The peer has restarted with other services, or had not announced its services yet.
-                Err(Err(fault)) if fault.code() == FaultCode::NoHandler => {
+                Err(Resolution::Failed(fault)) if fault.code() == FaultCode::NoHandler => {
                     leader_call.postpone(fault.message().to_owned());
                 }
                 // During an upgrade, another peer may support this node's version of the command. A second refusal by
                 // the same peer ends the call.
-                Err(Err(fault))
+                Err(Resolution::Failed(fault))
                     if fault.code() == FaultCode::UpgradePending && !refused_by.contains(&to) =>
                 {
                     leader_call.postpone(fault.message().to_owned());
@@ -212,7 +233,7 @@ impl Forwarder {
         };
 
         // This node has applied the effect before any peer answered, so the answer is read from the local journal.
-        let offset = resolution?;
+        let offset = resolution.into_result()?;
         call.set_in_doubt(false);
         let outcome = self.node.outcome(offset).await?;
         check_tenant(&self.node, name, context, outcome.tenant.as_deref())?;

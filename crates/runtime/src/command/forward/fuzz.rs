@@ -12,7 +12,7 @@ use catga_engine::{Directive, Effect, InvalidEffect, Verdict};
 use catga_fuzz::{Choices, CountingAllocator, allocated};
 use catga_journal::{AnswerVersion, Committed, RecordedOutcome};
 
-use super::question::{IncomingQuestion, Unanswered, question_response, read_answer};
+use super::question::{PeerQuestion, Unanswered, question_response, read_answer};
 use super::request::command::OutgoingCommand;
 use super::request::{
     BATCH_REQUESTS_MAX, IncomingRequest, PeerRequest, ReadRequestError, RequestBody, batch_request,
@@ -248,8 +248,7 @@ fn questions_and_their_answers_round_trip_or_are_rejected() {
         let body = Bytes::copy_from_slice(choices.bytes(90));
         let bytes_max = choices.below(120);
         let wait = Duration::from_micros(choices.number());
-        let question =
-            IncomingQuestion { name: choices.text(9), body: body.clone(), bytes_max, wait };
+        let question = PeerQuestion { name: choices.text(9), body: body.clone(), bytes_max, wait };
         let mut request = question.clone().encode().to_vec();
         let read = IncomingRequest::decode(request.clone().into(), PAYLOAD_MAX);
         assert_eq!(read, Ok(IncomingRequest::Question(question)));

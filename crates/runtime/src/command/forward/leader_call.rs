@@ -99,12 +99,23 @@ struct Leader {
     node: NodeName,
 }
 
-/// How a [`LeaderCall`] ended without an answer from a peer. `Ok` has the offset at which this node has applied the
-/// effect, and `Err` the fault with which the call has failed.
+/// How a [`LeaderCall`] ended without an answer from a peer.
 ///
 /// The steps of a call return a `Resolution` as their error, so that `?` leaves the loop of attempts in both cases.
-/// `Err(Ok(offset))` is therefore a success.
-pub(crate) type Resolution = Result<Offset, Fault>;
+pub(crate) enum Resolution {
+    /// This node has applied the effect at this offset, so the call has succeeded.
+    Applied(Offset),
+    Failed(Fault),
+}
+
+impl Resolution {
+    pub(crate) fn into_result(self) -> Result<Offset, Fault> {
+        match self {
+            Self::Applied(offset) => Ok(offset),
+            Self::Failed(fault) => Err(fault),
+        }
+    }
+}
 
 /// True if a command whose commit on this node ended in `fault` is tried again at the next leader.
 pub(crate) fn is_retried_at_leader(fault: &Fault) -> bool {
@@ -159,14 +170,15 @@ impl<'a> LeaderCall<'a> {
     /// earlier attempt is in doubt.
     pub(crate) async fn conclude(&mut self, fault: Fault) -> Resolution {
         if let Some(offset) = self.applied_offset().await {
-            return Ok(offset);
+            return Resolution::Applied(offset);
         }
         if let Some(offset) = self.applied_locally.as_ref().and_then(|cell| cell.get().copied()) {
             // The effect is recorded, so the call succeeds even if the leader does not apply it before the deadline.
             let _ = self.context.deadlines.by(self.until, &mut self.applied).await;
-            return Ok(offset);
+            return Resolution::Applied(offset);
         }
-        Err(if self.in_doubt { fault.with_outcome(Outcome::Unknown) } else { fault })
+        let fault = if self.in_doubt { fault.with_outcome(Outcome::Unknown) } else { fault };
+        Resolution::Failed(fault)
     }
 
     /// Polls `applied` once, and returns the offset of the effect if it is ready. Never waits.

@@ -223,8 +223,8 @@ async fn open_at_leader(
 /// to check.
 fn offset_or_fault(resolution: Resolution, waited: Duration) -> Result<u64, Fault> {
     match resolution {
-        Ok(offset) => Ok(offset.0),
-        Err(fault) => match fault.code() {
+        Resolution::Applied(offset) => Ok(offset.0),
+        Resolution::Failed(fault) => match fault.code() {
             FaultCode::DeadlineBeforeStart | FaultCode::DeadlineInDoubt => {
                 Err(no_leader(waited, fault.message()))
             }

@@ -138,7 +138,10 @@ impl Forwarder {
 
 /// The fault of a call that ended before any effect was proposed. An applied effect would be a bug at that point.
 fn fault_before_proposal(resolution: Resolution) -> Fault {
-    resolution.err().unwrap_or_else(|| Fault::internal("a new id is recorded already"))
+    match resolution {
+        Resolution::Applied(_) => Fault::internal("a new id is recorded already"),
+        Resolution::Failed(fault) => fault,
+    }
 }
 
 #[cold]

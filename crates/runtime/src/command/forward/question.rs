@@ -38,7 +38,7 @@ pub enum Unanswered {
 
 /// A question to a member. Both the asking and the answering node use this type.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct IncomingQuestion {
+pub(crate) struct PeerQuestion {
     /// Selects the code that answers.
     pub(crate) name: String,
     pub(crate) body: Bytes,
@@ -48,7 +48,7 @@ pub(crate) struct IncomingQuestion {
     pub(crate) wait: Duration,
 }
 
-impl IncomingQuestion {
+impl PeerQuestion {
     /// Converts the protobuf message of a question.
     pub(super) fn read(question: wire::Question, wait: Duration) -> Self {
         let bytes_max = usize::try_from(question.bytes_max).unwrap_or(usize::MAX);

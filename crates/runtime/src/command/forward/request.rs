@@ -17,7 +17,7 @@ use prost::Message;
 use self::command::ForwardedCommand;
 use self::effect::read_effect;
 use super::order::{ORDER_BYTES_MAX, Order};
-use super::question::IncomingQuestion;
+use super::question::PeerQuestion;
 use super::wire::{self, Body, CHECKS_COMMAND_VERSIONS, encode};
 use crate::command::balance::Announcement;
 
@@ -44,7 +44,7 @@ pub(crate) enum IncomingRequest {
     WallClock,
     /// Asks what this node's release contains.
     Release,
-    Question(IncomingQuestion),
+    Question(PeerQuestion),
 }
 
 /// A decoded request that is answered with a [`ForwardResponse`](super::ForwardResponse).
@@ -150,7 +150,7 @@ impl IncomingRequest {
             Some(Body::WallClock(())) => return Ok(Self::WallClock),
             Some(Body::Release(())) => return Ok(Self::Release),
             Some(Body::Question(question)) => {
-                return Ok(Self::Question(IncomingQuestion::read(question, remaining)));
+                return Ok(Self::Question(PeerQuestion::read(question, remaining)));
             }
             None => return Err(malformed("its kind is unknown to this node")),
         };

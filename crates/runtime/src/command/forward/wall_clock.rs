@@ -20,14 +20,17 @@ pub(crate) async fn wall_clock_of(peers: &dyn PeerCalls, member: &NodeName) -> O
     WallClock::decode(response).ok()?.ms
 }
 
-/// The journal time and the wall clock of `leader`, in this order and in milliseconds.
-///
-/// None if the node does not answer, or does not lead. A clock that the leader does not report, as an older build may
-/// not, is returned as zero.
+/// The clocks of the leader. A clock that the leader does not report, as an older build may not, is zero.
+pub(crate) struct LeaderClocks {
+    pub(crate) journal_ms: u64,
+    pub(crate) wall_ms: u64,
+}
+
+/// Asks `leader` for its clocks. None if the node does not answer, or does not lead.
 pub(crate) async fn clocks_of_leader(
     peers: &dyn PeerCalls,
     leader: &NodeName,
-) -> Option<(u64, u64)> {
+) -> Option<LeaderClocks> {
     let response = peers.call(leader, head_request("", WAIT), WAIT).await.ok()?;
     let journal_ms = match ForwardResponse::decode(response).ok()? {
         ForwardResponse::Head(head) => head.time_ms,
@@ -36,7 +39,7 @@ pub(crate) async fn clocks_of_leader(
         _ => return None,
     };
     let wall_ms = wall_clock_of(peers, leader).await.unwrap_or(0);
-    Some((journal_ms, wall_ms))
+    Some(LeaderClocks { journal_ms, wall_ms })
 }
 
 /// Encodes the response that [`wall_clock_of`] reads. `ms` is this node's wall clock.

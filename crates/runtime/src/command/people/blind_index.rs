@@ -21,7 +21,8 @@ const DIGITS_MAX: usize = 32;
 ///
 /// ```
 /// # use catga::prelude::*;
-/// use catga::{BlindIndex, People};
+/// use catga::BlindIndex;
+/// use catga::admin::People;
 ///
 /// const EMAILS: BlindIndex = BlindIndex::new("customer.email");
 /// let builder = Catga::builder().index(EMAILS);

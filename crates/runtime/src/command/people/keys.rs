@@ -36,7 +36,7 @@ const MESSAGE_ERASED: &str = catga_journal::ErasedPeople::MESSAGE_EVENT;
 
 /// An inbox encrypts each failed message with its own key, which is stored like the key of a person. The id of such a
 /// key has this prefix.
-pub(crate) const OF_FAILED_MESSAGE: &str = "catga.inbox.";
+pub(crate) const FAILED_MESSAGE_PREFIX: &str = "catga.inbox.";
 
 /// The value of the record of a person.
 #[derive(Clone, PartialEq, Message)]
@@ -158,7 +158,7 @@ pub(crate) fn people_added(people: &[StagedPerson]) -> (Vec<NewEvent>, Vec<Recor
 pub(crate) fn person_erased(id: &str, reason: &str) -> (NewEvent, Vec<RecordWrite>) {
     let payload =
         serde_json::json!({ "person": person_record(id).key(), "reason": reason }).to_string();
-    let name = if id.starts_with(OF_FAILED_MESSAGE) { MESSAGE_ERASED } else { ERASED };
+    let name = if id.starts_with(FAILED_MESSAGE_PREFIX) { MESSAGE_ERASED } else { ERASED };
     let event = person_event(id, name, payload.into());
     let records = vec![key_record(id, Bytes::new()), key_record(ANY_PERSON, Bytes::new())];
     (event, records)

@@ -16,7 +16,7 @@ use tokio::runtime::{Handle, Id};
 static READS: LazyLock<Mutex<HashMap<Option<Id>, u64>>> = LazyLock::new(Mutex::default);
 
 /// Gives the current runtime a count of its own, and installs the counter. Each node calls this when it starts.
-pub(crate) fn count_here() {
+pub(crate) fn count_in_current_runtime() {
     READS.lock().entry(current_runtime()).or_default();
     Decryption::count_unknown_reads(count_read, reads_so_far);
 }

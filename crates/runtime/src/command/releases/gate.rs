@@ -11,7 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, NewEvent, NodeName, Outcome, Tx};
+use catga_core::{Fault, FaultCode, NewEvent, Outcome, Tx};
 
 use super::Releases;
 use super::assessment::HeldSchema;
@@ -22,7 +22,7 @@ use crate::base::telemetry::Stage;
 use crate::command::admission::{Admission, AdmittedCommand};
 use crate::command::balance::Balancer;
 use crate::command::commit::Committer;
-use crate::command::forward::{Orderer, Placement};
+use crate::command::forward::{Orderer, Placement, Receiver};
 
 /// The pause before a published event tries the gate again after a `NotLeader` fault.
 const PUBLISH_RETRY_WAIT: Duration = Duration::from_millis(10);
@@ -260,17 +260,13 @@ impl ReleaseGate {
 
     /// Chooses the older node that runs `command` while this balanced follower holds events back: the leader if it has
     /// the handler, or else a stand-in that has it. None if nothing is held back, or if there is no such node.
-    pub(crate) fn older_handler(
-        &self,
-        command: &str,
-        orderer: &Orderer,
-    ) -> Option<(NodeName, Placement)> {
+    pub(crate) fn older_handler(&self, command: &str, orderer: &Orderer) -> Option<Receiver> {
         let assessment = self.releases.assessment(orderer.head.term)?;
         if assessment.held.is_empty() {
             return None;
         }
         if orderer.head.has_handler {
-            return Some((orderer.leader.clone(), Placement::Leader));
+            return Some(Receiver::leader(orderer.leader.clone()));
         }
 
         let handlers = assessment
@@ -279,7 +275,7 @@ impl ReleaseGate {
             .filter(|peer| peer.release.commands.iter().any(|handled| handled == command));
         // Prefer a peer that has announced that it runs commands as a follower: `false` sorts first.
         let peer = handlers.min_by_key(|peer| !self.balancer.takes_commands(&peer.name))?;
-        Some((peer.name.clone(), Placement::Any))
+        Some(Receiver { node: peer.name.clone(), placement: Placement::Any })
     }
 }
 

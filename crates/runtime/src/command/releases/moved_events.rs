@@ -93,7 +93,8 @@ impl NameCollisions {
     pub(crate) async fn check_tag(
         &self,
         node: &NodeContext,
-        (tag, selected): (&Tag, Vec<EventShape>),
+        tag: &Tag,
+        selected: Vec<EventShape>,
         wants: &(dyn Fn(&RecordedEvent) -> bool + Sync),
     ) {
         let name = tag_name(tag);

@@ -191,7 +191,7 @@ impl Cause {
     ///
     /// If it is unknown which events those are, every event between the wall times `since_ms` and `now_ms` is in doubt.
     /// Only the events after `now_ms` then count.
-    pub(crate) fn skip_remote(&mut self, got: &GotEvents, (since_ms, now_ms): (u64, u64)) {
+    pub(crate) fn skip_remote(&mut self, got: &GotEvents, since_ms: u64, now_ms: u64) {
         if got.is_empty() {
             return;
         }

@@ -164,7 +164,8 @@ impl CurrentJob {
 pub(crate) async fn cause_of_call(
     job: Option<CurrentJob>,
     journal: &dyn Journal,
-    (command, id): (&str, MessageId),
+    command: &str,
+    id: MessageId,
 ) -> Result<Option<Box<Cause>>, Fault> {
     let Some(job) = job else { return Ok(None) };
     let cause = Box::pin(job.cause(journal, command, id)).await?;

@@ -37,14 +37,22 @@ pub(crate) fn saga_stream(command: &str, key: &str, principal: Option<&str>) -> 
     }
 }
 
+/// The unescaped parts of the name of a saga.
+pub(crate) struct SagaParts {
+    pub(crate) command: String,
+    pub(crate) key: String,
+    /// The caller to whom the key belongs.
+    pub(crate) principal: Option<String>,
+}
+
 /// Reverses [`saga_stream`]: returns the command, the key and the principal. `job` is the name of the stream without
 /// its category.
-pub(crate) fn saga_parts(job: &str) -> (String, String, Option<String>) {
+pub(crate) fn saga_parts(job: &str) -> SagaParts {
     let mut parts = job.split('/').map(|part| part.replace("%2F", "/").replace("%25", "%"));
     let command = parts.next().unwrap_or_default();
     let key = parts.next().unwrap_or_default();
     let principal = parts.next();
-    (command, key, principal)
+    SagaParts { command, key, principal }
 }
 
 /// Fails if one of the `sends` of a broker message would get an id that a waiting send or a saga already has.

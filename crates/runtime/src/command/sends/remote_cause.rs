@@ -51,7 +51,7 @@ pub(crate) struct RemoteCause {
 
 /// Says whether a saga gets an event that was recorded before the saga began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Earlier {
+pub(crate) enum EarlierEvent {
     /// The event follows the cause, so the saga gets it.
     Counts,
     /// The event might count if the chain lay within one application. But another saga may have received it, or it is
@@ -198,17 +198,21 @@ impl RemoteCause {
     /// saga.
     ///
     /// The caller must also check that the event is not in [`got`](Self::got).
-    pub(crate) fn judge(&self, event: &RecordedEvent) -> Earlier {
+    pub(crate) fn judge(&self, event: &RecordedEvent) -> EarlierEvent {
         let at_ms = event.meta.at.as_millis();
         let offset = event.meta.position.offset.0;
         let follows_cause = self.since_ms.is_some_and(|since_ms| at_ms >= since_ms)
             || self.answered_at.is_some_and(|answered_at| offset >= answered_at);
         if follows_cause {
-            return if self.precedes_round(event) { Earlier::InDoubt } else { Earlier::Counts };
+            return if self.precedes_round(event) {
+                EarlierEvent::InDoubt
+            } else {
+                EarlierEvent::Counts
+            };
         }
 
         let is_within_skew = self.since_ms.is_some_and(|since_ms| at_ms + SKEW_MS >= since_ms);
-        if is_within_skew { Earlier::InDoubt } else { Earlier::TooEarly }
+        if is_within_skew { EarlierEvent::InDoubt } else { EarlierEvent::TooEarly }
     }
 }
 

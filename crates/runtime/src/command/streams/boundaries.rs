@@ -75,7 +75,7 @@ pub(crate) fn boundary_writes(
 
     let mut writes = Writes::default();
     for StagedBoundary { stream, boundary, version, forget_after, .. } in boundaries {
-        add_boundary(commands, (stream, *version), (*boundary, *forget_after), &mut writes);
+        add_boundary(commands, stream, *version, *boundary, *forget_after, &mut writes);
     }
     Ok(writes)
 }
@@ -85,8 +85,10 @@ pub(crate) fn boundary_writes(
 /// With `forget_after`, the earlier events are due to be forgotten that long from now, in journal time.
 pub(crate) fn add_boundary(
     commands: &Commands,
-    (stream, version): (&StreamName, u64),
-    (boundary, forget_after): (Boundary, Option<Duration>),
+    stream: &StreamName,
+    version: u64,
+    boundary: Boundary,
+    forget_after: Option<Duration>,
     writes: &mut Writes,
 ) {
     if boundary == Boundary::End {

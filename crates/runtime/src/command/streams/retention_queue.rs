@@ -23,6 +23,13 @@ pub(crate) enum RetentionQueue {
     Sagas,
 }
 
+/// What the key of an entry says.
+pub(crate) struct EntryKey<'a> {
+    pub(crate) time_ms: u64,
+    pub(crate) version: u64,
+    pub(crate) stream: &'a str,
+}
+
 impl RetentionQueue {
     pub(crate) const ALL: [Self; 2] = [Self::Streams, Self::Sagas];
 
@@ -48,13 +55,13 @@ impl RetentionQueue {
         writes.put(StreamName::from_stored(key), Bytes::new());
     }
 
-    /// Returns the time, the version and the stream in `key`; none if `key` is not an entry of this queue.
-    pub(crate) fn parse(self, key: &str) -> Option<(u64, u64, &str)> {
+    /// Returns none if `key` is not an entry of this queue.
+    pub(crate) fn parse(self, key: &str) -> Option<EntryKey<'_>> {
         let mut parts = key.strip_prefix(self.prefix())?.splitn(3, '/');
         let mut next_number = || u64::from_str_radix(parts.next()?, 16).ok();
         let time_ms = next_number()?;
         let version = next_number()?;
         let stream = parts.next()?;
-        Some((time_ms, version, stream))
+        Some(EntryKey { time_ms, version, stream })
     }
 }

@@ -16,7 +16,7 @@ use catga_host::BoxFuture;
 
 use super::Streams;
 use crate::base::race::yield_now;
-use crate::command::leases::held_with;
+use crate::command::leases::held_condition;
 
 /// The number of events per read when an aggregate is loaded.
 const PAGE: usize = 1000;
@@ -145,7 +145,7 @@ impl Source for Streams {
     }
 
     fn lease<'a>(&'a self, name: &'a str, token: u64) -> BoxFuture<'a, Result<Condition, Fault>> {
-        Box::pin(held_with(&self.node, name, token))
+        Box::pin(held_condition(&self.node, name, token))
     }
 }
 

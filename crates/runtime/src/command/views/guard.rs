@@ -66,7 +66,8 @@ impl GuardedViews {
     /// When the attempt requires a tag, and has read a table that has stopped or that lacks an event with the tag.
     pub(crate) fn finish(
         &self,
-        (guard, read): (Guard, ViewSet),
+        guard: Guard,
+        read: ViewSet,
         conditions: &mut [Condition],
     ) -> Result<bool, Fault> {
         if !conditions.iter().any(|condition| matches!(condition, Condition::TagQuiet { .. })) {

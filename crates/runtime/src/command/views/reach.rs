@@ -67,7 +67,7 @@ impl ViewReach {
     }
 
     /// Notes how to tell that `view` is incomplete: `lacks` is set once the view lacks forgotten events.
-    pub(crate) fn add_lacks(&mut self, view: ViewSet, lacks: Arc<OnceLock<String>>) {
+    pub(crate) fn add_completeness(&mut self, view: ViewSet, lacks: Arc<OnceLock<String>>) {
         self.added.completeness.push(Completeness { view, lacks });
     }
 

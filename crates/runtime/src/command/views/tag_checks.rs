@@ -26,7 +26,8 @@ impl GuardedViews {
     pub(crate) fn check_tags(
         &self,
         node: &NodeContext,
-        (decider, read): (Decider, ViewSet),
+        decider: Decider,
+        read: ViewSet,
         staged: &mut Staged,
     ) {
         if records_nothing(staged) {

@@ -215,7 +215,7 @@ impl Staging<'_> {
         if line.boundary.is_some() {
             let boundary = if ends_stream { Boundary::End } else { Boundary::BeginAgain };
             event.tags.push(boundary.tag());
-            add_boundary(self.commands, (&stream, head.version), (boundary, forget_after), writes);
+            add_boundary(self.commands, &stream, head.version, boundary, forget_after, writes);
         }
         self.streams.insert(stream, head);
         Ok(())

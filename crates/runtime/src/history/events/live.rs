@@ -48,7 +48,7 @@ struct Reader {
 
 impl LiveEvents {
     pub(super) fn new(events: Events) -> Self {
-        let miss_check = events.context().misses.check_of("live", "");
+        let miss_check = events.context().misses.check_for_reader("live", "");
         let reader = Reader {
             checked_upto: events.after,
             follower: None,

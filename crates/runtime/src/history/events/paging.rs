@@ -153,7 +153,7 @@ impl Events {
             event.meta.position.offset > after && selection.matches_apart_from_tags(event)
         };
         for tag in &selection.tags {
-            event_types.check_tag(&commands.node, (tag, selection.shapes()), &wants).await;
+            event_types.check_tag(&commands.node, tag, selection.shapes(), &wants).await;
         }
     }
 }

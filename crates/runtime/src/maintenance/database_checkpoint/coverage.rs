@@ -1,7 +1,11 @@
-//! Lets forgetting wait for the checkpoint in the database.
+//! Makes retention wait until the views in the database's checkpoint include the events that are to be forgotten.
 //!
-//! A node that loads the checkpoint applies the rest of the log, and only then adopts the views. If the log forgets a
-//! payment that the checkpoint's view of sales has not folded, that node lacks the sale for ever.
+//! A node that starts from the checkpoint first applies the rest of the log, and only then adopts the checkpoint's
+//! views. Suppose that the rest of the log forgets a payment which the checkpoint's view of sales has not folded. That
+//! node could then never fold the payment, and would lack the sale for ever.
+//!
+//! So two offsets are tracked for each view. Retention raises `wanted` to the events that it wants to forget. The next
+//! accepted checkpoint raises `covered` to that offset, and retention may then forget the events.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,42 +16,53 @@ use catga_journal::Journal;
 use crate::views::provenance::Provenance;
 use crate::views::stored_view::StoredView;
 
-/// How far the accepted checkpoint has the views of this node that need forgotten events.
-pub(crate) struct ViewCoverage(Vec<CoveredView>);
+/// Tracks which events the copies of views in the accepted checkpoint include.
+pub(crate) struct ViewCoverage {
+    /// The views of this node that a rebuild would leave incomplete once their events are forgotten.
+    views: Vec<CoveredView>,
+}
 
 struct CoveredView {
     view: Arc<dyn StoredView>,
-    /// The offset of its newest event that waits only for the checkpoint. Retention has released that event, so each
-    /// later backup has a copy of the view that includes it.
+    /// The offset of the newest event that retention wants to forget, and that waits for nothing but a checkpoint.
+    ///
+    /// Retention has already [released](crate::views::copies) that event. So the copy of the view in any later
+    /// checkpoint includes the event.
     wanted: AtomicU64,
-    /// The accepted checkpoint needs no event of the view up to this offset.
+    /// The copy of the view in the accepted checkpoint includes all events up to this offset.
     covered: AtomicU64,
 }
 
-/// For each view, the offset up to which a checkpoint that begins now has it; none if a rebuild would be complete.
-pub(super) struct Needs(Vec<Option<u64>>);
+/// The views that a new checkpoint must have, in the order of [`ViewCoverage::views`].
+///
+/// Each element is the offset that the copy of its view will cover. It is none if the view needs no copy, because a
+/// rebuild from the history would be complete.
+pub(super) struct NeededViews(Vec<Option<u64>>);
 
 impl ViewCoverage {
-    pub(super) fn new(views: &[Arc<dyn StoredView>]) -> Self {
-        let mut covered = Vec::new();
-        for view in views {
-            // A table without files is in a database itself.
+    pub(super) fn new(all_views: &[Arc<dyn StoredView>]) -> Self {
+        let mut views = Vec::new();
+        for view in all_views {
+            // A view without files is a table in a database, and needs no copy in the checkpoint.
             if view.provenance().needs_forgotten && !view.file_names().is_empty() {
-                covered.push(CoveredView {
+                views.push(CoveredView {
                     view: view.clone(),
                     wanted: AtomicU64::new(0),
                     covered: AtomicU64::new(0),
                 });
             }
         }
-        Self(covered)
+        Self { views }
     }
 
-    /// Asks for a checkpoint that lets the events of `stream` up to `offset` be forgotten, which nothing else holds.
-    /// Returns a view that the accepted checkpoint does not have that far.
+    /// Asks whether the accepted checkpoint allows the events of `stream` up to `offset` to be forgotten.
+    ///
+    /// Returns none if it does. Otherwise this requests a new checkpoint, and returns one of the views whose copy lacks
+    /// these events. Call this only for events that no other reader needs.
     pub(crate) fn request(&self, stream: &StreamName, offset: Offset) -> Option<&Provenance> {
         let mut behind = None;
-        for CoveredView { view, wanted, covered } in &self.0 {
+        // The loop does not stop at the first view that is behind, since the next checkpoint must cover all of them.
+        for CoveredView { view, wanted, covered } in &self.views {
             let provenance = view.provenance();
             if offset.0 > covered.load(Ordering::Relaxed) && provenance.forgotten.watches(stream) {
                 wanted.fetch_max(offset.0, Ordering::Relaxed);
@@ -57,58 +72,75 @@ impl ViewCoverage {
         behind
     }
 
-    pub(super) async fn needs(&self, journal: &dyn Journal) -> Needs {
-        let mut needs = Vec::new();
-        for CoveredView { view, wanted, .. } in &self.0 {
+    /// Returns the views that a checkpoint must have if it begins now. A view is needed if retention wants to forget
+    /// some of its events, or may have forgotten some already.
+    pub(super) async fn needed_views(&self, journal: &dyn Journal) -> NeededViews {
+        let mut offsets = Vec::new();
+        for CoveredView { view, wanted, .. } in &self.views {
             let wanted = wanted.load(Ordering::Relaxed);
             let is_needed = wanted > 0 || view.provenance().forgotten.may_exist(journal).await;
-            needs.push(is_needed.then_some(wanted));
+            offsets.push(is_needed.then_some(wanted));
         }
-        Needs(needs)
+        NeededViews(offsets)
     }
 
-    /// True if an event waits for a new checkpoint, or if the stored one with the files `attached` lacks a view.
-    pub(super) async fn needs_more_than(&self, attached: &[String], journal: &dyn Journal) -> bool {
-        let is_awaited = self
-            .0
-            .iter()
-            .any(|view| view.wanted.load(Ordering::Relaxed) > view.covered.load(Ordering::Relaxed));
-        if is_awaited {
+    /// True if retention waits for a new checkpoint, or if the newest checkpoint lacks a needed view. `view_files` are
+    /// the names of the files of views in that checkpoint.
+    pub(super) async fn needs_new_checkpoint(
+        &self,
+        view_files: &[String],
+        journal: &dyn Journal,
+    ) -> bool {
+        if self.views.iter().any(CoveredView::blocks_retention) {
             return true;
         }
-        let needs = self.needs(journal).await;
-        self.lacking(&needs, attached).is_some()
+        let needed = self.needed_views(journal).await;
+        self.missing_view(&needed, view_files).is_some()
     }
 
-    /// A needed view whose files are not among those `attached`.
-    pub(super) fn lacking(&self, needs: &Needs, attached: &[String]) -> Option<String> {
-        for (CoveredView { view, .. }, need) in self.0.iter().zip(&needs.0) {
-            if need.is_some() && !view.file_names().iter().all(|name| attached.contains(name)) {
+    /// Names the first `needed` view that has a file which is not among `view_files`.
+    pub(super) fn missing_view(
+        &self,
+        needed: &NeededViews,
+        view_files: &[String],
+    ) -> Option<String> {
+        for (CoveredView { view, .. }, offset) in self.views.iter().zip(&needed.0) {
+            let is_needed = offset.is_some();
+            if is_needed && !view.file_names().iter().all(|name| view_files.contains(name)) {
                 return Some(view.provenance().to_string());
             }
         }
         None
     }
 
-    /// Notes that a checkpoint is accepted which began with these `needs`.
-    pub(super) fn cover(&self, needs: &Needs) {
-        for (view, need) in self.0.iter().zip(&needs.0) {
-            view.covered.store(need.unwrap_or(0), Ordering::Relaxed);
+    /// Notes that a new checkpoint was accepted. `needed` must have been read before that checkpoint began.
+    pub(super) fn cover(&self, needed: &NeededViews) {
+        for (view, offset) in self.views.iter().zip(&needed.0) {
+            view.covered.store(offset.unwrap_or(0), Ordering::Relaxed);
         }
     }
 
-    /// Notes that the newest checkpoint is not the accepted one, so that its views may be older.
+    /// Notes that this process has not accepted the newest checkpoint, for example because another leader has written
+    /// it. The views in that checkpoint may be older, so no event counts as covered.
     pub(super) fn uncover(&self) {
-        for view in &self.0 {
+        for view in &self.views {
             view.covered.store(0, Ordering::Relaxed);
         }
     }
 
-    /// Notes that another node leads, which forgets the waiting events.
+    /// Notes that this node does not lead. The requests of retention are dropped too, since forgetting the events is up
+    /// to the leader.
     pub(super) fn reset(&self) {
         self.uncover();
-        for view in &self.0 {
+        for view in &self.views {
             view.wanted.store(0, Ordering::Relaxed);
         }
+    }
+}
+
+impl CoveredView {
+    /// True if retention waits for a newer copy of this view.
+    fn blocks_retention(&self) -> bool {
+        self.wanted.load(Ordering::Relaxed) > self.covered.load(Ordering::Relaxed)
     }
 }

@@ -1,3 +1,8 @@
+//! The port through which the runtime manages a checkpoint in the database that has the log.
+//!
+//! The runtime writes each checkpoint, as a backup. The backend implements the steps that depend on its log: it says
+//! when the log needs a checkpoint, verifies a new checkpoint, and cuts the log.
+
 use std::fmt;
 
 use catga_core::Fault;
@@ -5,27 +10,29 @@ use catga_host::BoxFuture;
 
 use crate::{Backup, Backups};
 
-/// The database of a log that keeps a checkpoint there. Only the leader calls it, one call at a time.
+/// A database that stores a log, and a checkpoint of that log. Only the leader calls these methods, one at a time.
 pub trait CheckpointDatabase: fmt::Debug + Send + Sync + 'static {
-    /// Where a new checkpoint goes.
+    /// The destination to which the runtime writes a new checkpoint.
     fn backups(&self) -> Backups;
 
-    /// Looks at the database, and removes the records and the checkpoints that the accepted one replaces.
+    /// Removes the records of the log and the older checkpoints that the accepted checkpoint replaces. Returns the
+    /// current state of the checkpoints.
     fn maintain(&self) -> BoxFuture<'static, Result<DatabaseCheckpoint, Fault>>;
 
-    /// Reads a new checkpoint back, so that the log may be cut behind it.
+    /// Verifies the new checkpoint `backup` by reading it back. If that succeeds, the checkpoint is *accepted*, and
+    /// [`maintain`](Self::maintain) may remove the records that it covers.
     fn accept(&self, backup: &Backup) -> BoxFuture<'static, Result<(), Fault>>;
 
-    /// Removes a new checkpoint that was not accepted.
+    /// Removes the new checkpoint `backup`, which was not accepted.
     fn discard(&self, backup: &Backup) -> BoxFuture<'static, Result<(), Fault>>;
 }
 
-/// What a [`CheckpointDatabase`] has.
+/// The state of the checkpoints in a [`CheckpointDatabase`].
 #[derive(Clone, Debug)]
 pub struct DatabaseCheckpoint {
     /// The newest checkpoint, if there is one.
     pub newest: Option<Backup>,
-    /// True if this process has accepted that one.
+    /// True if this process has [accepted](CheckpointDatabase::accept) the newest checkpoint.
     pub is_accepted: bool,
     /// True if the log needs a new checkpoint.
     pub is_due: bool,

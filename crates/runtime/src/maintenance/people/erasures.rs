@@ -1,5 +1,8 @@
-//! A restore brings back the keys of people who were erased after the backup. So each backup updates a list of all
-//! erased people, and a restored node erases them again before it serves.
+//! Makes sure that a restore does not undo the erasure of a person.
+//!
+//! If a customer is erased on Tuesday, Monday's backup still has the customer's key. So each backup updates a list of
+//! all erased people, which all backups in the directory share. A restore copies the list into the new data directory,
+//! and the restored node erases these people again before it serves.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,51 +18,63 @@ use crate::command::people::keys::{RecordedPerson, person_erased};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::people::erasures";
 
-/// The most people that a finding names.
+/// The most people that the finding `erasure-missed` names.
 const NAMED_MAX: usize = 100;
 
-/// Adds the erased people to the next backup in `into`. Blocks.
+/// Adds the current list of erased people to `into`, so that the next backup stores the list. Blocks the thread.
 pub(crate) async fn with_erased(
     commands: Arc<Commands>,
     into: Backups,
 ) -> Result<Backups, BackupError> {
     let files = commands.node.host.files();
     let journal = &*commands.node.journal;
-    // Other members, or an earlier release, may have had the root keys that this node lacks.
-    if commands.people.person_cipher().is_err() && !may_have_people(journal).await {
+
+    // A journal may have people although this node has no root keys: another member or an earlier release may have had
+    // root keys.
+    let has_root_keys = commands.people.person_cipher().is_ok();
+    if !has_root_keys && !may_have_people(journal).await {
         return Ok(into);
     }
-    // A rehearsal's copy runs with its jobs held. If it took over the list, then a restore of production would erase
-    // the customers on whom the rehearsal has tried an erasure.
+    // A copy for a rehearsal runs with its jobs held, and must leave the list of production alone. Otherwise a restore
+    // of production would erase the customers on whom the rehearsal has tried out an erasure.
     if commands.node.supervisor.is_held()
         && into.lists_erasures_of_another(&files, journal.incarnation())?
     {
         return Ok(into);
     }
+
     let list = into.erased_updated(&files, journal).await?;
     Ok(into.with_erased(list))
 }
 
-/// True also if the index cannot be read: the list comes from the history, and the backup waits for a repair.
+/// False only if the journal certainly has no record of a person.
+///
+/// If the index of records cannot be read, the answer is true. The list of erased people can still be built then, since
+/// it comes from the history, and the backup waits until the index is repaired.
 async fn may_have_people(journal: &dyn Journal) -> bool {
     let prefix = person_record("");
-    // A journal without a time reads no ranges of records.
-    journal.time_ms().is_some()
-        && journal.records(prefix.as_str(), prefix.as_str(), 1).await != Ok(RecordPage::default())
+    // A backend that implements no journal time cannot list records by their prefix either.
+    if journal.time_ms().is_none() {
+        return false;
+    }
+    let first_person = journal.records(prefix.as_str(), prefix.as_str(), 1).await;
+    first_person != Ok(RecordPage::default())
 }
 
-/// Erases the people whom the restore of a backup has brought back into the data directory `dir`. Returns the offset
-/// before these erasures, if there were any.
+/// Erases the people on the list that a restore has left in the data directory `dir`, and then removes the list.
+///
+/// Returns the offset of the journal before these erasures; none if no person had to be erased.
 pub(crate) async fn erase_again(
     commands: &Commands,
     files: &dyn Files,
     dir: &Path,
 ) -> Result<Option<Offset>, Fault> {
-    let list = ErasedPeople::read(files, dir).map_err(unusable)?;
+    let list = ErasedPeople::read(files, dir).map_err(unusable_list)?;
     if list.is_empty() {
         return Ok(None);
     }
-    let before = commands.node.journal.applied().get();
+
+    let before_erasures = commands.node.journal.applied().get();
     let mut count = 0;
     for id in list.ids() {
         if !matches!(commands.people.recorded_person(id).await?, RecordedPerson::Erased) {
@@ -69,45 +84,57 @@ pub(crate) async fn erase_again(
         }
     }
     tracing::info!(target: LOG_TARGET, count, "repeated the erasures of people after a restore");
-    ErasedPeople::remove(files, dir).map_err(unusable)?;
-    Ok((count > 0).then_some(before))
+
+    // The list is removed last, so that the next start continues if this one is interrupted.
+    ErasedPeople::remove(files, dir).map_err(unusable_list)?;
+    Ok((count > 0).then_some(before_erasures))
 }
 
-/// Reports the people whom `backups` list as erased, and whose keys this journal has. They are not erased
-/// here, since the list may be that of an unrelated journal.
+/// Raises the finding `erasure-missed` if this journal still has the key of a person whom `backups` list as erased.
+///
+/// This does not erase such a person, since the list may belong to an unrelated journal.
 pub(super) async fn report_missed(commands: &Commands, backups: &Backups) -> Result<(), Fault> {
     let node = &commands.node;
-    let list = backups.erased_with_later(&node.host.files()).map_err(unusable)?;
-    let mut missed = with_keys(commands, list.ids().collect()).await?;
+    let list = backups.erased_with_later(&node.host.files()).map_err(unusable_list)?;
+    let mut missed = people_with_keys(commands, list.ids().collect()).await?;
+
+    // Another member may have listed an erasure that this node has not applied yet. So this node catches up, and checks
+    // these people again.
     if !missed.is_empty() {
-        // Another member may have listed an erasure that this node has not applied.
         node.confirmed_head(node.limits.deadline).await?;
-        missed = with_keys(commands, missed).await?;
+        missed = people_with_keys(commands, missed).await?;
     }
+
     if !missed.is_empty() {
+        let named = &missed[..missed.len().min(NAMED_MAX)];
         let message = format!(
             "the backups in {} list people as erased whose data this journal has ({} in all), as after an erasure \
              between `restore` and the first start, or on an older copy of the data directory; erase them again: {}",
             backups.dir().display(),
             missed.len(),
-            missed[..missed.len().min(NAMED_MAX)].join(", ")
+            named.join(", ")
         );
         node.findings.warn(FindingCode::ErasureMissed.finding(message));
     }
     Ok(())
 }
 
-async fn with_keys<'a>(commands: &Commands, ids: Vec<&'a str>) -> Result<Vec<&'a str>, Fault> {
-    let mut known = Vec::new();
+/// Returns the people among `ids` whose key is in the journal.
+async fn people_with_keys<'a>(
+    commands: &Commands,
+    ids: Vec<&'a str>,
+) -> Result<Vec<&'a str>, Fault> {
+    let mut with_keys = Vec::new();
     for id in ids {
         if let RecordedPerson::Known { .. } = commands.people.recorded_person(id).await? {
-            known.push(id);
+            with_keys.push(id);
         }
     }
-    Ok(known)
+    Ok(with_keys)
 }
 
-fn unusable(error: SegmentError) -> Fault {
+/// The fault for a list of erased people that cannot be read or removed.
+fn unusable_list(error: SegmentError) -> Fault {
     let message = format!("cannot repeat the erasures of people after a restore: {error}");
     Fault::new(FaultCode::Unreadable, message)
 }

@@ -1,4 +1,10 @@
-//! Lists each erasure in the directories of the backups at once, so that a restore repeats it without a later backup.
+//! Adds each erasure at once to the list of erased people that is kept with the backups.
+//!
+//! A restore [repeats the erasures](super::erasures) on that list. If only backups updated the list, a customer who is
+//! erased at noon would come back when the journal is lost in the evening and last night's backup is restored.
+//!
+//! So a background task watches the journal for erasures, and writes them to each directory of backups that this node
+//! knows. In this file, a *directory* may also be a bucket.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -18,180 +24,246 @@ use crate::command::Commands;
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::people::later_erasures";
 
-/// The pause after each write, so that many erasures share one.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The pause after each round of writes, so that many erasures in a row share one write.
+const WRITE_PAUSE: Duration = Duration::from_secs(1);
 
-/// The pause before a directory is tried again whose failure is no finding.
+/// The pause before a directory is tried again after a failure that is only logged. After a failure that raises a
+/// finding, the supervisor chooses the pause.
 const QUIET_RETRY: Duration = Duration::from_secs(10);
 
-/// How long a shutdown waits for the last write. The volume of the backups may hang.
+/// How long a shutdown waits for the last write. The wait is limited, since the volume of the backups may hang.
 const FINISH_WAIT: Duration = Duration::from_secs(5);
 
-/// The most directories that are known only from backups. A program may make each backup in a new one.
-const UNNAMED_MAX: usize = 8;
+/// The most directories that are followed without being [configured](BackupDirectory::is_configured). The number is
+/// limited, since a program may make each backup in a new directory.
+const UNCONFIGURED_MAX: usize = 8;
 
-/// The task that follows the erasures, once the node knows where its backups are.
+/// The handle of the task that lists erasures. The task starts when the node first learns of a directory of backups.
 #[derive(Default)]
-pub(crate) struct LaterErasures(Mutex<Option<(Arc<Listing>, AbortOnDrop)>>);
+pub(crate) struct LaterErasures(Mutex<Option<RunningLister>>);
 
-struct Listing {
+struct RunningLister {
+    lister: Arc<ErasureLister>,
+    task: AbortOnDrop,
+}
+
+/// The state that the task shares with its handle.
+struct ErasureLister {
     commands: Arc<Commands>,
-    /// The least recently used one is first.
-    directories: Mutex<Vec<Directory>>,
-    added: Notify,
+    /// The directories that get the erasures, beginning with the least recently used one.
+    directories: Mutex<Vec<BackupDirectory>>,
+    /// Wakes the task after a directory was added, or has got a new backup.
+    directory_added: Notify,
+    /// Set at shutdown. The task then writes once more, and ends.
     stop: SetOnce<()>,
 }
 
+/// A directory of backups, and what this process knows about its list of erased people.
 #[derive(Clone)]
-struct Directory {
+struct BackupDirectory {
     backups: Backups,
-    /// The offset of the last erasure that it is known to list.
-    listed: Offset,
-    /// False if only a backup was made there. The program may remove such a directory, once it has uploaded it.
-    is_named: bool,
-    /// True once this process has seen or made its list.
+    /// The offset of the last erasure that the list is known to have.
+    listed_upto: Offset,
+    /// True if the program has named the directory, in its schedule or with `Node::list_erasures_in`.
+    ///
+    /// False if this node has only made a backup there. The program may remove such a directory once it has uploaded
+    /// the backup, so a failure to write there raises no finding.
+    is_configured: bool,
+    /// True once this process has seen or written the list. If the list is missing later, the backups were lost.
     had_list: bool,
 }
 
-/// Why a directory does not get the erasures.
-enum Unlisted {
-    /// It may be a volume that is not mounted yet, or the directory of a node that makes no backups.
+/// Why the erasures could not be listed in a directory.
+enum ListingError {
+    /// The directory has no backups. It may be a volume that is not mounted yet, or belong to a node that makes no
+    /// backups.
     NoBackupsYet,
+    /// Any other reason, in words for an operator.
     Failed(String),
 }
 
 impl LaterErasures {
-    /// Lists the erasures beside `backups` from now on.
-    pub(crate) fn list_in(&self, commands: &Arc<Commands>, backups: Backups, is_named: bool) {
+    /// Lists all further erasures in the directory of `backups`, and starts the task if it does not run yet.
+    ///
+    /// `is_configured` is true if the program has named the directory, and false if a backup was just made there.
+    pub(crate) fn list_in(&self, commands: &Arc<Commands>, backups: Backups, is_configured: bool) {
         let node = &commands.node;
+        // A program without root keys gets no such task, and a node that shuts down must not start one.
         if commands.people.person_cipher().is_err() || node.lifecycle.check().is_err() {
             return;
         }
-        let backups = (node.locate)(backups);
-        let directory = Directory { backups, listed: Offset::ZERO, is_named, had_list: !is_named };
+        let directory = BackupDirectory {
+            backups: (node.locate)(backups),
+            listed_upto: Offset::ZERO,
+            is_configured,
+            // The backup that was just made has written the list.
+            had_list: !is_configured,
+        };
+
         let mut running = self.0.lock();
-        let (listing, _) = running.get_or_insert_with(|| {
-            let (directories, added, stop) = Default::default();
-            let listing =
-                Arc::new(Listing { commands: commands.clone(), directories, added, stop });
-            let task = node.host.spawn_behind("erasures", Box::pin(listing.clone().run()));
-            (listing, AbortOnDrop(task))
+        let RunningLister { lister, .. } = running.get_or_insert_with(|| {
+            let lister = Arc::new(ErasureLister {
+                commands: commands.clone(),
+                directories: Mutex::default(),
+                directory_added: Notify::new(),
+                stop: SetOnce::new(),
+            });
+            let task = node.host.spawn_behind("erasures", Box::pin(lister.clone().run()));
+            RunningLister { lister, task: AbortOnDrop(task) }
         });
-        listing.add(directory);
+        lister.add(directory);
     }
 
-    /// Lists the last erasures, and ends the task.
+    /// Lists the last erasures, and ends the task. Waits for the task at most [`FINISH_WAIT`].
     pub(crate) async fn finish(&self) {
-        let Some((listing, mut task)) = self.0.lock().take() else { return };
-        // A bucket that may be unreachable is worth a wait only if it lacks an erasure.
-        let last = listing.last_erasure().await.unwrap_or(Offset(u64::MAX));
-        let is_done = |it: &Directory| it.backups.objects().is_some() && it.listed >= last;
-        if listing.directories.lock().iter().all(is_done) {
+        let Some(RunningLister { lister, mut task }) = self.0.lock().take() else { return };
+
+        // A bucket may be unreachable, so the shutdown waits for a bucket only if its list lacks an erasure. If the
+        // last erasure cannot be read, each list counts as incomplete.
+        let last_erasure = lister.last_erasure().await.unwrap_or(Offset(u64::MAX));
+        let is_complete_bucket = |directory: &BackupDirectory| {
+            directory.backups.objects().is_some() && directory.listed_upto >= last_erasure
+        };
+        if lister.directories.lock().iter().all(is_complete_bucket) {
             return;
         }
-        let _ = listing.stop.set(());
-        let _ = timeout(&*listing.commands.node.host, FINISH_WAIT, &mut task.0).await;
+
+        let _ = lister.stop.set(());
+        let _ = timeout(&*lister.commands.node.host, FINISH_WAIT, &mut task.0).await;
     }
 }
 
-impl Listing {
-    fn add(&self, mut directory: Directory) {
-        let mut all = self.directories.lock();
-        if let Some(index) = all.iter().position(|it| it.backups.dir() == directory.backups.dir()) {
-            let former = all.remove(index);
-            directory.is_named |= former.is_named;
-            directory.had_list |= former.had_list;
-            directory.listed = former.listed;
+impl ErasureLister {
+    /// Adds `directory` as the most recently used one, and wakes the task.
+    fn add(&self, mut directory: BackupDirectory) {
+        let mut directories = self.directories.lock();
+        let has_same_path =
+            |known: &BackupDirectory| known.backups.dir() == directory.backups.dir();
+        if let Some(index) = directories.iter().position(has_same_path) {
+            let known = directories.remove(index);
+            directory.is_configured |= known.is_configured;
+            directory.had_list |= known.had_list;
+            directory.listed_upto = known.listed_upto;
         }
-        all.push(directory);
-        if all.iter().filter(|it| !it.is_named).count() > UNNAMED_MAX
-            && let Some(oldest) = all.iter().position(|it| !it.is_named)
+        directories.push(directory);
+
+        let unconfigured = directories.iter().filter(|known| !known.is_configured).count();
+        if unconfigured > UNCONFIGURED_MAX
+            && let Some(oldest) = directories.iter().position(|known| !known.is_configured)
         {
-            all.remove(oldest);
+            directories.remove(oldest);
         }
-        self.added.notify_one();
+        self.directory_added.notify_one();
     }
 
+    /// Updates the lists in all directories, in one round after each erasure. Runs until `stop` is set.
     async fn run(self: Arc<Self>) {
         let node = &self.commands.node;
-        let watch = node.journal.watch_records(person_record(ANY_PERSON).as_str());
+        let erasure_watch = node.journal.watch_records(person_record(ANY_PERSON).as_str());
         let work = node.supervisor.work(WorkKind::Task, "list of erasures");
-        let mut warned = Vec::new();
+        // The directories whose failure is logged already. A failure that lasts is logged only once.
+        let mut warned_paths = Vec::new();
+
         loop {
-            let is_last = self.stop.initialized();
-            let mut pause = None;
-            let (directories, mut warnings) = (self.directories.lock().clone(), Vec::new());
-            let mut error = None;
+            // This is read before the writes, so that one whole round begins after the request to stop.
+            let is_last_round = self.stop.initialized();
+            let directories = self.directories.lock().clone();
+            let mut retry_after = None;
+            let mut finding_message = None;
+            let mut failing_paths = Vec::new();
+
             for directory in &directories {
-                let Err(unlisted) = self.write(directory).await else { continue };
-                pause = Some(QUIET_RETRY);
-                let (why, is_finding) = match unlisted {
-                    Unlisted::NoBackupsYet => ("it has no backups yet".to_owned(), false),
-                    Unlisted::Failed(why) => (why, directory.is_named),
+                let Err(error) = self.update_list(directory).await else { continue };
+                retry_after = Some(QUIET_RETRY);
+                let is_finding =
+                    directory.is_configured && matches!(error, ListingError::Failed(_));
+                let why = match error {
+                    ListingError::NoBackupsYet => "it has no backups yet".to_owned(),
+                    ListingError::Failed(why) => why,
                 };
                 let path = directory.backups.dir().to_owned();
                 let dir = path.display();
                 let message = format!("a restore from {dir} would not repeat new erasures: {why}");
                 if is_finding {
-                    error = Some(message);
-                    continue;
+                    finding_message = Some(message);
+                } else {
+                    if !warned_paths.contains(&path) {
+                        tracing::warn!(target: LOG_TARGET, "{message}");
+                    }
+                    failing_paths.push(path);
                 }
-                if !warned.contains(&path) {
-                    tracing::warn!(target: LOG_TARGET, "{message}");
-                }
-                warnings.push(path);
             }
-            warned = warnings;
-            match error {
-                Some(error) => pause = Some(work.failed(&error)),
+
+            warned_paths = failing_paths;
+            match finding_message {
+                Some(message) => retry_after = Some(work.failed(&message)),
                 None => work.recovered(),
             }
-            if is_last {
+            if is_last_round {
                 return;
             }
-            let next = async {
-                node.host.sleep(PAUSE).await;
-                // The other directories get an erasure at once, while one is tried again.
-                match pause {
-                    Some(pause) => _ = timeout(&*node.host, pause, watch.changed()).await,
-                    None => watch.changed().await,
+
+            let next_round = async {
+                node.host.sleep(WRITE_PAUSE).await;
+                match retry_after {
+                    // A new erasure ends this wait too, so that a failing directory does not delay the others.
+                    Some(pause) => _ = timeout(&*node.host, pause, erasure_watch.changed()).await,
+                    None => erasure_watch.changed().await,
                 }
             };
-            unless(self.stop.wait(), unless(self.added.notified(), next)).await;
+            unless(self.stop.wait(), unless(self.directory_added.notified(), next_round)).await;
         }
     }
 
+    /// Returns the offset of the last erasure in the journal; zero if there is none.
     async fn last_erasure(&self) -> Result<Offset, Fault> {
         // Each erasure writes this record.
         let head = self.commands.node.journal.record(&person_record(ANY_PERSON)).await?;
         Ok(head.map_or(Offset::ZERO, |head| head.offset))
     }
 
-    async fn write(&self, directory: &Directory) -> Result<(), Unlisted> {
+    /// Adds the missing erasures to the list in `directory`. Blocks the thread.
+    ///
+    /// A list is changed only by the journal that has made the last backup there. So the erasures of a restored copy
+    /// never reach the backups of its original.
+    async fn update_list(&self, directory: &BackupDirectory) -> Result<(), ListingError> {
         let node = &self.commands.node;
-        let journal = &*self.commands.node.journal;
-        let failed = |why: &dyn Display| Unlisted::Failed(why.to_string());
-        let last = self.last_erasure().await.map_err(|it| failed(&it))?;
-        // The records of a snapshot are visible before its history.
-        journal.applied().reach(last).await;
+        let journal = &*node.journal;
         let backups = &directory.backups;
+        let failed = |why: &dyn Display| ListingError::Failed(why.to_string());
+
+        let last_erasure = self.last_erasure().await.map_err(|fault| failed(&fault))?;
+        // The erasures are read from the history. While a node installs a snapshot, the record of the last erasure is
+        // visible before the history is.
+        journal.applied().reach(last_erasure).await;
+
+        // The result is the incarnation of the journal that owns the list, or none if the directory has no list.
         let files = node.host.files();
-        let listed = backups.list_erased_since(&files, node.name.as_str(), (journal, last)).await;
-        if let Ok(Some(incarnation)) = listed {
-            // Once after each start, and while the original of a restored journal may still erase.
+        let list_owner =
+            backups.list_erased_since(&files, node.name.as_str(), (journal, last_erasure)).await;
+        if let Ok(Some(incarnation)) = list_owner {
+            // The list may name people whom this journal has not erased. That is checked once after each start. It is
+            // checked in each round while another journal owns the list, since the original of a restored journal may
+            // still erase people.
             if !directory.had_list || incarnation != journal.incarnation() {
-                report_missed(&self.commands, backups).await.map_err(|it| failed(&it))?;
+                report_missed(&self.commands, backups).await.map_err(|fault| failed(&fault))?;
             }
-            let mut all = self.directories.lock();
-            if let Some(known) = all.iter_mut().find(|it| it.backups.dir() == backups.dir()) {
+            // `directory` is only a clone, and its original may have been removed meanwhile.
+            let mut directories = self.directories.lock();
+            let known = directories.iter_mut().find(|known| known.backups.dir() == backups.dir());
+            if let Some(known) = known {
                 known.had_list = true;
                 if incarnation == journal.incarnation() {
-                    known.listed = last;
+                    known.listed_upto = last_erasure;
                 }
             }
         }
-        match listed {
-            _ if last == Offset::ZERO => Ok(()),
+
+        // A journal without erasures has nothing to list, so the state of the directory does not matter.
+        if last_erasure == Offset::ZERO {
+            return Ok(());
+        }
+        match list_owner {
             Ok(Some(incarnation)) if incarnation == journal.incarnation() => Ok(()),
             Ok(Some(_)) => Err(failed(
                 &"its last backup is of another journal, as after a restore; unless this is a copy, make a backup, \
@@ -200,7 +272,7 @@ impl Listing {
             Ok(None) if directory.had_list => {
                 Err(failed(&"it has lost its backups; mount its volume again, or make a backup"))
             }
-            Ok(None) => Err(Unlisted::NoBackupsYet),
+            Ok(None) => Err(ListingError::NoBackupsYet),
             Err(error) => Err(failed(&error)),
         }
     }

@@ -1,3 +1,9 @@
+//! Checks at the start of a node that its root keys for personal data are those that the journal uses.
+//!
+//! A node with a wrong root key could not read existing personal data, and would write data that no other node can
+//! read. So the first node records a key for a reserved person, encrypted with its root key. Each node that starts
+//! must be able to decrypt that key.
+
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode, Person, StagedPerson};
@@ -7,35 +13,42 @@ use crate::command::people::keys::{RecordedPerson, people_added};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::people::root_key_check";
 
-/// A reserved person id. Each node verifies its root keys against the key in this record.
-pub(super) const CHECK: &str = "";
+/// The id of the reserved person whose key each node uses to check its root keys.
+pub(super) const CHECK_PERSON: &str = "";
 
-/// Checks that this node can decrypt the data of other nodes, before it encrypts anything.
+/// Checks that this node can decrypt the data of other nodes. Call this before the node encrypts anything.
 ///
 /// # Errors
 /// When the program has root keys, and they do not match the journal's.
 pub(crate) async fn check_root_keys(commands: &Commands) -> Result<(), Fault> {
+    // A program without root keys has nothing to check.
     let Ok(cipher) = commands.people.person_cipher() else { return Ok(()) };
-    let invalid = |error| {
+    let wrong_keys = |error| {
         let message =
             format!("the root keys for personal data are not those of this service: {error}");
         Fault::new(FaultCode::Unreadable, message)
     };
-    if matches!(commands.people.recorded_person(CHECK).await?, RecordedPerson::Unknown) {
-        let key = cipher.create_key(CHECK).map_err(invalid)?;
-        let person = Person::new(Arc::from(CHECK), key, cipher.clone());
+
+    if matches!(commands.people.recorded_person(CHECK_PERSON).await?, RecordedPerson::Unknown) {
+        let key = cipher.create_key(CHECK_PERSON).map_err(wrong_keys)?;
+        let person = Person::new(Arc::from(CHECK_PERSON), key, cipher.clone());
         let (events, records) = people_added(&[StagedPerson { person, recorded: None }]);
         for event in events {
             if let Err(fault) = commands.append_with_records(event, records.clone()).await {
-                // The next start tries again.
+                // This failure does not show that the root keys are wrong, so the node starts. The next start tries
+                // again.
                 tracing::warn!(target: LOG_TARGET, %fault, "cannot record a key that checks the root keys of other nodes");
                 return Ok(());
             }
         }
     }
-    // Another node may have recorded a key at the same time.
-    if let RecordedPerson::Known { key, .. } = commands.people.recorded_person(CHECK).await? {
-        cipher.rotate_key(CHECK, &key).map_err(invalid)?;
+
+    // The key is read back even if this node has just written one, since another node may have recorded its own key at
+    // the same time.
+    let recorded = commands.people.recorded_person(CHECK_PERSON).await?;
+    if let RecordedPerson::Known { key, .. } = recorded {
+        // This rotates nothing, since the result is dropped. It fails if no root key of this node decrypts the key.
+        cipher.rotate_key(CHECK_PERSON, &key).map_err(wrong_keys)?;
     }
     Ok(())
 }

@@ -1,83 +1,100 @@
+//! Encrypts the stored keys of all people with the current root key, so that a former root key can be retired.
+//!
+//! The key of a person stays the same, and only its encryption changes. So no event has to be rewritten. An interrupted
+//! rotation can be repeated: it skips the keys that already use the current root key.
+
 use catga_core::{Fault, FaultCode, Offset, person_record};
 use catga_engine::Verdict;
 use catga_host::BoxFuture;
 use catga_journal::Filter;
 
-use super::root_key_check::CHECK;
+use super::root_key_check::CHECK_PERSON;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::people::keys::{ADDED, RecordedPerson, key_record, person_of};
 use crate::maintenance::own_effect;
 
-const PEOPLE: Filter = Filter::Names(&[ADDED]);
+/// Selects the events that have added a person. The rotation finds all people by these events.
+const PEOPLE_ADDED: Filter = Filter::Names(&[ADDED]);
 
 /// The most keys that one effect writes.
 const BATCH: usize = 500;
 
-/// How often a batch is read again after another effect has changed one of its keys.
-const RERUNS: usize = 32;
+/// The most attempts for one batch. An attempt fails if another effect has changed one of its keys meanwhile.
+const ATTEMPTS_MAX: usize = 32;
 
-/// Re-encrypts the keys of all people with the current root key, and returns how many changed.
+/// Encrypts the keys of all people with the current root key, and returns the number of keys that have changed.
+///
+/// # Errors
+/// When this node is not the leader, or a key cannot be decrypted or written.
 pub(crate) fn rotate_keys(commands: &Commands) -> BoxFuture<'_, Result<u64, Fault>> {
     Box::pin(async move {
-        if !commands.node.runs_here() {
-            let leader = commands.node.journal.leadership().leader;
+        let node = &commands.node;
+        if !node.runs_here() {
+            let leader = node.journal.leadership().leader;
             let leader = leader.map_or("another node".to_owned(), |leader| format!("`{leader}`"));
             let message =
                 format!("the keys are rewritten on the leader: send the request to {leader}");
             return Err(Fault::new(FaultCode::NotLeader, message));
         }
-        commands.node.confirmed_head(commands.node.limits.deadline).await?;
+        // This node must know all people who were added before the request.
+        node.confirmed_head(node.limits.deadline).await?;
+
         let mut after = Offset::ZERO;
-        let mut count = 0;
-        while after < commands.node.journal.applied().get() {
-            let page = commands.node.journal.page(after, &PEOPLE, BATCH).await?;
-            let people: Vec<_> =
-                page.events.iter().filter_map(person_of).filter(|it| *it != CHECK).collect();
-            for people in people.chunks(BATCH) {
-                count += rotate(commands, people).await?;
+        let mut changed = 0;
+        while after < node.journal.applied().get() {
+            let page = node.journal.page(after, &PEOPLE_ADDED, BATCH).await?;
+            let ids: Vec<_> =
+                page.events.iter().filter_map(person_of).filter(|id| *id != CHECK_PERSON).collect();
+            // A page may have more than `BATCH` events, since it never splits an effect.
+            for batch in ids.chunks(BATCH) {
+                changed += rotate_batch(commands, batch).await?;
             }
             after = page.upto;
         }
-        // Last, so that no node starts without the former root key after an interrupted rotation.
+
+        // The key that each start checks is rotated last. After an interrupted rotation, a node therefore cannot start
+        // without the former root key, which some people still need.
         if commands.people.person_cipher().is_ok() {
-            count += rotate(commands, &[CHECK]).await?;
+            changed += rotate_batch(commands, &[CHECK_PERSON]).await?;
         }
-        Ok(count)
+        Ok(changed)
     })
 }
 
-async fn rotate(commands: &Commands, people: &[&str]) -> Result<u64, Fault> {
+/// Rotates the keys of the people `ids` in one effect, and returns the number of keys that have changed.
+async fn rotate_batch(commands: &Commands, ids: &[&str]) -> Result<u64, Fault> {
     let cipher = commands.people.person_cipher()?;
-    for _ in 0..RERUNS {
+    for _ in 0..ATTEMPTS_MAX {
         let mut writes = Writes::default();
-        for id in people {
-            let RecordedPerson::Known { key, recorded } =
-                commands.people.recorded_person(id).await?
-            else {
-                continue;
-            };
+        for id in ids {
+            let person = commands.people.recorded_person(id).await?;
+            // An erased person has no key.
+            let RecordedPerson::Known { key, recorded } = person else { continue };
             let rotated = cipher.rotate_key(id, &key).map_err(|error| {
                 let message = format!("cannot read the key of person `{id}`: {error}");
                 Fault::new(FaultCode::Unreadable, message)
             })?;
-            if let Some(key) = rotated {
-                writes.records.push(key_record(id, key));
-                // An erasure in between must win.
+            // There is no result if the key already uses the current root key.
+            if let Some(rotated) = rotated {
+                writes.records.push(key_record(id, rotated));
+                // Without this condition, the write could bring back the key of a person who is erased meanwhile.
                 writes.require(person_record(id), Some(recorded));
             }
         }
-        let count = writes.records.len() as u64;
-        if count == 0 {
+        let changed = writes.records.len() as u64;
+        if changed == 0 {
             return Ok(0);
         }
+
         match own_effect::commit(commands, writes, None).await? {
+            // The next attempt must see the effect that has caused the conflict.
             Verdict::Conflict { at, .. } => {
                 commands.node.wait_applied(at).await;
             }
             Verdict::Counted { offset } => {
                 commands.node.wait_applied(offset).await;
-                return Ok(count);
+                return Ok(changed);
             }
             verdict => {
                 let message = format!("the keys of people were not recorded: {verdict:?}");

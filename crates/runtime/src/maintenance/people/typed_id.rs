@@ -1,28 +1,41 @@
-//! Finds the person whom an operator means.
+//! Finds the person whose id an operator has typed, for example in order to erase that person.
+//!
+//! The journal stores an id in an escaped form, and an id may have several parts. So the text `a/b` may stand for the
+//! id `"a/b"` or for the id `("a", "b")`. This module tries each meaning, and returns the one that the journal knows.
 
 use catga_core::{Fault, StreamName, person_record};
 
 use crate::command::Commands;
-use crate::command::people::{is_recorded, no_data};
+use crate::command::people::{is_recorded, unknown_person};
 
-/// Returns the stored id of the person whose id is `typed`, or whose stream has that name.
+/// Returns the stored id of the person whom `typed` means. `typed` is the id of the person, or the full name of the
+/// person's stream.
 ///
 /// # Errors
-/// When there is no such person. Also when `a/b` is the id of one person and `("a", "b")` that of another one: an
-/// erasure cannot be undone.
+/// When there is no such person. Also when `typed` fits two people, as `a/b` fits both `"a/b"` and `("a", "b")`. This
+/// function does not guess then, since an erasure cannot be undone.
 pub(crate) async fn find_person(commands: &Commands, typed: &str) -> Result<String, Fault> {
+    // This node must know all people who were added before the request.
     commands.node.current_journal().await?;
+
+    // The three ways to read `typed`, in the order in which they are tried. Each gives a list of stream names.
     let prefix = person_record("");
-    let readings = |id| StreamName::readings(prefix.category(), id);
-    let named = typed.starts_with(prefix.as_str()).then(|| StreamName::from_stored(typed));
-    for names in [readings(typed), Vec::from_iter(named), readings(typed.trim())] {
-        let mut ids = Vec::new();
-        for id in names.iter().map(|name| &name.as_str()[prefix.as_str().len()..]) {
+    let as_id = StreamName::readings(prefix.category(), typed);
+    let mut as_stream_name = Vec::new();
+    if typed.starts_with(prefix.as_str()) {
+        as_stream_name.push(StreamName::from_stored(typed));
+    }
+    let as_trimmed_id = StreamName::readings(prefix.category(), typed.trim());
+
+    for streams in [as_id, as_stream_name, as_trimmed_id] {
+        let mut recorded_ids = Vec::new();
+        for stream in &streams {
+            let id = &stream.as_str()[prefix.as_str().len()..];
             if is_recorded(commands, id).await? {
-                ids.push(id);
+                recorded_ids.push(id);
             }
         }
-        match *ids {
+        match *recorded_ids {
             [] => {}
             [text, parts] if typed.contains('/') => {
                 return Err(Fault::invalid(format!(
@@ -31,8 +44,9 @@ pub(crate) async fn find_person(commands: &Commands, typed: &str) -> Result<Stri
                 ))
                 .of_call());
             }
+            // Without a slash, two ids differ only in their escaping. The first is the one that was typed literally.
             [id, ..] => return Ok(id.to_owned()),
         }
     }
-    Err(no_data(typed))
+    Err(unknown_person(typed))
 }

@@ -1,5 +1,10 @@
-//! Looks for segments of the history that are worth a compaction, and asks all nodes to rewrite them.
+//! Finds the segments of the history that are worth compacting, and asks all nodes to rewrite them.
+//!
+//! Forgotten events and overwritten records take disk space until their segment is rewritten. So the leader makes a
+//! *pass* over all sealed segments, and waits `limits.compaction_interval` before the next pass. For each segment that
+//! would shrink enough, the leader commits a request, and each node then rewrites its own copy of the segment.
 
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,49 +19,62 @@ use crate::maintenance::own_effect;
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::compaction";
 
-/// The time before the first pass over the history, and between two checks of the leadership.
-const FIRST_PASS: Duration = Duration::from_secs(60);
+/// How long a node waits before its first pass, and between two checks whether it has become the leader.
+const START_DELAY: Duration = Duration::from_secs(60);
 
-/// The same in the first minute of a node that starts with forgotten events, since it may never run for longer.
-const EARLY_PASS: Duration = Duration::from_secs(5);
+/// Replaces [`START_DELAY`] during the first minute of a node that starts with forgotten events. A program that never
+/// runs for a whole minute would otherwise never compact its history.
+const EARLY_START_DELAY: Duration = Duration::from_secs(5);
 
-/// The pause after a segment was sampled, and after its compaction was requested. They bound the load on the disks.
+/// The pause after a segment was sampled and found not worth compacting. It limits the load on the disk.
 const SAMPLE_PAUSE: Duration = Duration::from_millis(100);
+
+/// The pause after the compaction of a segment was requested. It limits the load on the disks of all nodes.
 const REQUEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The pause before each of the two empty effects after a pass with requests.
+/// The pause before each of the two empty effects of [`Compactions::allow_checkpoints`].
 const CHECKPOINT_PAUSE: Duration = Duration::from_secs(30);
 
-/// The task that requests compactions.
+/// The task that requests compactions. It runs on every node, and acts only on the leader.
 pub(crate) struct Compactions(pub(crate) Arc<Commands>);
 
 impl Compactions {
-    /// Scans the history while this node leads. Runs until dropped.
+    /// Makes passes over the history while this node leads, until the future is dropped. `readers` says which parts of
+    /// old effects a compaction must keep.
     pub(crate) async fn run(self, readers: HistoryReaders) {
-        // The cursor survives leader changes, so that a leader with short terms reaches all segments.
-        let mut after = Offset::ZERO;
-        let mut has_requested = false;
-        let host = &self.0.node.host;
-        let began = self.0.node.host.now();
-        let has_forgotten = self.0.node.journal.forgotten_upto() > Offset::ZERO;
+        let node = &self.0.node;
+        let host = &node.host;
+        // The end of the last segment that the current pass has examined. It is kept while another node leads, so that
+        // a node which leads only for short terms still reaches all segments.
+        let mut examined_upto = Offset::ZERO;
+        let mut has_requested_in_pass = false;
+        let started_at = host.now();
+        let has_forgotten_events = node.journal.forgotten_upto() > Offset::ZERO;
+
         loop {
-            let is_early = has_forgotten && host.now() < began + FIRST_PASS;
-            host.sleep(self.pause(if is_early { EARLY_PASS } else { FIRST_PASS })).await;
-            let work = self.0.node.supervisor.work(WorkKind::Task, "compaction");
-            while self.0.node.leads() {
-                let planned = self.0.node.journal.plan_compaction_for(after, readers).await;
-                let pause = match planned.inspect(|_| work.recovered()) {
+            let is_early = has_forgotten_events && host.now() < started_at + START_DELAY;
+            let delay = if is_early { EARLY_START_DELAY } else { START_DELAY };
+            host.sleep(self.capped(delay)).await;
+
+            let work = node.supervisor.work(WorkKind::Task, "compaction");
+            while node.leads() {
+                let planned = node.journal.plan_compaction_for(examined_upto, readers).await;
+                if planned.is_ok() {
+                    work.recovered();
+                }
+                let pause = match planned {
                     Ok(Some(compaction)) => {
-                        after = compaction.last;
-                        has_requested |= !compaction.records.is_empty();
+                        examined_upto = compaction.last;
+                        has_requested_in_pass |= !compaction.records.is_empty();
                         self.request_compaction(compaction).await
                     }
+                    // No sealed segment is left, so the pass has ended.
                     Ok(None) => {
-                        after = Offset::ZERO;
-                        if std::mem::take(&mut has_requested) {
+                        examined_upto = Offset::ZERO;
+                        if mem::take(&mut has_requested_in_pass) {
                             self.allow_checkpoints().await;
                         }
-                        self.0.node.limits.compaction_interval
+                        node.limits.compaction_interval
                     }
                     Err(fault) => work.failed(&fault),
                 };
@@ -65,36 +83,40 @@ impl Compactions {
         }
     }
 
-    /// Commits the request, if there is one, and returns the pause after it. The next pass retries a failure.
+    /// Requests the compaction of a segment if that is worthwhile, and returns the pause before the next segment. If
+    /// the request fails, the next pass tries again.
     async fn request_compaction(&self, compaction: Compaction) -> Duration {
         let Compaction { first, last, records, conditions, .. } = compaction;
+        // A plan without records means that a rewrite would free too little space.
         if records.is_empty() {
-            return self.pause(SAMPLE_PAUSE);
+            return self.capped(SAMPLE_PAUSE);
         }
+
         let writes = Writes { records, conditions, ..Writes::default() };
         match own_effect::commit(&self.0, writes, None).await {
             Ok(Verdict::Counted { .. }) => {
                 tracing::info!(target: LOG_TARGET, %first, %last, "requested the compaction of a history segment");
             }
-            // Another leader has requested one.
+            // A condition has failed, because another leader has requested a compaction meanwhile.
             Ok(_) => {}
             Err(fault) => {
                 tracing::warn!(target: LOG_TARGET, %first, %fault, "cannot request a compaction; retrying later")
             }
         }
-        self.pause(REQUEST_PAUSE)
+        self.capped(REQUEST_PAUSE)
     }
 
-    /// No pause within a pass is longer than that between two passes.
-    fn pause(&self, usual: Duration) -> Duration {
-        usual.min(self.0.node.limits.compaction_interval)
+    /// Limits `pause` to the interval between two passes, so that a short interval also speeds up each pass.
+    fn capped(&self, pause: Duration) -> Duration {
+        pause.min(self.0.node.limits.compaction_interval)
     }
 
-    /// Commits two empty effects, so that idle nodes can delete the replaced segment files. Deletion needs two
-    /// checkpoints, each at a new offset.
+    /// Commits two empty effects, so that idle nodes can delete the segment files that a compaction has replaced.
+    ///
+    /// A node deletes such a file only after two more checkpoints, and each checkpoint needs a new offset.
     async fn allow_checkpoints(&self) {
         for _ in 0..2 {
-            self.0.node.host.sleep(self.pause(CHECKPOINT_PAUSE)).await;
+            self.0.node.host.sleep(self.capped(CHECKPOINT_PAUSE)).await;
             // A failure is harmless, since any later effect advances the offset too.
             let _ = own_effect::commit(&self.0, Writes::default(), None).await;
         }

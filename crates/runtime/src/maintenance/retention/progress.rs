@@ -1,9 +1,12 @@
-//! The progress of each member's readers.
+//! The report in which a member tells the leader how far its views and subscribers have read.
+//!
+//! Each follower has one record in the journal, and updates that record while entries of the retention queues are due.
+//! The leader forgets an event only if the reports of all members cover it. A node withdraws its report when it starts.
 
 use catga_core::{Fault, Offset, StreamName};
 use prost::Message;
 
-use super::Demand;
+use super::DueSummary;
 use crate::base::context::Feature;
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -11,32 +14,39 @@ use crate::command::stored::{encode, read};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::retention::progress";
 
-/// The prefix of the records in which members report their progress to the leader.
+/// The prefix of the keys of the reports. The name of the member follows.
 pub(super) const REPORTS: &str = "catga.agenda/progress/";
 
-/// The durable progress of a member's views, tables and subscribers.
+/// How far the projections, tables and subscribers of one member have read. Only progress that survives a restart
+/// counts.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReaderProgress {
-    /// The journal time of the check. It covers only entries due by then: a later release may reread everything.
+    /// The journal time at which the member checked its readers.
+    ///
+    /// The report covers only the entries that were due by then. It proves nothing about later entries, since the
+    /// member may meanwhile run a new release that reads the whole history again.
     #[prost(uint64, tag = "1")]
     pub(super) at_ms: u64,
-    /// No reader needs an event up to this offset.
+    /// No reader of the member needs an event up to this offset.
     #[prost(uint64, tag = "2")]
     pub(super) upto: u64,
-    /// The slowest reader; empty if all readers have read the due events.
+    /// The slowest reader as messages name it, such as "table `sales`". Empty if all readers have read the due events.
     #[prost(string, tag = "3")]
     pub(super) slowest: String,
-    /// The subscribers that may have dead letters.
+    /// The names of the member's subscribers that may have dead letters. The leader looks up the dead letters itself.
     #[prost(string, repeated, tag = "4")]
     pub(super) subscribers: Vec<String>,
 }
 
+/// The key of the record with the report of `node`.
 pub(super) fn report_key(node: &str) -> StreamName {
     StreamName::from_stored([REPORTS, node].concat())
 }
 
-/// Removes the report of this node's former process, before any reader of this one begins: a reader may start again from
-/// the first event, and must get all earlier events of a stream or none.
+/// Removes the report that the former process of this node has left. Call this before any reader begins.
+///
+/// A reader of the new process may start again from the first event, and must then get either all old events of a
+/// stream or none of them. With the old report, the leader could forget these events halfway through that read.
 pub(crate) async fn withdraw_report(commands: &Commands) {
     let key = report_key(commands.node.name.as_str());
     let withdraw = async {
@@ -47,14 +57,17 @@ pub(crate) async fn withdraw_report(commands: &Commands) {
         writes.delete(key.clone());
         commands.request_writes(writes).await
     };
-    // Such as while the journal is full. A view that then misses an event is a finding.
+
+    // The removal fails while the journal is full, for example. The node starts anyway: if a view then misses an event,
+    // a finding reports that.
     if let Err(fault) = withdraw.await {
         tracing::warn!(target: LOG_TARGET, %fault, "cannot withdraw this node's report of what it has read");
     }
 }
 
 impl ReaderProgress {
-    /// The last report of `node` with the offset of its record, or zero progress if it has not reported.
+    /// Returns the offset at which `node` wrote its last report, and that report. A node without a report has no offset
+    /// and zero progress.
     pub(super) async fn reported_by(
         commands: &Commands,
         node: &str,
@@ -63,17 +76,33 @@ impl ReaderProgress {
         Ok((offset, report.unwrap_or_default()))
     }
 
-    /// Records this node's report, unless its last report is equal and already covers `demand`.
-    pub(super) async fn report(&self, commands: &Commands, demand: Demand) -> Result<(), Fault> {
+    /// Records this progress as the report of this node, unless the leader would learn nothing from it.
+    pub(super) async fn report(&self, commands: &Commands, due: DueSummary) -> Result<(), Fault> {
         let node = commands.node.name.as_str();
-        let (_, last) = Self::reported_by(commands, node).await?;
-        if !commands.node.has(Feature::Forgetting)
-            || (last.at_ms >= demand.due_ms && last == Self { at_ms: last.at_ms, ..self.clone() })
-        {
+        let (_offset, last_report) = Self::reported_by(commands, node).await?;
+        if !commands.node.has(Feature::Forgetting) {
             return Ok(());
         }
+        let covers_due_entries = last_report.at_ms >= due.last_due_ms;
+        if covers_due_entries && self.equals_except_for_time(&last_report) {
+            return Ok(());
+        }
+
         let mut writes = Writes::default();
         writes.put(report_key(node), encode(self));
         commands.request_writes(writes).await
+    }
+
+    /// True if all fields other than `at_ms` are equal.
+    fn equals_except_for_time(&self, other: &Self) -> bool {
+        *other == Self { at_ms: other.at_ms, ..self.clone() }
+    }
+
+    /// Lowers the progress to `upto`, the offset that one reader has reached, if that reader is the slowest so far.
+    pub(super) fn add_reader(&mut self, kind: &str, name: &str, upto: Offset) {
+        if upto.0 < self.upto {
+            self.upto = upto.0;
+            self.slowest = format!("{kind} `{name}`");
+        }
     }
 }

@@ -1,4 +1,8 @@
-//! Reads the entries of the [retention queues](RetentionQueue) that are due.
+//! Reads the due entries of the two [retention queues](RetentionQueue), one page at a time.
+//!
+//! An entry is a record in the journal that names a stream with events to forget. The keys of a queue sort by the time
+//! at which the entries are due, so a read begins at the front of the queue and stops at the first entry that is not
+//! due.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,119 +13,160 @@ use catga_journal::{Journal, RecordWatch};
 
 use crate::base::race::yield_now;
 use crate::command::Commands;
-use crate::command::streams::retention_queue::RetentionQueue;
+use crate::command::streams::retention_queue::{EntryKey, RetentionQueue};
 
 /// The number of entries in one read.
 const PAGE: usize = 256;
 
-/// A queue entry: a stream with events to forget.
+/// An entry of a queue: a stream with events to forget.
 #[derive(Debug)]
 pub(super) struct RetentionEntry {
     pub(super) queue: RetentionQueue,
+    /// The key of the entry's record.
     pub(super) key: StreamName,
     pub(super) stream: StreamName,
-    /// The version of the event that ends or restarts the stream.
+    /// The version of the event that ends the stream or begins it again.
     pub(super) version: u64,
-    /// The offset of that event, and of this entry.
+    /// The offset of the effect that has recorded both that event and this entry.
     pub(super) offset: Offset,
+    /// The journal time from which the events may be forgotten.
     pub(super) due_ms: u64,
 }
 
 impl RetentionEntry {
-    fn of(
+    /// Returns the entry that the record `key` stands for; none if `key` is not a valid key of `queue`.
+    fn parse(
         queue: RetentionQueue,
         commands: &Commands,
         key: StreamName,
         head: &RecordHead,
     ) -> Option<Self> {
-        let (time_ms, version, stream) = queue.parse(key.as_str())?;
-        let kept_ms = match queue {
+        let EntryKey { time_ms, version, stream } = queue.parse(key.as_str())?;
+        let delay_ms = match queue {
+            // The key has the time at which the entry is due.
             RetentionQueue::Streams => 0,
+            // The key has the time at which the saga ended.
             RetentionQueue::Sagas => {
                 u64::try_from(commands.node.limits.ended_sagas.as_millis()).unwrap_or(u64::MAX)
             }
         };
         let stream = StreamName::from_stored(stream);
-        let due_ms = time_ms.saturating_add(kept_ms);
+        let due_ms = time_ms.saturating_add(delay_ms);
         Some(Self { queue, key, stream, version, offset: head.offset, due_ms })
     }
 }
 
-/// Remembers the first key of each queue, since a read from its prefix would scan all deleted entries.
-pub(super) struct RetentionQueues([Front; 2]);
+/// The reader of both queues.
+///
+/// It remembers the first key of each queue. A read that began at the prefix of a queue would have to scan past all
+/// entries that have been deleted.
+pub(super) struct RetentionQueues {
+    fronts: [QueueFront; 2],
+}
 
-struct Front {
+/// Where one queue begins.
+struct QueueFront {
     queue: RetentionQueue,
+    /// Reports the lowest key that was written since the last read. A new entry may be due before all others.
     watch: Arc<RecordWatch>,
-    /// No entry has a lower key, except those that `watch` reports. None if the queue is empty.
+    /// No entry had a lower key at the last read. None if the queue was empty then.
     key: Option<String>,
 }
 
 impl RetentionQueues {
     pub(super) fn new(journal: &dyn Journal) -> Self {
-        Self(RetentionQueue::ALL.map(|queue| Front {
+        let fronts = RetentionQueue::ALL.map(|queue| QueueFront {
             queue,
             watch: journal.watch_records(queue.prefix()),
             key: Some(queue.prefix().to_owned()),
-        }))
+        });
+        Self { fronts }
     }
 
-    /// The time until the first entry of any queue is due; none if they are empty.
-    pub(super) async fn next_due(
+    /// Finds the first entry of each queue, and returns the time until the earlier one is due. Returns zero if an entry
+    /// is due already, and none if both queues are empty.
+    pub(super) async fn time_until_due(
         &mut self,
         commands: &Commands,
     ) -> Result<Option<Duration>, Fault> {
-        let mut first_ms: Option<u64> = None;
-        for front in &mut self.0 {
-            let from = front.key.clone().into_iter().chain(front.watch.take_lowest()).min();
-            let Some(from) = from else { continue };
-            let mut entries = DueEntries::new(commands, vec![(front.queue, from)], u64::MAX);
+        let mut earliest_ms: Option<u64> = None;
+        for front in &mut self.fronts {
+            let lower_bounds = [front.key.clone(), front.watch.take_lowest()];
+            // Without a bound, the queue was empty and no entry has been added.
+            let Some(from) = lower_bounds.into_iter().flatten().min() else { continue };
+
+            // The time `u64::MAX` selects all entries, since the first one may not be due yet.
+            let cursor = QueueCursor { queue: front.queue, from };
+            let mut entries = DueEntries::new(commands, vec![cursor], u64::MAX);
             let first = entries.next().await?;
             front.key = first.as_ref().map(|entry| entry.key.to_string());
-            first_ms = first_ms.into_iter().chain(first.map(|entry| entry.due_ms)).min();
+            if let Some(RetentionEntry { due_ms, .. }) = first {
+                earliest_ms = Some(earliest_ms.unwrap_or(due_ms).min(due_ms));
+            }
         }
+
         let now_ms = commands.balancer.journal_time_ms();
-        Ok(first_ms.map(|ms| Duration::from_millis(ms.saturating_sub(now_ms))))
+        Ok(earliest_ms.map(|due_ms| Duration::from_millis(due_ms.saturating_sub(now_ms))))
     }
 
-    /// The entries that are due at `until_ms`, starting at the keys that [`next_due`](Self::next_due) has found.
-    pub(super) fn due<'a>(&self, commands: &'a Commands, until_ms: u64) -> DueEntries<'a> {
-        let fronts = self.0.iter().filter_map(|front| Some((front.queue, front.key.clone()?)));
-        DueEntries::new(commands, fronts.collect(), until_ms)
+    /// Returns the entries that are due at the journal time `at_ms`. The read begins at the keys that the last call of
+    /// [`time_until_due`](Self::time_until_due) has found.
+    pub(super) fn due<'a>(&self, commands: &'a Commands, at_ms: u64) -> DueEntries<'a> {
+        let cursors = self.fronts.iter().filter_map(|front| {
+            let from = front.key.clone()?;
+            Some(QueueCursor { queue: front.queue, from })
+        });
+        DueEntries::new(commands, cursors.collect(), at_ms)
     }
 }
 
-/// Reads the entries that are due, and lets other tasks run between pages.
+/// An asynchronous iterator over due entries. It reads one queue after the other, and lets other tasks run between two
+/// pages of a queue.
 pub(super) struct DueEntries<'a> {
     commands: &'a Commands,
-    until_ms: u64,
-    /// The queues that have more pages, each with its next key.
-    queues: Vec<(RetentionQueue, String)>,
+    /// The journal time by which an entry must be due.
+    at_ms: u64,
+    /// A cursor for each queue that may have more due entries.
+    cursors: Vec<QueueCursor>,
+    /// The rest of the page that was read last.
     page: std::vec::IntoIter<RetentionEntry>,
 }
 
+/// Where the next page of a queue begins.
+struct QueueCursor {
+    queue: RetentionQueue,
+    /// The lowest key that the page may have.
+    from: String,
+}
+
 impl<'a> DueEntries<'a> {
-    fn new(commands: &'a Commands, queues: Vec<(RetentionQueue, String)>, until_ms: u64) -> Self {
-        Self { commands, until_ms, queues, page: Vec::new().into_iter() }
+    fn new(commands: &'a Commands, cursors: Vec<QueueCursor>, at_ms: u64) -> Self {
+        Self { commands, at_ms, cursors, page: Vec::new().into_iter() }
     }
 
+    /// Returns the next due entry; none once no queue has another one.
     pub(super) async fn next(&mut self) -> Result<Option<RetentionEntry>, Fault> {
         loop {
             if let Some(entry) = self.page.next() {
                 return Ok(Some(entry));
             }
-            let Some((queue, from)) = self.queues.pop() else { return Ok(None) };
+            let Some(QueueCursor { queue, from }) = self.cursors.pop() else { return Ok(None) };
+
             let page = self.commands.node.journal.records(queue.prefix(), &from, PAGE).await?;
             let records = page.records.into_iter();
             let mut entries: Vec<_> = records
-                .filter_map(|(key, head)| RetentionEntry::of(queue, self.commands, key, &head))
+                .filter_map(|(key, head)| RetentionEntry::parse(queue, self.commands, key, &head))
                 .collect();
-            let due = entries.partition_point(|entry| entry.due_ms <= self.until_ms);
-            if let Some(next) = page.next.filter(|_| due == entries.len()) {
-                self.queues.push((queue, next));
+            let due_count = entries.partition_point(|entry| entry.due_ms <= self.at_ms);
+
+            // The entries are sorted by time, so the next page can have due entries only if this whole page is due.
+            if due_count == entries.len()
+                && let Some(next_key) = page.next
+            {
+                self.cursors.push(QueueCursor { queue, from: next_key });
                 yield_now().await;
             }
-            entries.truncate(due);
+            entries.truncate(due_count);
             self.page = entries.into_iter();
         }
     }

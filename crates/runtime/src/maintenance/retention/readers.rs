@@ -1,75 +1,92 @@
+//! Checks how far the readers of this node have read, so that retention forgets no event that one of them needs.
+//!
+//! The readers are the projections, the tables and the subscribers. Only progress that survives a restart counts: a
+//! projection that has folded offset 900 and has its checkpoint at offset 700 still needs the events after 700. The
+//! leader also checks the readers that belong to no node: subscribers that no node runs, and other applications that
+//! import events.
+
 use std::sync::Arc;
 
-use catga_core::{Fault, Offset};
+use catga_core::Fault;
 use catga_journal::failpoints::Failpoint;
 
-use super::Demand;
 use super::progress::ReaderProgress;
-use crate::applications::copies::importers;
+use super::{DueSummary, importers};
 use crate::command::Commands;
 use crate::maintenance::database_checkpoint::ViewCoverage;
 use crate::subscribers::{Subscription, ownerless_cursors};
 use crate::views::projections::Projector;
 use crate::views::tables::TableState;
 
-/// The projectors, tables and subscriptions of this node.
+/// The projections, tables and subscribers of this node.
 pub(crate) struct Readers {
     pub(crate) projectors: Vec<Projector>,
     pub(crate) tables: Vec<Arc<TableState>>,
     pub(crate) subscriptions: Vec<Arc<Subscription>>,
-    /// The copies of these views in the checkpoint of the database, if it keeps one.
-    pub(crate) in_database: Option<Arc<ViewCoverage>>,
+    /// Which events the views in the database's checkpoint include. None unless the database keeps a checkpoint.
+    pub(crate) checkpoint_coverage: Option<Arc<ViewCoverage>>,
 }
 
 impl Readers {
-    /// Checks how much of `demand` the readers have read durably. Views write a checkpoint first.
+    /// Returns the offset up to which all readers have durably read the `due` events, and names the slowest reader. A
+    /// view first stores its state if that helps.
+    ///
+    /// Each failpoint leaves out one kind of reader. These are deliberate bugs, which the simulator must detect.
     pub(super) async fn progress(
         &self,
         commands: &Commands,
-        demand: Demand,
+        due: DueSummary,
     ) -> Result<ReaderProgress, Fault> {
         let journal = &commands.node.journal;
-        let needed = demand.offset;
+        let needed = due.last_offset;
+        // The progress begins at the offset that retention needs, and each slower reader lowers it.
         let mut progress =
-            ReaderProgress { at_ms: demand.at_ms, upto: needed.0, ..ReaderProgress::default() };
-        let mut note = |kind: &str, name: &str, upto: Offset| {
-            if upto.0 < progress.upto {
-                (progress.upto, progress.slowest) = (upto.0, format!("{kind} `{name}`"));
-            }
-        };
-        let cluster_wide = self.subscriptions.iter().filter(|it| it.is_cluster_wide());
-        let subscribers: Vec<_> =
-            cluster_wide.flat_map(|it| it.cursor_names()).map(ToOwned::to_owned).collect();
-        // Before the other cursors, since a hand-over moves one of these there.
+            ReaderProgress { at_ms: due.read_at_ms, upto: needed.0, ..ReaderProgress::default() };
+        let subscribers = self.cluster_wide_cursor_names();
+
+        // A handover moves the cursor of an ownerless subscriber to its successor. So the ownerless cursors are read
+        // first: in the other order, a cursor that moves between the two reads would be missed by both.
         if commands.node.runs_here() {
             for (name, upto) in ownerless_cursors(commands, &subscribers).await? {
-                note("subscriber without an owner", &name, upto);
+                progress.add_reader("subscriber without an owner", &name, upto);
             }
         }
         if commands.node.runs_here() && !Failpoint::ForgetsPastImporter.is_active() {
             for (name, upto) in importers::all(&**journal).await? {
-                note("importer", &name, upto);
+                progress.add_reader("importer", &name, upto);
             }
         }
+
         for projector in &self.projectors {
             let upto = projector.checkpoint_upto(needed, &commands.node.host, journal).await?;
             if !Failpoint::ForgetsBeforeViews.is_active() {
-                note("projection", projector.name(), upto);
+                progress.add_reader("projection", projector.name(), upto);
             }
         }
         for table in &self.tables {
             let upto = table.stored_upto(needed, &**journal).await?;
             if !Failpoint::ForgetsBeforeViews.is_active() {
-                note("table", table.definition.name, upto);
+                progress.add_reader("table", table.definition.name, upto);
             }
         }
         for subscription in &self.subscriptions {
             let upto = subscription.delivered_upto(needed, &**journal).await?;
             if !Failpoint::ForgetsBeforeSubscribers.is_active() {
-                note("subscriber", subscription.name(), upto);
+                progress.add_reader("subscriber", subscription.name(), upto);
             }
         }
+
         progress.subscribers = subscribers;
         Ok(progress)
+    }
+
+    /// The current and the past names of this node's subscribers that run once in the cluster, and not on each node.
+    fn cluster_wide_cursor_names(&self) -> Vec<String> {
+        self.subscriptions
+            .iter()
+            .filter(|subscription| subscription.is_cluster_wide())
+            .flat_map(|subscription| subscription.cursor_names())
+            .map(ToOwned::to_owned)
+            .collect()
     }
 }

@@ -1,3 +1,12 @@
+//! The leader's task that keeps the engine in step with the members of the cluster.
+//!
+//! Once a second, the leader looks at the members, and commits at most one directive to the engine:
+//!
+//! - If all members support a newer engine version, the leader activates that version. In a rolling upgrade, this
+//!   happens when the last member runs the new build.
+//! - Otherwise, if a node has a session and is no longer a member, the leader closes that session. A session is the
+//!   state in which the engine recognizes the repeated effects of one node.
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +18,7 @@ use catga_journal::failpoints::Failpoint;
 use catga_journal::{EngineVersions, RestorePoint};
 
 use super::new_journal::activation_writes;
-use crate::base::named_files::may_pass;
+use crate::base::named_files::may_be_temporary;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::maintenance::own_effect;
@@ -17,61 +26,72 @@ use crate::{MemberState, MemberStatus};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::engine_upgrade";
 
+/// The time between two looks at the members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The delay between the removal of a node and the closing of its session. Its last commands have ended by then.
+/// How long the session of a removed node stays open, so that the node's last commands can end.
 const SESSION_GRACE: Duration = Duration::from_secs(10);
 
 /// The first engine version that can close a session.
 const CLOSES_SESSIONS: u32 = 2;
 
-/// Activates a newer engine version once all members support it, and closes the sessions of removed
-/// nodes. Only the leader does so.
+/// The task that activates newer engine versions, and closes the sessions of removed nodes. It runs on every member of
+/// a cluster, and acts only on the leader.
 pub(crate) struct EngineUpgrade(pub(crate) Arc<Commands>);
 
 impl EngineUpgrade {
-    /// Runs until dropped.
+    /// Runs until the future is dropped.
     pub(crate) async fn run(self) {
-        let commands = &*self.0;
+        let node = &self.0.node;
         let mut absent = AbsentNodes::default();
         loop {
-            commands.node.host.sleep(CHECK_INTERVAL).await;
-            let Some(peers) = commands.node.peers.as_ref().filter(|_| commands.node.leads()) else {
-                absent = AbsentNodes::default();
-                continue;
+            node.host.sleep(CHECK_INTERVAL).await;
+            let members = match &node.peers {
+                Some(peers) if node.leads() => peers.members(),
+                _ => {
+                    // A follower does not watch the members, so it counts all absences anew when it leads again.
+                    absent = AbsentNodes::default();
+                    continue;
+                }
             };
-            let members = peers.members();
-            let engine = commands.node.journal.engine();
-            if let Some(to) = next_version(&members, engine) {
-                self.activate(to).await;
+
+            let engine = node.journal.engine();
+            if let Some(version) = next_version(&members, engine) {
+                self.activate(version).await;
             } else if engine.active >= CLOSES_SESSIONS
-                && let Some(node) = absent.expired(
-                    &commands.node.journal.nodes(),
-                    &members,
-                    commands.node.host.now(),
-                )
+                && let Some(removed) =
+                    absent.expired(&node.journal.nodes(), &members, node.host.now())
             {
-                tracing::info!(target: LOG_TARGET, %node, "the node is no longer a member: closing its session");
-                self.commit(Directive::CloseSession { node: node.to_string() }).await;
+                tracing::info!(target: LOG_TARGET, node = %removed, "the node is no longer a member: closing its session");
+                self.commit(Directive::CloseSession { node: removed.to_string() }).await;
             }
         }
     }
 
-    /// Closes the sessions of the backup's nodes, if this is the first start after a restore into `dir`. On servers
-    /// they would count as members, although none of them can return with its data.
+    /// Closes the sessions of the nodes that ran when the backup was made, if this is the first start after a restore
+    /// into the data directory `dir`.
+    ///
+    /// With a backend on servers, a node with an open session counts as a member. The nodes of the backup would
+    /// therefore stay members, although none of them can return with its data.
     pub(crate) async fn close_restored_sessions(&self, dir: Option<&Path>) -> Result<(), Fault> {
         let node = &self.0.node;
-        let (Some(peers), Some(dir)) = (&node.peers, dir) else { return Ok(()) };
+        let Some(peers) = &node.peers else { return Ok(()) };
+        let Some(dir) = dir else { return Ok(()) };
+
+        // A restore leaves a file with the restore point, which the first start removes.
         let is_restored = match RestorePoint::read(&*node.host.files(), dir) {
-            Err(error) if may_pass(&error) => {
+            Ok(restore_point) => restore_point.is_some(),
+            // The file may be intact, so the start fails and can be repeated.
+            Err(error) if may_be_temporary(&error) => {
                 return Err(Fault::new(FaultCode::Unreadable, error.to_string()));
             }
-            // The start reports a corrupt file when it records the restore.
-            read => matches!(read, Ok(Some(_))),
+            // The file is corrupt. A later step of the start reports that, when it records the restore.
+            Err(_) => false,
         };
         if !is_restored || node.journal.engine().active < CLOSES_SESSIONS {
             return Ok(());
         }
+
         for member in peers.members() {
             if member.state == MemberState::Unreachable && member.name != node.name {
                 self.commit(Directive::CloseSession { node: member.name.to_string() }).await;
@@ -80,14 +100,15 @@ impl EngineUpgrade {
         Ok(())
     }
 
-    /// Tries once to activate the version `to`.
+    /// Tries once to activate the engine version `to`.
     pub(super) async fn activate(&self, to: u32) {
         let from = self.0.node.journal.engine().active;
         tracing::info!(target: LOG_TARGET, from, to, "all members support a newer engine version: activating it");
         self.commit(Directive::RaiseEngine { to }).await;
     }
 
-    /// Commits `directive` once; the next check tries again if that fails.
+    /// Tries once to commit `directive`, and only logs a failure. [`run`](Self::run) tries again at its next look at
+    /// the members.
     async fn commit(&self, directive: Directive) {
         let committed = async {
             let writes = match directive {
@@ -108,34 +129,44 @@ impl EngineUpgrade {
     }
 }
 
-/// The newest version that all members support, if it is newer than the active one.
+/// Returns the newest engine version that all `members` and this build support, if it is newer than the active one.
 pub(super) fn next_version(members: &[MemberStatus], engine: EngineVersions) -> Option<u32> {
-    let common = members.iter().map(|member| member.engine_version).min()?;
-    let common = if Failpoint::RulesTooEarly.is_active() { engine.supported } else { common };
-    Some(common.min(engine.supported)).filter(|to| *to > engine.active)
+    let mut common = members.iter().map(|member| member.engine_version).min()?;
+    // This failpoint ignores the members. It is a deliberate bug, which the simulator must detect.
+    if Failpoint::RulesTooEarly.is_active() {
+        common = engine.supported;
+    }
+    let version = common.min(engine.supported);
+    (version > engine.active).then_some(version)
 }
 
-/// The non-members that still have a session, each with the time at which this leader first noticed it.
+/// The nodes that have a session and are not members.
 #[derive(Debug, Default)]
-struct AbsentNodes(VecMap<Arc<str>, Duration>);
+struct AbsentNodes {
+    /// The monotonic time at which this leader first noticed the absence of each node.
+    since: VecMap<Arc<str>, Duration>,
+}
 
 impl AbsentNodes {
-    /// Returns one of `nodes` that has not been a member for [`SESSION_GRACE`].
+    /// Updates which nodes are absent, and returns one that has been absent for the whole [`SESSION_GRACE`].
     fn expired(
         &mut self,
-        nodes: &[Arc<str>],
+        nodes_with_sessions: &[Arc<str>],
         members: &[MemberStatus],
         now: Duration,
     ) -> Option<Arc<str>> {
         let is_member = |node: &str| members.iter().any(|member| member.name.as_str() == node);
-        let absent: Vec<_> = nodes.iter().filter(|node| !is_member(node)).collect();
-        self.0.retain(|node, _| absent.contains(&node));
+        let absent: Vec<_> = nodes_with_sessions.iter().filter(|node| !is_member(node)).collect();
+
+        // A node leaves the map if it is a member again, or if its session is closed.
+        self.since.retain(|node, _| absent.contains(&node));
         for node in absent {
-            self.0.entry(Arc::clone(node)).or_insert(now);
+            self.since.entry(Arc::clone(node)).or_insert(now);
         }
-        let mut all = self.0.iter();
-        let expired = all.find(|(_, since)| now.saturating_sub(**since) >= SESSION_GRACE);
-        expired.map(|(node, _)| Arc::clone(node))
+
+        let (expired, _since) =
+            self.since.iter().find(|(_, since)| now.saturating_sub(**since) >= SESSION_GRACE)?;
+        Some(Arc::clone(expired))
     }
 }
 

@@ -1,5 +1,10 @@
-//! Activates the engine version of a new journal before its first command, which would otherwise lose its metadata.
-//! The same effect records the salt of `saga.id` and the secret of the journal, so that no crash separates them.
+//! Activates the engine version of a new journal while the node starts, before the first command runs.
+//!
+//! Each journal begins with engine version 1, whose history does not keep the whole metadata of a command. If the
+//! activation were left to the background tasks, the first commands would lose their metadata.
+//!
+//! The effect that activates the version also records two random values: the salt for the ids that `saga.id` makes, and
+//! the secret of the journal. They share one effect, so that no crash can leave the version active without them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,42 +21,50 @@ use crate::{MemberState, MemberStatus};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::new_journal";
 
+/// The longest time between two looks at the members, while a start waits for the activation.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How long a start waits for an unreachable member, whose version may only be unknown.
+/// How long a start waits for an unreachable member. Such a member may support the new version, and just not have
+/// reported that yet.
 const UNREACHABLE_WAIT: Duration = Duration::from_secs(6);
 
-/// A journal that begins with a lower engine version must stay usable for older builds, so it gets no salt.
+/// The first engine version with which a new journal gets a salt. A journal that begins with a lower version must stay
+/// usable for older builds, which know no salt.
 const HAS_SALT: u32 = 5;
 
-/// True if the journal has the first engine version, and has recorded nothing but sessions.
+/// True if the journal has the first engine version, and has recorded nothing but the opening of sessions.
 pub(crate) async fn is_new(journal: &dyn Journal) -> bool {
     if journal.engine().active != FIRST_ENGINE_VERSION {
         return false;
     }
     for offset in 1..=journal.applied().get().0 {
+        // An effect that opens a session does not belong to a session itself.
         let outcome = journal.outcome(Offset(offset)).await;
-        if !outcome.is_ok_and(|it| it.message_id.session == SessionId::default()) {
+        let opens_session =
+            outcome.is_ok_and(|outcome| outcome.message_id.session == SessionId::default());
+        if !opens_session {
             return false;
         }
     }
     true
 }
 
-/// What any journal records when it activates `version`.
+/// Returns the writes for the effect that activates `version`, in a new journal or an old one. They record the salt and
+/// the secret of the journal, each only if the journal needs it.
 pub(super) async fn activation_writes(commands: &Commands, version: u32) -> Result<Writes, Fault> {
     let mut writes = salt_writes(commands, version).await;
     writes.append(commands.secrets.writes(version).await?);
     Ok(writes)
 }
 
-/// Records the salt of `saga.id` in a new journal.
+/// Returns the writes that record the salt of `saga.id`. They are empty unless the journal is new.
 ///
-/// A journal in memory gets none. It is new at each start, so a client that repeats its order after a restart would be
-/// charged under a second id.
+/// A journal in memory gets no salt, since it is new at each start. With a new salt, a client that repeats its order
+/// after a restart would be charged again, under a second id.
 async fn salt_writes(commands: &Commands, version: u32) -> Writes {
     let journal = &*commands.node.journal;
-    // A Redis that does not sync guarantees nothing either, but it outlasts a restart of its nodes.
+    // `Survives::Nothing` alone does not mean memory. A Redis server that does not sync gives the same guarantee, but
+    // its journal outlasts a restart of the nodes. Such a backend has peers.
     let is_in_memory =
         journal.guarantees().survives == Survives::Nothing && commands.node.peers.is_none();
     if version >= HAS_SALT && !is_in_memory && is_new(journal).await {
@@ -60,13 +73,19 @@ async fn salt_writes(commands: &Commands, version: u32) -> Writes {
     Writes::default()
 }
 
-/// Ready once a new journal has the version that all members support.
+/// Waits until a new journal has the engine version that all members support. The leader activates that version here,
+/// and the followers wait for its effect.
+///
+/// Returns at once if the journal is not new. Also returns without an activation if a member supports only the first
+/// version, or stays unreachable for [`UNREACHABLE_WAIT`].
 ///
 /// # Errors
-/// When no leader activates it within `limits.start_wait`.
+/// When no leader activates the version within `limits.start_wait`, or the journal fails.
 pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fault> {
     let node = &commands.node;
-    let journal = &*commands.node.journal;
+    let journal = &*node.journal;
+
+    // A single node waits for no member. If its activation fails, the task `SingleNodeUpgrade` tries again.
     let Some(peers) = &node.peers else {
         if let Some(upgrade) = SingleNodeUpgrade::of(commands)
             && is_new(journal).await
@@ -76,33 +95,39 @@ pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fau
         }
         return Ok(());
     };
-    let is_older = |member: &MemberStatus| {
+
+    // An unreachable member may not have reported its version yet, so it does not count as an old build.
+    let runs_old_build = |member: &MemberStatus| {
         member.engine_version == FIRST_ENGINE_VERSION && member.state != MemberState::Unreachable
     };
-    let is_due = || {
+    let expects_activation = || {
         let engine = journal.engine();
         engine.active == FIRST_ENGINE_VERSION
             && engine.supported > engine.active
-            && !peers.members().iter().any(is_older)
+            && !peers.members().iter().any(runs_old_build)
     };
-    // A node without a session has a full journal, and serves only reads.
-    if !commands.ids.has_session() || !is_due() || !is_new(journal).await {
+    // A node has no session if the journal is full. Such a node serves only reads, so it need not wait.
+    if !commands.ids.has_session() || !expects_activation() || !is_new(journal).await {
         return Ok(());
     }
+
     let began = node.host.now();
-    while is_due() {
+    while expects_activation() {
         if let Some(fault) = journal.failure() {
             return Err(fault);
         }
+
         let waited = node.host.now().saturating_sub(began);
         match next_version(&peers.members(), journal.engine()) {
+            // A member stays unreachable, so this node starts with the first version. The leader records the salt
+            // before that, since the journal will no longer be new when the member returns.
             None if waited >= UNREACHABLE_WAIT => {
-                // The journal will not be new any more when that member returns.
                 let writes = salt_writes(commands, journal.engine().supported).await;
                 if !node.leads() || writes.records.is_empty() {
                     break;
                 }
                 let recorded = commands.committer.commit_writes(writes, &NO_CONTEXT).await;
+                // A failed commit is repeated until the start runs out of time.
                 if recorded.is_ok() || waited >= node.limits.start_wait {
                     return recorded.map(drop);
                 }
@@ -115,14 +140,23 @@ pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fau
                 );
                 return Err(Fault::new(FaultCode::LogUnavailable, message));
             }
-            Some(to) if node.leads() => EngineUpgrade(commands.clone()).activate(to).await,
+            Some(version) if node.leads() => {
+                EngineUpgrade(commands.clone()).activate(version).await
+            }
+            // This node still waits for an unreachable member, or for the leader.
             _ => {}
         }
+
+        // The next effect may be the activation. The wait has a limit, since the members and the leader can also change
+        // without an effect.
         let applied = journal.applied();
         let until = node.host.now() + CHECK_INTERVAL;
-        let next = applied.get().next();
-        if is_due() && node.deadlines.by(until, applied.reach(next)).await == Ok(false) {
-            return Err(Fault::new(FaultCode::LogUnavailable, "the journal is closed"));
+        let next_offset = applied.get().next();
+        if expects_activation() {
+            let is_closed = node.deadlines.by(until, applied.reach(next_offset)).await == Ok(false);
+            if is_closed {
+                return Err(Fault::new(FaultCode::LogUnavailable, "the journal is closed"));
+            }
         }
     }
     Ok(())

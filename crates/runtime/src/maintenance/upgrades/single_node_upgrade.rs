@@ -1,3 +1,15 @@
+//! Activates a newer engine version on a node without peers, once the new build has run for a day.
+//!
+//! After the activation, the former build cannot open the data. So the new build first runs a *trial* with the former
+//! version, during which an operator can still roll back. A record in the journal lets the trial go on across restarts.
+//!
+//! | state | what the task finds | next state |
+//! |---|---|---|
+//! | no trial | the journal is new, so it has no former build | active |
+//! | no trial | the journal is not new | trial |
+//! | trial | the record is for another version, or was not updated for a day | trial, from its beginning |
+//! | trial | a day has passed since the trial began | active |
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,92 +26,109 @@ use crate::maintenance::own_effect;
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::single_node_upgrade";
 
-/// The rollback window after the upgrade of a single node, in which the former build can still open the data.
+/// The length of the trial, during which the former build can still open the data.
 const TRIAL: Duration = Duration::from_secs(24 * 3600);
 
-/// The interval between checks. Each check records that the new build is still running.
+/// The interval between two checks of the trial. Each check records that the new build is still running.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// When a process without peers first ran with a build that supports a newer engine version.
+/// The record of a trial. Its times are wall times.
 #[derive(Clone, Copy, PartialEq, Message)]
 struct TrialRecord {
+    /// The version that the build on trial supports.
     #[prost(uint32, tag = "1")]
     engine_version: u32,
+    /// When the trial began.
     #[prost(uint64, tag = "2")]
     since_ms: u64,
-    /// When such a build was last seen.
+    /// When a build that supports this version last checked the trial.
     #[prost(uint64, tag = "3")]
     seen_ms: u64,
 }
 
-/// Activates the engine version that this build supports in a journal without peers: at once in a new
-/// journal, else after [`TRIAL`].
-pub(crate) struct SingleNodeUpgrade(Arc<Commands>);
+/// The task that activates the engine version of this build on a node without peers.
+pub(crate) struct SingleNodeUpgrade {
+    commands: Arc<Commands>,
+}
 
 impl SingleNodeUpgrade {
-    /// None if the node has peers or the newest version is active.
+    /// Returns the task; none if the node has peers, or if the newest version that this build supports is active.
     pub(crate) fn of(commands: &Arc<Commands>) -> Option<Self> {
         let engine = commands.node.journal.engine();
-        let is_due = commands.node.peers.is_none() && engine.supported > engine.active;
-        is_due.then(|| Self(Arc::clone(commands)))
+        let is_needed = commands.node.peers.is_none() && engine.supported > engine.active;
+        is_needed.then(|| Self { commands: Arc::clone(commands) })
     }
 
     /// Runs until the version is active.
     pub(crate) async fn run(self) {
-        let host = Arc::clone(&self.0.node.host);
-        let work = self.0.node.supervisor.work(WorkKind::Task, "engine upgrade");
+        let node = &self.commands.node;
+        let work = node.supervisor.work(WorkKind::Task, "engine upgrade");
         loop {
-            let remaining = match self.remaining().await {
-                Ok(Duration::ZERO) => self.activate().await.map(|()| Duration::ZERO),
-                remaining => remaining,
+            let pause = match self.continue_trial().await {
+                Ok(Duration::ZERO) => match self.activate().await {
+                    Ok(()) => {
+                        work.recovered();
+                        return;
+                    }
+                    Err(fault) => work.failed(&fault),
+                },
+                Ok(remaining) => {
+                    work.recovered();
+                    remaining.min(CHECK_INTERVAL)
+                }
+                Err(fault) => work.failed(&fault),
             };
-            match remaining.inspect(|_| work.recovered()) {
-                Ok(Duration::ZERO) => return,
-                Ok(remaining) => host.sleep(remaining.min(CHECK_INTERVAL)).await,
-                Err(fault) => host.sleep(work.failed(&fault)).await,
-            }
+            node.host.sleep(pause).await;
         }
     }
 
-    /// The remaining time of the trial. Starts a new trial if there is none or it was interrupted.
-    async fn remaining(&self) -> Result<Duration, Fault> {
-        let commands = &self.0;
-        if is_new(&*commands.node.journal).await {
+    /// Records that the trial goes on, and returns its remaining time; zero if the version may be activated. Begins a
+    /// new trial if there is none, or if the last one was interrupted.
+    async fn continue_trial(&self) -> Result<Duration, Fault> {
+        let node = &self.commands.node;
+        if is_new(&*node.journal).await {
             return Ok(Duration::ZERO);
         }
-        let supported = commands.node.journal.engine().supported;
+        let supported = node.journal.engine().supported;
         let key = StreamName::new("catga.engine", "trial");
-        let now_ms = commands.node.host.wall_ms();
-        let record = commands.node.journal.record(&key).await?;
-        let trial = record.and_then(|head| TrialRecord::decode(head.value).ok());
-        let since = |ms: u64| Duration::from_millis(now_ms.saturating_sub(ms));
-        // A longer gap means that the node was rolled back to the former build, or that the clock was wrong.
-        let goes_on =
-            |trial: &TrialRecord| trial.engine_version == supported && since(trial.seen_ms) < TRIAL;
-        let (since_ms, remaining) = match trial.filter(goes_on) {
-            Some(trial) => (trial.since_ms, TRIAL.saturating_sub(since(trial.since_ms))),
+        let now_ms = node.host.wall_ms();
+        let elapsed_since = |ms: u64| Duration::from_millis(now_ms.saturating_sub(ms));
+
+        let record = node.journal.record(&key).await?;
+        let recorded_trial = record.and_then(|head| TrialRecord::decode(head.value).ok());
+        // A trial without a check for a whole day does not count. The node may have been rolled back to the former
+        // build meanwhile, or the clock may have been wrong.
+        let running_trial = recorded_trial.filter(|trial| {
+            trial.engine_version == supported && elapsed_since(trial.seen_ms) < TRIAL
+        });
+        let since_ms = match running_trial {
+            Some(trial) => trial.since_ms,
             None => {
                 tracing::info!(target: LOG_TARGET,
                     engine_version = supported,
                     hours = TRIAL.as_secs() / 3600,
                     "a newer engine version will be activated; until then the former build can open the data"
                 );
-                (now_ms, TRIAL)
+                now_ms
             }
         };
+
+        let remaining = TRIAL.saturating_sub(elapsed_since(since_ms));
         if !remaining.is_zero() {
             let trial = TrialRecord { engine_version: supported, since_ms, seen_ms: now_ms };
-            // No older build runs beside this one, so the ids of subscribers need not wait a day for their secret.
-            let mut writes = commands.secrets.writes(supported).await?;
+            // The secret of the journal is recorded already during the trial, so that the ids of subscribers can use
+            // the secret at once. That is safe on a single node, since no older build runs at the same time.
+            let mut writes = self.commands.secrets.writes(supported).await?;
             writes.put(key, Bytes::from(trial.encode_to_vec()));
             self.commit(writes, None).await?;
         }
         Ok(remaining)
     }
 
+    /// Activates the newest version that this build supports, without regard to the trial.
     pub(super) async fn activate(&self) -> Result<(), Fault> {
-        let engine = self.0.node.journal.engine();
-        let writes = activation_writes(&self.0, engine.supported).await?;
+        let engine = self.commands.node.journal.engine();
+        let writes = activation_writes(&self.commands, engine.supported).await?;
         self.commit(writes, Some(Directive::RaiseEngine { to: engine.supported })).await?;
         tracing::info!(target: LOG_TARGET,
             from = engine.active,
@@ -109,8 +138,9 @@ impl SingleNodeUpgrade {
         Ok(())
     }
 
+    /// Commits an effect, and turns a rejection by the engine into a fault.
     async fn commit(&self, writes: Writes, directive: Option<Directive>) -> Result<(), Fault> {
-        match own_effect::commit(&self.0, writes, directive).await? {
+        match own_effect::commit(&self.commands, writes, directive).await? {
             Verdict::Counted { .. } => Ok(()),
             verdict => Err(Fault::internal(format!("the engine rejected the effect: {verdict:?}"))),
         }

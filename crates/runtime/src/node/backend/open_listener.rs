@@ -1,15 +1,20 @@
+//! [`OpenListener`], a port that a backend opens before the HTTP server runs.
+//!
+//! The members of a cluster must reach each other in order to start, while the server starts only after its node. So
+//! the backend opens the port, and the server later takes the listener over.
+
 use std::fmt;
 use std::net::SocketAddr;
 
 use catga_host::{BoxFuture, Listener};
 
-/// A listener that is open while the node starts, so that peers can reach it. The HTTP server takes it over.
+/// A listener that is open while the node starts, so that peers can reach the node. The HTTP server takes it over.
 ///
 /// # Contract
-/// 1. Once it is dropped or taken, it accepts no connection.
+/// 1. Once this value is dropped or its listener is taken, this value accepts no further connection.
 /// 2. Open connections and requests in flight continue.
 pub trait OpenListener: fmt::Debug + Send + Sync + 'static {
-    /// The address, also after the listener was taken.
+    /// The address of the listener. It stays available after the listener was taken.
     fn local_addr(&self) -> SocketAddr;
 
     /// False if the port is only for peers, so that an HTTP server must open another one.
@@ -17,12 +22,13 @@ pub trait OpenListener: fmt::Debug + Send + Sync + 'static {
         true
     }
 
-    /// Sets or clears the reason why the start waits, for the probes at this port. Every client may read it.
+    /// Sets or clears the reason why the start is waiting. Health probes at this port get the reason, so any client can
+    /// read it.
     fn set_reason(&self, reason: Option<&'static str>) {
         let _ = reason;
     }
 
-    /// Hands the listener over; none if it was taken before.
+    /// Gives the listener to the caller; none if it was taken before.
     ///
     /// # Cancel safety
     /// Dropping the future may close the listener.
@@ -42,7 +48,7 @@ mod tests {
     use super::*;
     use crate::{Backend, Builder, Memory, Node, Parts};
 
-    /// Counts as open while anything but the test holds a clone.
+    /// Stands in for a socket. The socket counts as open while anything but the test holds a clone.
     type Open = Arc<()>;
 
     #[derive(Debug)]

@@ -1,4 +1,7 @@
 //! Adds imports and exports to a node, and checks them against its services.
+//!
+//! An import makes the messages of another application callable on this node: each message gets a handler that passes
+//! the call on. An import may also copy events. An export lets other applications use messages and events of this one.
 
 use std::any::TypeId;
 use std::sync::Arc;
@@ -16,24 +19,30 @@ use crate::calls::Calls;
 use crate::calls::description::MessageDescription;
 use crate::{Backend, Export, Import, StartFault};
 
-/// Stands for the service of an imported message.
+/// The placeholder that an imported message has in `Assembly::handled_by`, in place of the name of a service.
 const AN_IMPORT: &str = "an import";
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Uses the messages and events of another application; see [`Import`]. The edge layers that were added before wrap
-    /// its direct calls. The node starts even if that application is down.
+    /// Uses the messages and events of another application; see [`Import`]. The edge layers that have been added so far
+    /// wrap the direct calls to that application. The node starts even if that application is down.
     #[must_use]
     pub fn import<C: DeclaredContract>(mut self, import: Import<C>) -> Self {
-        let edge = self.edge.clone();
+        let edge_layers = self.edge_layers.clone();
         let options = import.options;
-        self.options.unused_layers.use_edge();
+        self.options.unused_layers.use_edge_layers();
         self.options.has_imports = true;
+
         self.steps.push(Box::new(move |assembly| {
-            let mut messages =
-                ImportedMessages { assembly, options: &options, edge, descriptions: Vec::new() };
+            let mut messages = ImportedMessages {
+                assembly,
+                options: &options,
+                edge_layers,
+                descriptions: Vec::new(),
+            };
             C::visit(&mut messages);
             let descriptions = messages.descriptions;
-            assembly.add_imports(options, &descriptions, None);
+            let own_shard = None;
+            assembly.add_imports(options, &descriptions, own_shard);
         }));
         self
     }
@@ -42,103 +51,116 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn export(mut self, export: Export) -> Self {
         self.options.exports.push(export);
+        // Only imports and exports set this pointer, so other programs do not contain the code of their tasks.
         self.steps.push(Box::new(|assembly| assembly.applications.start = Some(start_tasks)));
         self
     }
 }
 
-/// Registers the messages of one import.
+/// Visits the contract of one import, and gives each message a handler that calls the other application.
 struct ImportedMessages<'a, E> {
     assembly: &'a mut Assembly,
     options: &'a ImportOptions,
-    edge: Arc<E>,
+    edge_layers: Arc<E>,
+    /// The descriptions of the messages that have been added so far.
     descriptions: Vec<MessageDescription>,
 }
 
 impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
     fn visit<M: Request>(&mut self) {
-        let Self { assembly, options, edge, descriptions } = self;
+        let Self { assembly, options, edge_layers, descriptions } = self;
         let application = options.name();
-        assembly.wiring.name::<M>();
-        if let Some(first) = assembly.handled.insert(TypeId::of::<M>(), AN_IMPORT) {
+        assembly.wiring.claim_name_of::<M>();
+        if let Some(first) = assembly.handled_by.insert(TypeId::of::<M>(), AN_IMPORT) {
             let fault = StartFault::TwoHandlers { message: M::NAME, services: [first, AN_IMPORT] };
-            return assembly.wiring.faults.push(fault);
+            assembly.wiring.faults.push(fault);
+            return;
         }
+
         assembly.wiring.inventory.add_request::<M>("import", Some(application));
         descriptions.push(MessageDescription::of::<M>());
         assembly.applications.imported.insert(TypeId::of::<M>());
+        // Jobs run only commands, so the catalog needs no queries.
         if const { is_command::<M>() } {
             assembly.catalog.add_imported::<M>(application.to_owned());
         }
+
         let application = application.to_owned();
-        let edge = edge.clone();
+        let edge_layers = edge_layers.clone();
         match &options.shards {
-            Some(shards) => assembly.add_sharded::<M, E>(shards, None, edge),
+            Some(shards) => {
+                let own_shard = None;
+                assembly.add_sharded::<M, E>(shards, own_shard, edge_layers);
+            }
+            // The links to other applications are created together with the jobs, so the handler is registered then.
             None => assembly.sagas.push(Box::new(move |registry, jobs, metrics| {
-                registry.insert::<M>(dispatch_to::<M, E>(
-                    &application,
-                    &edge,
-                    &jobs.calls,
-                    metrics,
-                ));
+                let handler = dispatch_to::<M, E>(&application, &edge_layers, &jobs.calls, metrics);
+                registry.insert::<M>(handler);
             })),
         }
     }
 }
 
+/// Returns the handler that passes each direct call of `M` through `edge_layers`, and then to the imported
+/// `application`.
 pub(super) fn dispatch_to<M: Request, E>(
     application: &str,
-    edge: &Arc<E>,
+    edge_layers: &Arc<E>,
     calls: &Arc<Calls>,
     metrics: &Metrics,
 ) -> ImportDispatch<E> {
     let link = calls.links.get(application).expect("each import has a link").clone();
     ImportDispatch {
         callee: Callee { calls: calls.clone(), link },
-        edge: edge.clone(),
+        edge: edge_layers.clone(),
         metrics: is_command::<M>().then(|| metrics.handler(M::NAME)),
     }
 }
 
 impl Assembly {
-    /// Imports from each application of `options`, but for the `own` shard.
+    /// Checks `options`, and adds an import for each application that they name: one application, or several shards.
+    ///
+    /// If this node belongs to one of those shards, `own_shard` is the number of that shard, which is not imported.
     pub(super) fn add_imports(
         &mut self,
         options: ImportOptions,
         messages: &[MessageDescription],
-        own: Option<usize>,
+        own_shard: Option<usize>,
     ) {
         if let Some(shards) = &options.shards {
             let name = shards.name();
-            let all = &mut self.wiring.inventory.shards;
-            if all.insert(name.to_owned(), shards.applications().to_vec()).is_some() {
+            let groups = &mut self.wiring.inventory.shards;
+            let earlier_group = groups.insert(name.to_owned(), shards.applications().to_vec());
+            if earlier_group.is_some() {
                 let why =
                     "two imports have shards with this name; a shard imports its own by `shard`";
-                return self.wiring.faults.push(bad_import(name, why.to_owned()));
+                self.wiring.faults.push(bad_import(name, why.to_owned()));
+                return;
             }
         }
-        for import in options.check(messages, own, &mut self.wiring.faults) {
+
+        for import in options.check(messages, own_shard, &mut self.wiring.faults) {
             self.add_import(import);
         }
     }
 
+    /// Adds the import of one application.
     fn add_import(&mut self, import: CheckedImport) {
         let application = &import.link.application;
         let source = import.link.import();
-        if self.applications.imports.iter().any(|it| it.link.application == *application) {
+        let earlier_imports = &self.applications.imports;
+        if earlier_imports.iter().any(|earlier| earlier.link.application == *application) {
             let why = "it is imported twice; list all that this application uses in one import"
                 .to_owned();
             self.wiring.faults.push(bad_import(application, why));
         }
-        let events = import.copy.iter().flat_map(|copy| &copy.events.0);
-        let inventory = &mut self.wiring.inventory;
-        let provided = inventory.imports.entry(application.clone()).or_default();
-        let is_imported = |name: &&str| import.messages.iter().any(|it| it.name == *name);
-        provided.extend(inventory.requests.keys().copied().filter(is_imported));
-        provided.extend(events.map(|event| event.message.name));
+
+        self.list_import_in_inventory(&import);
+
         if let Some(copy) = &import.copy {
-            self.declare(&copy.events);
-            for category in copy.events.0.iter().map(|it| it.stored_category()) {
+            self.declare_events(&copy.events);
+            // Several events may share a category, but all streams of a category must come from the same source.
+            for category in copy.events.0.iter().map(|event| event.stored_category()) {
                 match self.copied.source_of(&category) {
                     None => self.copied.categories.push((category, source.clone())),
                     Some(other) if other == source => {}
@@ -150,46 +172,80 @@ impl Assembly {
                 }
             }
         }
+
         self.applications.imports.push(Arc::new(import));
         self.applications.start = Some(start_tasks);
     }
 
-    /// Called once all services and imports are added.
+    /// Notes in the inventory which messages and events the application of `import` provides.
+    fn list_import_in_inventory(&mut self, import: &CheckedImport) {
+        let inventory = &mut self.wiring.inventory;
+        let provided = inventory.imports.entry(import.link.application.clone()).or_default();
+
+        // The list needs `'static` names. The import has only `String`s, so the names are taken from `requests`.
+        let is_imported = |name: &&str| import.messages.iter().any(|message| message.name == *name);
+        provided.extend(inventory.requests.keys().copied().filter(is_imported));
+
+        let events = import.copy.iter().flat_map(|copy| &copy.events.0);
+        provided.extend(events.map(|event| event.message.name));
+    }
+
+    /// Checks and adds the exports. Call this after all services and imports are added, since an export may offer only
+    /// messages that a service handles, and only events that are not copies.
     pub(super) fn add_exports(&mut self, exports: Vec<Export>) {
         for (index, export) in exports.iter().enumerate() {
-            export.check(&exports[..index], &mut self.wiring.faults);
-            for message in export.messages.0.iter().map(|it| it.message) {
-                self.wiring.claim_name(message);
-                if self.handled.get(&message.id).is_none_or(|service| *service == AN_IMPORT) {
-                    let why = format!("no service of this node handles `{}`", message.name);
-                    self.wiring.faults.push(export.fault(why));
-                }
-            }
-            for caller in export.callers.keys() {
-                let names = self.wiring.inventory.exports.entry(caller.clone()).or_default();
-                names.extend(export.messages.0.iter().map(|it| it.message.name));
-                names.extend(export.events.0.iter().map(|it| it.message.name));
-            }
-            self.declare(&export.events);
-            for event in &export.events.0 {
-                if let Some(source) = self.copied.source_of(&event.stored_category()) {
-                    let why = format!(
-                        "`{}` is a copy from `{source}`, so import it from there",
-                        event.message.name
-                    );
-                    self.wiring.faults.push(export.fault(why));
-                }
-            }
+            let earlier_exports = &exports[..index];
+            export.check(earlier_exports, &mut self.wiring.faults);
+            self.check_exported_messages(export);
+            self.list_export_in_inventory(export);
+            self.declare_events(&export.events);
+            self.check_exported_events(export);
         }
+
         self.check_export_to_shards(&exports);
         self.applications.set_exports(exports);
     }
 
-    fn declare(&mut self, events: &EventTypes) {
+    /// Claims the name of each exported message. Adds a fault for a message that has no handler, or is only imported.
+    fn check_exported_messages(&mut self, export: &Export) {
+        for message in export.messages.0.iter().map(|exported| exported.message) {
+            self.wiring.claim_name(message);
+            if self.handled_by.get(&message.id).is_none_or(|service| *service == AN_IMPORT) {
+                let why = format!("no service of this node handles `{}`", message.name);
+                self.wiring.faults.push(export.fault(why));
+            }
+        }
+    }
+
+    /// Notes in the inventory which messages and events each caller of `export` may use.
+    fn list_export_in_inventory(&mut self, export: &Export) {
+        for caller in export.callers.keys() {
+            let names = self.wiring.inventory.exports.entry(caller.clone()).or_default();
+            names.extend(export.messages.0.iter().map(|exported| exported.message.name));
+            names.extend(export.events.0.iter().map(|event| event.message.name));
+        }
+    }
+
+    /// Adds a fault for each exported event that this application only copies from another one.
+    fn check_exported_events(&mut self, export: &Export) {
+        for event in &export.events.0 {
+            if let Some(source) = self.copied.source_of(&event.stored_category()) {
+                let why = format!(
+                    "`{}` is a copy from `{source}`, so import it from there",
+                    event.message.name
+                );
+                self.wiring.faults.push(export.fault(why));
+            }
+        }
+    }
+
+    /// Adds imported or exported events to the event types of the node, and to its inventory.
+    fn declare_events(&mut self, events: &EventTypes) {
         for event in &events.0 {
             self.wiring.claim_name(event.message);
             let declared = self.wiring.inventory.event(event.message.name);
-            (declared.version, declared.category) = (Some(event.version), Some(event.category));
+            declared.version = Some(event.version);
+            declared.category = Some(event.category);
             (event.declare)(&mut self.wiring.schemas, &mut self.wiring.name_collisions);
         }
     }

@@ -1,4 +1,11 @@
-//! Collects the services, handlers and subscribers of a node before its journal is open.
+//! [`Assembly`], which collects the services, handlers and subscribers of a node before its journal is open.
+//!
+//! Most handlers need parts that exist only once the journal is open, such as the command path or the scheduler. For
+//! each of these handlers the assembly stores a closure, which `node/start/assemble.rs` later calls with those parts. A
+//! configuration error stops nothing here: it is added to `wiring.faults`, so that the start can report all errors.
+//!
+//! - [`registrar`] adds the handlers and subscribers of one service.
+//! - [`timed_dispatch`] lets the profiler time the handlers that take no `Tx`.
 
 mod registrar;
 mod timed_dispatch;
@@ -39,107 +46,134 @@ use crate::subscribers::{Subscription, Subscriptions, TimeLimited};
 use crate::views::tables::TableProjector;
 use crate::{SagaHook, StartFault, Wiring};
 
-/// Boxed, so that the registration is compiled for each service, and not for each closure that makes it.
+/// Constructs a service, or returns the reason why it cannot.
+///
+/// The closure is boxed, so that the code that registers a service is compiled for each type of service, and not for
+/// each closure that constructs one.
 pub(super) type MakeService<S> = Box<dyn FnOnce(&mut Wiring) -> Result<Arc<S>, String> + Send>;
 
 /// The parts of a node before its journal is open.
 #[derive(Default)]
 pub(crate) struct Assembly {
+    /// The views, tables and other dependencies of the services, and all configuration errors so far.
     pub(crate) wiring: Wiring,
-    /// The service that handles each message type.
-    pub(super) handled: HashMap<TypeId, &'static str>,
-    /// The views that the service of each message type reads.
+    /// For each message type, the name of the service that handles it. A remote or an imported message has a
+    /// placeholder in place of that name.
+    pub(super) handled_by: HashMap<TypeId, &'static str>,
+    /// For each message type, the views that its service reads.
     pub(crate) views: HashMap<TypeId, Views>,
     pub(crate) modules: Vec<ModuleParts>,
+    /// The settings of the configuration, if the node has one.
     pub(crate) settings: Option<Arc<Settings>>,
-    pub(super) subscribers: HashSet<&'static str>,
+    /// The names that subscribers and bridges have claimed, including the past names of renamed subscribers.
+    pub(super) subscriber_names: HashSet<&'static str>,
+    /// The subscribers of recorded events, and the bridges.
     pub(crate) subscriptions: Subscriptions,
-    /// The crates that declare the subscribers with `each = "cluster"`.
+    /// The crates that declare the subscribers with `each = "cluster"`. If a node has nothing but subscribers, its
+    /// peers recognize its program by these crates.
     subscriber_crates: Vec<&'static str>,
+    /// The handler of each message type. Until the journal is open, it has only the plain handlers.
     pub(crate) registry: Registry,
-    /// Handlers that are registered once the journal is open.
+    /// Registers the handlers that take a `Tx`, once the journal is open.
     pub(crate) durable: Vec<RegisterDurable>,
+    /// Registers the sagas and all else that needs the scheduler, once the scheduler exists.
     pub(crate) sagas: Vec<RegisterSaga>,
+    /// The outline of the function of each saga.
     pub(crate) outlines: Vec<crate::SagaOutline>,
+    /// Registers the subscribers of ephemeral events, once the node has its context.
     pub(crate) ephemeral: Vec<RegisterEphemeral>,
     /// The commands whose handlers are on other nodes.
     pub(crate) remote: Vec<&'static str>,
+    /// The commands by name, for the jobs that run a stored command.
     pub(crate) catalog: Catalog,
     pub(crate) schedules: Vec<CheckedSchedule>,
     pub(crate) singletons: Vec<Singleton>,
+    /// Lets a test inject faults into sagas.
     pub(crate) saga_hook: Option<Arc<dyn SagaHook>>,
     /// Set once the databases of the tables are open.
     pub(crate) table_projectors: Vec<TableProjector>,
     pub(crate) person_cipher: Option<Arc<dyn PersonCipher>>,
     pub(crate) person_ids_are_global: bool,
+    /// The health checks of the node.
     pub(crate) checks: Checks,
+    /// The imports and the exports.
     pub(crate) applications: Applications,
+    /// The work that a shard adds to the start of the node; none if the application is not a shard.
     pub(crate) shard: Option<Arc<dyn ShardStart>>,
+    /// The streams that are copies from other applications, or belong to other shards.
     pub(crate) copied: CopiedStreams,
+    /// The events that can be imported and exported as JSON lines.
     pub(crate) portable: Option<PortableEvents>,
     pub(crate) profiler: Arc<Profiler>,
 }
 
-/// Registers a durable handler.
+/// Registers a handler that takes a `Tx`, for the calls of this node, of its peers and of jobs.
 type RegisterDurable = Box<
     dyn FnOnce(&mut Registry, &mut RemoteHandlers, &mut JoinedHandlers, &Arc<Commands>, &Metrics)
         + Send,
 >;
 
-/// Registers a saga, a remote command or an imported message. All need the scheduler.
+/// Registers a saga, a remote command or an imported message. All three need the scheduler.
 type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Jobs, &Metrics) + Send>;
 
 /// Registers a subscriber of ephemeral events.
 type RegisterEphemeral = Box<dyn FnOnce(&mut Registry, &NodeContext) + Send>;
 
 impl Assembly {
+    /// Constructs a service, and adds its handlers and subscribers inside the given layers.
     pub(super) fn add_service<S: Service, E: Layer, H: Layer>(
         &mut self,
         make: MakeService<S>,
-        edge: Arc<E>,
-        handlers: Arc<H>,
+        edge_layers: Arc<E>,
+        handler_layers: Arc<H>,
     ) {
-        // Without edge layers, no code is generated for skipping them.
+        // A job that another shard has passed to this one must skip the edge layers. `E` has the size zero if there are
+        // no edge layers. The condition is constant, so the code for skipping is then not even generated.
         if const { size_of::<E>() == 0 } {
-            self.register(make, edge, handlers);
+            self.make_and_register(make, edge_layers, handler_layers);
         } else {
-            self.register(make, Arc::new(UnlessPassedJob(edge)), handlers);
+            self.make_and_register(make, Arc::new(UnlessPassedJob(edge_layers)), handler_layers);
         }
     }
 
-    fn register<S: Service, E: Layer, H: Layer>(
+    fn make_and_register<S: Service, E: Layer, H: Layer>(
         &mut self,
         make: MakeService<S>,
-        edge: Arc<E>,
-        handlers: Arc<H>,
+        edge_layers: Arc<E>,
+        handler_layers: Arc<H>,
     ) {
         let made = make(&mut self.wiring);
         self.wiring.dependencies.check(&mut self.wiring.faults);
+        // The views are taken even if the constructor has failed, since the next service would get them otherwise.
         let views = self.wiring.views.take_views();
+
         match made {
             Ok(service) => S::register(&mut ServiceRegistrar {
-                foreign: self.subscriptions.all().len(),
+                first_subscription: self.subscriptions.all().len(),
                 assembly: self,
                 service,
-                layers: Arc::new(Stack::new(edge.clone(), handlers.clone())),
-                edge,
-                handlers,
+                all_layers: Arc::new(Stack::new(edge_layers.clone(), handler_layers.clone())),
+                edge_layers,
+                handler_layers,
                 views,
             }),
-            Err(reason) => self
-                .wiring
-                .faults
-                .push(StartFault::ServiceFailed { service: type_name::<S>(), reason }),
+            Err(reason) => {
+                let fault = StartFault::ServiceFailed { service: type_name::<S>(), reason };
+                self.wiring.faults.push(fault);
+            }
         }
     }
 
-    /// The first `foreign` subscriptions belong to other services.
+    /// Adds a subscriber of one type of event.
+    ///
+    /// `first_of_service` is the index in `subscriptions` at which the subscriptions of the subscriber's service begin.
+    /// All earlier subscriptions belong to other services.
     pub(super) fn add_subscriber<T: Subscriber, L: Layer>(
         &mut self,
         subscriber: T,
         layers: Arc<L>,
         views: Views,
-        foreign: usize,
+        first_of_service: usize,
     ) {
         const {
             assert!(
@@ -152,12 +186,15 @@ impl Assembly {
                 "`CONCURRENCY` is 1, or up to 1024 with `Each::Cluster`"
             );
         }
-        self.wiring.name::<T::Event>();
+
+        self.wiring.claim_name_of::<T::Event>();
         self.wiring.schemas.add::<T::Event>();
         self.wiring.name_collisions.add::<T::Event>();
         self.wiring.inventory.reader("subscriber", T::NAME).add::<T::Event>();
+
+        // For a recorded event, `add_subscriber_method` claims the name, since several methods may share one name.
         if <T::Event as Event>::EPHEMERAL {
-            self.claim_subscriber(T::NAME);
+            self.claim_subscriber_name(T::NAME);
         }
         match (<T::Event as Event>::EPHEMERAL, T::EACH) {
             (true, Each::Cluster) => self.wiring.faults.push(StartFault::EphemeralInCluster {
@@ -169,44 +206,58 @@ impl Assembly {
                 registry.subscribe(TimeLimited::new(subscriber, node), layers);
             })),
             (false, each) => {
-                if each == Each::Cluster {
-                    self.subscriber_crates.extend(type_name::<T>().split("::").next());
+                if each == Each::Cluster
+                    && let Some(crate_name) = type_name::<T>().split("::").next()
+                {
+                    self.subscriber_crates.push(crate_name);
                 }
-                self.add_method(Subscription::new(subscriber, layers, views), foreign);
+                let method = Subscription::new(subscriber, layers, views);
+                self.add_subscriber_method(method, first_of_service);
             }
         }
     }
 
-    /// Adds `method` to the subscriber with its name, if its service has one.
-    fn add_method(&mut self, method: Subscription, foreign: usize) {
+    /// Adds one method of a subscriber of recorded events.
+    ///
+    /// The methods of one service that have the same subscriber name form one subscription. So `method` joins an
+    /// earlier subscription of its service if the names match, and otherwise becomes a new subscription.
+    fn add_subscriber_method(&mut self, method: Subscription, first_of_service: usize) {
         let name = method.name();
-        let mut new_names = method.cursor_names();
-        if let Some(subscription) = self.subscriptions.find_mut(name, foreign) {
-            new_names.retain(|it| !subscription.cursor_names().contains(it));
+        let mut unclaimed_names = method.cursor_names();
+        if let Some(subscription) = self.subscriptions.find_mut(name, first_of_service) {
+            unclaimed_names.retain(|name| !subscription.cursor_names().contains(name));
             if let Err(reason) = subscription.add_methods(method) {
                 self.wiring.faults.push(StartFault::SubscriberMethods { name, reason });
             }
         } else {
             self.subscriptions.push(method);
         }
-        new_names.into_iter().for_each(|name| self.claim_subscriber(name));
+
+        for name in unclaimed_names {
+            self.claim_subscriber_name(name);
+        }
     }
 
-    pub(super) fn claim_subscriber(&mut self, name: &'static str) {
-        if !self.subscribers.insert(name) {
+    /// Reserves `name` for one subscriber or bridge. Adds a fault if the name is already taken.
+    pub(super) fn claim_subscriber_name(&mut self, name: &'static str) {
+        if !self.subscriber_names.insert(name) {
             self.wiring.faults.push(StartFault::TwoSubscribers { name });
         }
     }
 
-    /// Adds a command whose handler is on other nodes, after all services.
+    /// Adds a command whose handler is on other nodes. Does nothing if this node already has a handler for the command,
+    /// so call this after all services are added.
     pub(super) fn add_remote<M: Request, E: Layer>(&mut self, edge: Arc<E>) {
-        if self.handled.contains_key(&TypeId::of::<M>()) {
+        if self.handled_by.contains_key(&TypeId::of::<M>()) {
             return;
         }
-        self.wiring.name::<M>();
-        self.handled.insert(TypeId::of::<M>(), "another node");
+
+        self.wiring.claim_name_of::<M>();
+        self.handled_by.insert(TypeId::of::<M>(), "another node");
         self.remote.push(M::NAME);
         self.wiring.inventory.add_request::<M>("remote", None);
+
+        // No service of this node declares which views the callers of `M` read, so its dispatch gets all views.
         let views = self.wiring.all_views();
         self.sagas.push(Box::new(move |registry, jobs, metrics| {
             let sagas = jobs.sagas.clone();
@@ -216,26 +267,31 @@ impl Assembly {
         }));
     }
 
-    /// Lists the commands, schedules and subscribers that the node can run.
+    /// Lists the commands, schedules and subscribers that the node can run. A balanced node announces this list to its
+    /// peers. `build` is the id of the running build, if the host knows it.
     pub(crate) fn announcement(&self, build: Option<u64>) -> Announcement {
-        let mut own = Announcement::default();
+        let mut announcement = Announcement::default();
         for (name, handler) in self.catalog.handlers() {
             let names = match handler {
-                Handler::Durable => &mut own.durable,
-                Handler::Plain(_) | Handler::Imported(_) => &mut own.plain,
-                Handler::Saga(_) => &mut own.sagas,
+                Handler::Durable => &mut announcement.durable,
+                Handler::Plain(_) | Handler::Imported(_) => &mut announcement.plain,
+                Handler::Saga(_) => &mut announcement.sagas,
             };
             names.push(name.to_owned());
         }
-        own.schedules.extend(self.schedules.iter().map(|schedule| schedule.name.clone()));
-        sort(&mut own.schedules);
-        own.subscribers.extend(self.subscriptions.cluster_wide_names().map(ToOwned::to_owned));
-        sort(&mut own.subscribers);
-        own.set_origin(&self.subscriber_crates, build);
-        own
+
+        // The names are sorted, since peers look them up by binary search.
+        announcement.schedules.extend(self.schedules.iter().map(|schedule| schedule.name.clone()));
+        sort(&mut announcement.schedules);
+        let subscribers = self.subscriptions.cluster_wide_names();
+        announcement.subscribers.extend(subscribers.map(ToOwned::to_owned));
+        sort(&mut announcement.subscribers);
+
+        announcement.set_origin(&self.subscriber_crates, build);
+        announcement
     }
 
-    /// The event types of the node.
+    /// Describes the release that this node runs: its event types, and its commands whose handlers take a `Tx`.
     pub(crate) fn release(&self) -> Release {
         self.wiring.schemas.release(self.announcement(None).durable)
     }

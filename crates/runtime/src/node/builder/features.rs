@@ -1,4 +1,5 @@
-//! The options of the builder for tenants, balanced nodes, bridges, schedules, backups, singletons and tests.
+//! The methods of the [`Builder`] that turn on optional features: separate tenants, portable events, backups, balanced
+//! nodes, schedules and singletons. One more method serves the test kit.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,16 +7,9 @@ use std::time::Duration;
 use catga_core::{Aggregate, Command, IndexName, Layer, Service, Stream, StreamEvent, StreamName};
 
 use super::Builder;
-use super::assembly::Assembly;
 use crate::leases::singleton::Singleton;
 use crate::maintenance::backups::BackupSchedule;
-use crate::maintenance::open_work::open_for;
-use crate::subscribers::Subscription;
-use crate::subscribers::bridges::TableIntake;
-use crate::{
-    Backend, Backups, Inbox, Lease, Node, Outbox, SagaHook, Schedule, SingletonResult, StartFault,
-    Wiring,
-};
+use crate::{Backend, Backups, Lease, Node, SagaHook, Schedule, SingletonResult, Wiring};
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// The current backend, so that another backend can build on it.
@@ -24,11 +18,12 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         &self.backend
     }
 
-    /// Refuses a call of one tenant that reads or writes a stream which another tenant began, with the fault `denied`.
-    /// Without this option, the call succeeds and is the finding `stream-shared`.
+    /// Keeps each tenant out of the streams that other tenants have begun. A call that reads or writes such a stream
+    /// fails with the fault `denied`. Without this option, the call succeeds, and the node reports the finding
+    /// `stream-shared`.
     ///
-    /// A call without a tenant may use all streams, and all tenants may use those that it begins. Views and tables are
-    /// not separated.
+    /// A call without a tenant may use all streams, and all tenants may use the streams that such a call begins. Views
+    /// and tables are not separated.
     #[must_use]
     pub fn separate_tenants(mut self) -> Self {
         self.steps.push(Box::new(|assembly| assembly.wiring.tenants.are_separate = true));
@@ -40,12 +35,16 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn shared_by_tenants<A: Stream>(mut self) -> Self {
         let category = StreamName::of::<A>("").category().to_owned();
-        self.steps.push(Box::new(|assembly| _ = assembly.wiring.tenants.shared.insert(category)));
+        self.steps.push(Box::new(|assembly| {
+            assembly.wiring.tenants.shared.insert(category);
+        }));
         self
     }
 
-    /// As [`index`](Self::index), for one whose values differ in their number of parts on purpose. Otherwise a node
-    /// reports `index-mixed` for `(tenant, address)` in an index of addresses, since it matches none of them.
+    /// As [`index`](Self::index), for an index whose values have different numbers of parts on purpose.
+    ///
+    /// In any other index, the node reports such a mix as the finding `index-mixed`. For example, the value
+    /// `(tenant, address)` matches no value in an index of plain addresses.
     #[must_use]
     pub fn mixed_index(self, index: impl Into<IndexName>) -> Self {
         self.index(index.into().mixed())
@@ -55,7 +54,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// [import](Node::import_events) and [export](Node::export_events) its events as JSON lines.
     #[must_use]
     pub fn portable_events<A: Aggregate>(mut self) -> Self {
-        self.steps.push(Box::new(|it| it.portable.get_or_insert_default().types.add_folded::<A>()));
+        self.steps.push(Box::new(|assembly| {
+            assembly.portable.get_or_insert_default().types.add_folded::<A>();
+        }));
         self.aggregate::<A>()
     }
 
@@ -69,12 +70,14 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Lets the leader add a backup to `into` at this interval, unless nothing has changed. It keeps each backup for a
-    /// day, and then one a day. The settings `backup.every`, `backup.dir` and `backup.keep` override this.
+    /// Lets the leader add a backup to `into` at the interval `every`, unless nothing has changed. All backups of the
+    /// last day are kept, and of older backups one per day. The settings `backup.every`, `backup.dir` and `backup.keep`
+    /// override this option.
     ///
-    /// Give all nodes the same directory or bucket, and limit the age of the backups with [`Backups::keep_for`]. A
-    /// failure is the finding `backups-failing`. So is a directory that has only backups of other journals, until
-    /// [`Node::backup`] has added one of this journal.
+    /// Give all nodes the same directory or bucket, and limit the age of the backups with [`Backups::keep_for`].
+    ///
+    /// If a backup fails, the node reports the finding `backups-failing`. It reports the same finding if the directory
+    /// has only backups of other journals, until [`Node::backup`] has added a backup of this journal.
     ///
     /// If `into` has backups and no node has data, [`start`](Self::start) waits for ever and logs why; see
     /// [`found_anyway`](Self::found_anyway).
@@ -84,12 +87,14 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Lets nodes without data found an empty journal, although their [schedule](Self::backup_every) finds backups or
-    /// cannot read its store. The setting `backup.found_anyway` (`BACKUP_FOUND_ANYWAY`) overrides this.
+    /// Lets nodes without data found an empty journal, even if the store of their
+    /// [scheduled backups](Self::backup_every) has backups or cannot be read. The setting `backup.found_anyway`
+    /// (`BACKUP_FOUND_ANYWAY`) overrides this option.
     ///
-    /// Such a journal knows no earlier idempotency key, so a command that a client retries runs again. Give the option
-    /// to all nodes for one start. While it is set, a node with a schedule has the finding `founds-anyway`, since the
-    /// next loss of all disks would go unnoticed.
+    /// The new journal knows no earlier idempotency key, so a command that a client retries runs again.
+    ///
+    /// Give the option to all nodes, and only for one start. While it is set, a node with scheduled backups reports the
+    /// finding `founds-anyway`, since the next loss of all disks would go unnoticed.
     #[must_use]
     pub fn found_anyway(mut self) -> Self {
         self.options.founds_anyway = true;
@@ -108,10 +113,11 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     }
 
     /// Declares that other nodes have the handler of the command `M`, and makes this node [balanced](Self::balanced).
-    /// The node forwards each call to one of them, and fails over to another. The edge layers that were added before
-    /// run on this node.
+    /// This node forwards each call to one of those nodes, and fails over to another. The edge layers that have been
+    /// added so far run on this node.
     ///
-    /// The handler must take a `Tx` or be a saga. If a service of this node handles `M`, this has no effect.
+    /// The handler must take a `Tx` or be a saga. If a service of this node handles `M`, the node uses that
+    /// handler instead.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -122,40 +128,12 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// ```
     #[must_use]
     pub fn remote<M: Command>(mut self) -> Self {
-        let edge = self.edge.clone();
-        self.options.unused_layers.use_edge();
-        self.options.remote_steps.push(Box::new(move |assembly| assembly.add_remote::<M, E>(edge)));
+        let edge_layers = self.edge_layers.clone();
+        self.options.unused_layers.use_edge_layers();
+        self.options
+            .late_steps
+            .push(Box::new(move |assembly| assembly.add_remote::<M, E>(edge_layers)));
         self.balanced()
-    }
-
-    /// Publishes recorded events to a broker; see [`Outbox`].
-    #[must_use]
-    pub fn publish(mut self, outbox: Outbox) -> Self {
-        self.steps.push(Box::new(|assembly| {
-            outbox.messages().for_each(|message| assembly.wiring.claim_name(message));
-            for event in outbox.messages() {
-                assembly.wiring.inventory.event(event.name).readers.insert(("outbox", outbox.name));
-            }
-            outbox.declare(&mut assembly.wiring.name_collisions);
-            outbox.check(&mut assembly.wiring.faults);
-            assembly.claim_bridge(outbox.name);
-            assembly.subscriptions.push(Subscription::of_outbox(outbox, assembly.wiring.people()));
-        }));
-        self
-    }
-
-    /// Turns the messages of a broker into commands; see [`Inbox`].
-    #[must_use]
-    pub fn take(mut self, mut inbox: Inbox) -> Self {
-        inbox.run = Some(|intake| {
-            Box::pin(intake.run(|intake, table| {
-                Box::pin(
-                    TableIntake { intake, table, open_for: |node| Box::pin(open_for(node)) }.run(),
-                )
-            }))
-        });
-        self.options.inboxes.push(inbox);
-        self
     }
 
     /// Sends a command at each time of a cron expression; see [`Schedule`].
@@ -186,8 +164,10 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Runs `task` on one node at a time, under the [lease](Node::lease) `name`.
     ///
-    /// Its future is dropped when the lease is lost or the node drains. If it fails, panics or returns, it is started
-    /// again after a backoff, on any node. While it runs, it keeps its node running, so end that with
+    /// The future of the task is dropped when the lease is lost or the node drains. If the task fails, panics or
+    /// returns, it is started again after a backoff, on any node.
+    ///
+    /// A running task keeps its node alive, even if the program drops its own [`Node`]. Stop such a node with
     /// [`shutdown`](Node::shutdown).
     ///
     /// ```
@@ -205,8 +185,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         name: &str,
         task: impl Fn(Node, Lease) -> F + Send + Sync + 'static,
     ) -> Self {
-        let (name, run) =
-            (name.trim().to_owned(), move |node, lease| Box::pin(task(node, lease)) as _);
+        let name = name.trim().to_owned();
+        let run = move |node, lease| Box::pin(task(node, lease)) as _;
         let singleton = Singleton { name, run: Box::new(run) };
         self.steps.push(Box::new(|assembly| assembly.singletons.push(singleton)));
         self
@@ -214,7 +194,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 }
 
 impl<B, E: Layer, H: Layer> Builder<B, E, H> {
-    /// For `catga-testkit`: adds a service that the test keeps, and lets `hook` inject faults into all sagas.
+    /// For `catga-testkit`: adds a service to which the test keeps a reference, and lets `hook` inject faults into all
+    /// sagas.
     #[doc(hidden)]
     #[must_use]
     pub fn service_under_test<S: Service>(
@@ -224,23 +205,5 @@ impl<B, E: Layer, H: Layer> Builder<B, E, H> {
     ) -> Self {
         self.steps.push(Box::new(move |assembly| assembly.saga_hook = Some(hook)));
         self.with_service(Box::new(move |wiring| Ok(make(wiring))))
-    }
-}
-
-impl Assembly {
-    /// Called once all services are added.
-    pub(super) fn add_inbox(&mut self, inbox: Inbox) {
-        inbox.messages().for_each(|message| self.wiring.claim_name(message));
-        inbox.check(&mut self.wiring.faults, &self.catalog);
-        self.claim_bridge(inbox.name);
-        self.subscriptions.push(Subscription::of_inbox(inbox));
-    }
-
-    fn claim_bridge(&mut self, name: &'static str) {
-        if name.trim().is_empty() {
-            let reason = "it needs a name, under which the journal stores its progress".to_owned();
-            self.wiring.faults.push(StartFault::Bridge { name, reason });
-        }
-        self.claim_subscriber(name);
     }
 }

@@ -1,4 +1,7 @@
-//! Keeps a node from starting in a process that was asked for help. A program with its own help has exited before.
+//! Keeps a node from starting if the arguments of the process ask for help, as in `shop --help`.
+//!
+//! This concerns only programs that do not parse their arguments. A program with its own help text exits before it
+//! starts a node.
 
 use std::env;
 use std::ffi::OsString;
@@ -6,24 +9,28 @@ use std::sync::OnceLock;
 
 use crate::{StartError, StartFault};
 
-/// The name of the program of this process, if it has the commands for operators.
+/// The name of the running program. It is set only if that program includes the commands for operators.
 #[doc(hidden)]
 pub static OPERATOR_PROGRAM: OnceLock<String> = OnceLock::new();
 
-/// Fails with a help text if the arguments of the process ask for one. `has_config` is true if settings apply.
+/// Fails with a help text if the arguments of the process ask for help. `has_config` is true if the program has given a
+/// configuration to its builder.
 pub(super) fn check_arguments(has_config: bool) -> Result<(), StartError> {
-    if !asks_for_help(&env::args_os().skip(1).collect::<Vec<_>>()) {
+    let arguments: Vec<_> = env::args_os().skip(1).collect();
+    if !asks_for_help(&arguments) {
         return Ok(());
     }
-    let settings = match has_config {
-        true => "Settings come from `catga.toml` and from environment variables",
-        false => "Settings come from the code of the program and from environment variables",
+
+    let settings = if has_config {
+        "Settings come from `catga.toml` and from environment variables"
+    } else {
+        "Settings come from the code of the program and from environment variables"
     };
-    // In a program without these commands, `help` would start the node.
     let commands = match OPERATOR_PROGRAM.get() {
         Some(name) => format!(
             "`{name} help` lists the commands for operators, and `{name} config show` the settings."
         ),
+        // This program would ignore the argument `help` and start its node, so the text points to `catga` instead.
         None => {
             "The commands for operators are in the program `catga`: see `catga help`.".to_owned()
         }
@@ -34,9 +41,11 @@ pub(super) fn check_arguments(has_config: bool) -> Result<(), StartError> {
     Err(StartError::new(vec![StartFault::Help { text }]))
 }
 
-/// Among other arguments, `-h` often names a host.
+/// True if `--help` comes before any `--`, or if `-h` is the only argument. Beside other arguments, `-h` often names a
+/// host, as in `-h db`.
 fn asks_for_help(arguments: &[OsString]) -> bool {
-    arguments == ["-h"] || arguments.iter().take_while(|it| *it != "--").any(|it| it == "--help")
+    let mut options = arguments.iter().take_while(|argument| *argument != "--");
+    arguments == ["-h"] || options.any(|option| option == "--help")
 }
 
 #[cfg(test)]

@@ -1,3 +1,8 @@
+//! [`Module`], a named part of a program with its own services, subscribers, schedules and layers.
+//!
+//! A module is a second builder that begins with the layers of the main builder. When the module is complete, its steps
+//! and schedules move to the main builder, and its layers do not. So a layer of a module applies only inside it.
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -13,7 +18,9 @@ use crate::{Backend, Memory, Schedule, StartFault, Wiring};
 pub struct Module<E = Identity, H = Identity>(Builder<Memory, E, H>);
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Adds a named part of the program. Layers added earlier wrap the module. Its own layers apply only inside it.
+    /// Adds a named part of the program. The layers that have been added so far wrap the module. A layer that `add`
+    /// gives to the module applies only inside the module.
+    ///
     /// [`Node::modules`](crate::Node::modules) and the health of the node say which module has a problem.
     ///
     /// ```
@@ -34,39 +41,48 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         name: &'static str,
         add: impl FnOnce(Module<E, H>) -> Module<F, I>,
     ) -> Self {
-        let edge = self.edge.clone();
-        let handlers = self.handlers.clone();
+        let edge_layers = self.edge_layers.clone();
+        let handler_layers = self.handler_layers.clone();
         let empty = Builder {
             options: Options::default(),
+            // A module has no backend, so this is only a placeholder.
             backend: Memory,
-            edge,
-            handlers,
+            edge_layers,
+            handler_layers,
             steps: Vec::new(),
         };
         let Module(Builder { options, steps, .. }) = add(Module(empty));
+
+        // The methods of `Module` set only these two options.
         self.options.schedules.extend(options.schedules);
         self.options.unused_layers.add_module(options.unused_layers);
+
+        // The subscribers and views of the module are those that the assembly gains while the module's steps run.
         self.steps.push(Box::new(move |assembly| {
-            let before = ModuleParts::of(name, &assembly.subscribers, &mut assembly.wiring);
-            steps.into_iter().for_each(|step| step(assembly));
-            let parts = ModuleParts::of(name, &assembly.subscribers, &mut assembly.wiring);
-            add_module(assembly, parts.without(&before));
+            let before = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
+            for step in steps {
+                step(assembly);
+            }
+            let after = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
+            add_module(assembly, after.without(&before));
         }));
         self
     }
 }
 
+/// Adds a module to the assembly. Adds a fault if its name is blank or already taken.
 fn add_module(assembly: &mut Assembly, parts: ModuleParts) {
-    let mut invalid = |why: &str| {
+    let mut add_fault = |why: &str| {
         let value = format!("{:?}", parts.name);
         let why = why.to_owned();
         assembly.wiring.faults.push(StartFault::BadOption { option: "module", value, why });
     };
     if parts.name.trim().is_empty() {
-        invalid("a module needs a name");
+        add_fault("a module needs a name");
     } else if assembly.modules.iter().any(|module| module.name == parts.name) {
-        invalid("two modules have this name");
+        add_fault("two modules have this name");
     }
+
     assembly.modules.push(parts);
 }
 
@@ -114,7 +130,7 @@ impl<E: Layer, H: Layer> Module<E, H> {
         Self(self.0.index(index))
     }
 
-    /// As [`Builder::requires`]: the node starts only with a module that handles the messages of `C`.
+    /// As [`Builder::requires`]: the node starts only if each message of `C` has a handler, in any module.
     pub fn requires<C: Contract>(self) -> Self {
         Self(self.0.requires::<C>())
     }

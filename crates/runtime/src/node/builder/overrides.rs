@@ -1,18 +1,19 @@
-//! Lets a configuration override the builder's settings, regardless of the order of the builder calls.
+//! Applies the configuration of a node to the options of its builder.
+//!
+//! The configuration is applied only when the node starts, so the order of the builder's calls does not matter. In
+//! `.config(&config).name("a")`, a name in the configuration still wins over `a`.
 
-use std::any::Any;
-use std::fmt;
 use std::sync::Arc;
 
 use catga_config::{SETTINGS, Settings};
-use catga_core::{Fault, Layer, NodeName};
-use catga_host::{BoxFuture, Environment, Host};
+use catga_core::{Layer, NodeName};
+use catga_host::Environment;
 
 use super::assembly::Assembly;
-use super::{Builder, Plan};
+use super::{AnyBackend, Builder, UntypedBuilder};
 use crate::base::limits::add_origins;
 use crate::maintenance::backups::BackupSchedule;
-use crate::{Backend, Backups, FindingCode, Limits, Parts, StartFault};
+use crate::{Backend, FindingCode, StartFault};
 
 /// The settings that a configuration can override before a node starts.
 #[derive(Debug)]
@@ -20,9 +21,9 @@ use crate::{Backend, Backups, FindingCode, Limits, Parts, StartFault};
 pub struct Overridable {
     /// The name of the node, if it has one.
     pub name: Option<NodeName>,
-    /// Its backend.
+    /// The backend of the node.
     pub backend: AnyBackend,
-    /// The settings that override its limits, and the options of its server.
+    /// The settings that override the limits of the node and the options of its server.
     pub settings: Option<Arc<Settings>>,
     /// Configuration errors, which prevent the start.
     pub faults: Vec<StartFault>,
@@ -30,28 +31,35 @@ pub struct Overridable {
     pub has_calls: bool,
 }
 
-pub(super) type Override = Box<dyn FnOnce(&mut Overridable) + Send>;
+/// Applies a configuration to the options of a node.
+pub(super) type ConfigOverride = Box<dyn FnOnce(&mut Overridable) + Send>;
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Runs `change` when the node starts. A rehearsal ignores it, since it must use only its copy of the data.
+    /// Runs `change` when the node starts. A rehearsal does not run `change`, since a rehearsal must use only its copy
+    /// of the data.
     #[doc(hidden)]
     #[must_use]
     pub fn override_at_start(
         mut self,
         change: impl FnOnce(&mut Overridable) + Send + 'static,
     ) -> Self {
-        self.options.change = Some(Box::new(change));
+        self.options.config_override = Some(Box::new(change));
         self
     }
 
-    pub(super) fn into_plan(self) -> Plan {
-        Plan { options: self.options, backend: AnyBackend::new(self.backend), steps: self.steps }
+    pub(super) fn into_untyped(self) -> UntypedBuilder {
+        let backend = AnyBackend::new(self.backend);
+        UntypedBuilder { options: self.options, backend, steps: self.steps }
     }
 }
 
-impl Plan {
-    pub(super) fn overridden(self) -> Self {
-        let Self { mut options, backend, mut steps } = self;
+impl UntypedBuilder {
+    /// Applies the configuration to the name, the backend and the other options. Without a configuration, some
+    /// environment variables for backups still apply.
+    ///
+    /// An invalid setting does not fail here. A queued step adds its fault to the other errors of the start.
+    pub(super) fn apply_config(self) -> Self {
+        let Self { mut options, backend, steps } = self;
         let has_calls = options.has_imports || !options.exports.is_empty();
         let mut node = Overridable {
             name: options.name,
@@ -60,48 +68,71 @@ impl Plan {
             faults: Vec::new(),
             has_calls,
         };
-        if let Some(change) = options.change.take() {
-            change(&mut node);
+        if let Some(config_override) = options.config_override.take() {
+            config_override(&mut node);
         }
-        let Overridable { name, mut backend, settings, mut faults, .. } = node;
+        let Overridable { name, backend, settings, mut faults, .. } = node;
         options.name = name;
-        let applied = settings.as_ref().and_then(|it| it.limits.assign(&mut options.limits).err());
-        faults.extend(applied.map(StartFault::from));
+
         if let Some(settings) = &settings {
-            let applied = settings.journal.saga_id_salt.assign(&mut options.saga_id_salt);
-            faults.extend(applied.err().map(StartFault::from));
-        }
-        let backup = match (&settings, &options.backups) {
-            (Some(settings), _) => settings.backup.clone(),
-            // As a server reads BACKUP_DIR without a configuration.
-            (None, None) => SETTINGS.backup.read(&Environment::of_process()),
-            (None, Some(_)) => SETTINGS.backup.clone(),
-        };
-        match BackupSchedule::configured(options.backups.take(), &backup) {
-            Ok(schedule) => options.backups = schedule.inspect(|it| backend.set_backups(&it.into)),
-            Err(fault) => faults.push(fault),
-        }
-        if let Some(schedule) = &options.backups {
-            let applied = assign_found_anyway(settings.as_deref(), &mut options.founds_anyway);
-            faults.extend(applied.err());
-            if options.founds_anyway {
-                steps.push(Box::new(report_found_anyway));
-            } else {
-                backend.forbid_founding_beside(&schedule.into);
+            if let Err(error) = settings.limits.assign(&mut options.limits) {
+                faults.push(StartFault::from(error));
+            }
+            if let Err(error) = settings.journal.saga_id_salt.assign(&mut options.saga_id_salt) {
+                faults.push(StartFault::from(error));
             }
         }
-        steps.push(Box::new(|assembly| {
+
+        let mut builder = Self { options, backend, steps };
+        builder.apply_backup_settings(settings.as_deref(), &mut faults);
+
+        // The limits are checked before any step runs. So this step finds their faults, and can add to each the file or
+        // the variable from which the bad value came.
+        builder.steps.push(Box::new(|assembly| {
             assembly.wiring.faults.extend(faults);
             if let Some(settings) = &settings {
                 add_origins(settings, &mut assembly.wiring.faults);
             }
             assembly.settings = settings;
         }));
-        Self { options, backend, steps }
+        builder
+    }
+
+    /// Combines the program's schedule of backups with the settings, and tells the backend about the result.
+    fn apply_backup_settings(&mut self, settings: Option<&Settings>, faults: &mut Vec<StartFault>) {
+        let Self { options, backend, steps } = self;
+        let backup_settings = match (settings, &options.backups) {
+            (Some(settings), _) => settings.backup.clone(),
+            // The environment alone can ask for backups, just as a server reads BACKUP_DIR without a configuration.
+            (None, None) => SETTINGS.backup.read(&Environment::of_process()),
+            // These settings are all unset, so the schedule of the program stays as it is.
+            (None, Some(_)) => SETTINGS.backup.clone(),
+        };
+        match BackupSchedule::configured(options.backups.take(), &backup_settings) {
+            Ok(schedule) => options.backups = schedule,
+            Err(fault) => faults.push(fault),
+        }
+
+        let Some(schedule) = &options.backups else { return };
+        backend.set_backups(&schedule.into);
+
+        // Nodes that have backups but no data have probably lost their disks. They must not begin with an empty journal
+        // unless an operator insists.
+        if let Err(fault) = assign_found_anyway(settings, &mut options.founds_anyway) {
+            faults.push(fault);
+        }
+        if options.founds_anyway {
+            steps.push(Box::new(report_found_anyway));
+        } else {
+            backend.forbid_founding_beside(&schedule.into);
+        }
     }
 }
 
-/// Applies `backup.found_anyway`. A node without a configuration reads the variable, since its refusal names that.
+/// Overwrites `option` with the setting `backup.found_anyway`, if that is set.
+///
+/// A node without a configuration reads BACKUP_FOUND_ANYWAY from the environment. A node that refuses to found a
+/// journal names this variable in its log, so the variable must work on every node.
 fn assign_found_anyway(settings: Option<&Settings>, option: &mut bool) -> Result<(), StartFault> {
     let assigned = match settings {
         Some(settings) => settings.backup.found_anyway.assign(option),
@@ -110,84 +141,11 @@ fn assign_found_anyway(settings: Option<&Settings>, option: &mut bool) -> Result
     assigned.map_err(StartFault::from)
 }
 
-/// Reminds the operators of the option, which is easily left in a deployment after the one start that needed it.
+/// Adds the finding `founds-anyway`. The option is needed for only one start, and operators easily forget to remove it
+/// from their deployment.
 fn report_found_anyway(assembly: &mut Assembly) {
     let message = "`backup.found_anyway` (BACKUP_FOUND_ANYWAY) is set, so nodes that lose all their data begin \
                    empty beside their backups, and retried commands run again; remove it once the journal exists";
     let finding = FindingCode::FoundsAnyway.finding(message);
     assembly.checks.add(Arc::new(move || Some(vec![finding.clone()])));
-}
-
-/// A backend whose type is chosen at run time.
-#[derive(Debug)]
-pub struct AnyBackend(Box<dyn BoxedBackend>);
-
-impl AnyBackend {
-    /// Hides the type of `backend`.
-    pub fn new(backend: impl Backend) -> Self {
-        Self(Box::new(backend))
-    }
-
-    /// The backend, if it has the type `B`.
-    pub fn get<B: Backend>(&self) -> Option<&B> {
-        (&*self.0 as &dyn Any).downcast_ref()
-    }
-}
-
-impl Backend for AnyBackend {
-    fn check(&self, faults: &mut Vec<StartFault>) {
-        self.0.check_boxed(faults);
-    }
-
-    fn set_limits(&mut self, limits: &Limits) {
-        self.0.set_limits_boxed(limits);
-    }
-
-    fn set_backups(&mut self, backups: &Backups) {
-        self.0.set_backups_boxed(backups);
-    }
-
-    fn forbid_founding_beside(&mut self, backups: &Backups) {
-        self.0.forbid_founding_beside_boxed(backups);
-    }
-
-    fn open(
-        self,
-        host: Arc<dyn Host>,
-        node: NodeName,
-    ) -> impl Future<Output = Result<Parts, Fault>> + Send {
-        self.0.open_boxed(host, node)
-    }
-}
-
-trait BoxedBackend: Any + fmt::Debug + Send {
-    fn check_boxed(&self, faults: &mut Vec<StartFault>);
-    fn set_limits_boxed(&mut self, limits: &Limits);
-    fn set_backups_boxed(&mut self, backups: &Backups);
-    fn forbid_founding_beside_boxed(&mut self, backups: &Backups);
-    fn open_boxed(self: Box<Self>, host: Arc<dyn Host>, node: NodeName) -> Opening;
-}
-
-type Opening = BoxFuture<'static, Result<Parts, Fault>>;
-
-impl<B: Backend> BoxedBackend for B {
-    fn check_boxed(&self, faults: &mut Vec<StartFault>) {
-        self.check(faults);
-    }
-
-    fn set_limits_boxed(&mut self, limits: &Limits) {
-        self.set_limits(limits);
-    }
-
-    fn set_backups_boxed(&mut self, backups: &Backups) {
-        self.set_backups(backups);
-    }
-
-    fn forbid_founding_beside_boxed(&mut self, backups: &Backups) {
-        self.forbid_founding_beside(backups);
-    }
-
-    fn open_boxed(self: Box<Self>, host: Arc<dyn Host>, node: NodeName) -> Opening {
-        Box::pin((*self).open(host, node))
-    }
 }

@@ -1,4 +1,8 @@
-//! Adds an import of shards to a node, which may be one of them.
+//! Sets up the routing of messages to shards, and checks the configuration of a node that belongs to a shard.
+//!
+//! Shards are applications that run the same program, and the key of a message chooses among them. On a node that only
+//! imports the shards, every message goes to another application. [`Builder::shard`] makes the node's own application
+//! one of the shards. A message with a key of that shard then goes to a service of the node.
 
 use std::any::TypeId;
 use std::sync::Arc;
@@ -17,47 +21,59 @@ use crate::calls::description::MessageDescription;
 use crate::{Backend, Export, Import, Shards, StartFault};
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Makes this application the shard `number` of an [import of shards](Import::sharded). Its services handle the
-    /// messages of its own keys, and the others go to their shards. An export must
-    /// [offer](Export::trusted_shards) the same contract to those.
+    /// Makes this application the shard `number` of an [import of shards](Import::sharded). The services of this node
+    /// handle the messages whose keys belong to this shard. Any other message goes to the shard of its key. An export
+    /// must [offer](Export::trusted_shards) the same contract to the other shards.
     ///
-    /// The journal stays that shard for ever. Its first start waits until shard 0 has confirmed the list of shards, and
-    /// fails after a minute.
+    /// The journal belongs to this shard for ever. The first start on that journal waits until shard 0 has confirmed
+    /// the list of shards, and fails after a minute without that confirmation.
     #[must_use]
     pub fn shard<C: DeclaredContract>(mut self, number: usize, import: Import<C>) -> Self {
         let options = import.options;
-        // After all services, since it wraps their handlers.
-        self.options.remote_steps.push(Box::new(move |assembly| {
-            let own = match own_shard(assembly, &options, number) {
+        // This step wraps the handlers of the services, so it runs after all services are added.
+        self.options.late_steps.push(Box::new(move |assembly| {
+            let own = match check_own_shard(assembly, &options, number) {
                 Ok(own) => Arc::new(own),
-                Err(why) => return assembly.wiring.faults.push(bad_shards(options.name(), why)),
+                Err(why) => {
+                    assembly.wiring.faults.push(bad_shards(options.name(), why));
+                    return;
+                }
             };
-            let mut messages = OwnMessages { assembly, own: &own, descriptions: Vec::new() };
+
+            let mut messages = ShardMessages { assembly, own: &own, descriptions: Vec::new() };
             C::visit(&mut messages);
             let descriptions = messages.descriptions;
-            check_declared(assembly, &own.shards, &descriptions);
+            check_local_work_is_declared(assembly, &own.shards, &descriptions);
             assembly.add_imports(options, &descriptions, Some(number));
+
             assembly.wiring.inventory.shard = Some(own.shards.applications()[number].clone());
             assembly.applications.shard = Some(own.clone());
             assembly.shard = Some(own.clone());
+
+            // The encryption key of a person may be on another shard. Fetching it needs the links to the shards, which
+            // are created together with the jobs.
             let shard = own.clone();
             assembly.sagas.push(Box::new(move |_, jobs, _| {
                 let people = ShardPeople(shard, Late::of(&jobs.calls));
                 jobs.scheduler.commands.people.shards.get_or_init(|| Box::new(people));
             }));
+
+            // Keeps the node from loading or appending to the streams of other shards.
             assembly.copied.of_shard = Some(Box::new(move |stream| own.check_stream(stream)));
         }));
         self
     }
 }
 
-fn own_shard(
+/// Checks the arguments of [`Builder::shard`]. Returns the shard of this node, or says what is wrong.
+fn check_own_shard(
     assembly: &Assembly,
     options: &ImportOptions,
     number: usize,
 ) -> Result<OwnShard, String> {
     let shards = options.shards.clone().ok_or("`shard` takes an import from `Import::sharded`")?;
     shards.check()?;
+
     let last = shards.applications().len() - 1;
     if number > last {
         return Err(format!("they have the numbers 0 to {last}, and this one is to be {number}"));
@@ -68,95 +84,146 @@ fn own_shard(
     if options.is_copied() {
         return Err("a shard cannot copy from the others; let another application do that".into());
     }
+
     Ok(OwnShard { shards, number, search: saga_search::search })
 }
 
-/// Registers the contract on one of its shards.
-struct OwnMessages<'a> {
+/// Visits the contract of the shards on a node that belongs to one of them, and routes each message by its key.
+struct ShardMessages<'a> {
     assembly: &'a mut Assembly,
     own: &'a OwnShard,
+    /// The descriptions of the messages that have been visited so far.
     descriptions: Vec<MessageDescription>,
 }
 
-impl RequestVisitor for OwnMessages<'_> {
+impl RequestVisitor for ShardMessages<'_> {
     fn visit<M: Request>(&mut self) {
         let OwnShard { shards, number, .. } = self.own;
         self.descriptions.push(MessageDescription::of::<M>());
-        // The edge layers run once, on the shard that has the key. Its export checks that there is a handler.
+        // A call to another shard gets no edge layers here, since they run once, on the shard that has the key. Nothing
+        // checks here that a service handles `M`, since the check of the export to the other shards does so.
         self.assembly.add_sharded::<M, _>(shards, Some(*number), Arc::new(Identity));
     }
 }
 
 impl Assembly {
-    /// Lets the key of `M` choose among the imports of `shards` and the handler of the `own` one.
+    /// Routes each `M` to the shard of its key, both for direct calls and for jobs.
+    ///
+    /// `own_shard` is the number of this node's shard, or none if the node only imports the shards. The own shard is
+    /// served by the handler of this node. All other shards are called through their imports, inside `edge_layers`.
     pub(super) fn add_sharded<M: Request, E: Layer>(
         &mut self,
         shards: &Shards,
-        own: Option<usize>,
-        edge: Arc<E>,
+        own_shard: Option<usize>,
+        edge_layers: Arc<E>,
     ) {
         self.applications.sharded.push((M::NAME, shards.name().to_owned()));
+
+        // Only a command needs a key, since a query can ask all shards. And only a command can be run by a job.
         if const { is_command::<M>() } {
             if !shards.has_key(TypeId::of::<M>()) {
                 let why = format!("the command `{}` has no key; add it with `.key(…)`", M::NAME);
                 self.wiring.faults.push(bad_shards(shards.name(), why));
             }
+            // A job has only the stored payload of its command, so the payload is decoded to find the key.
             let shards = shards.clone();
             self.catalog.add_sharded::<M>(Box::new(move |payload| {
-                let command = payload.and_then(|it| M::Format::decode_stored::<M>(it).ok());
-                callee_of_job(&shards, command.and_then(|it| shards.owner_of(&it)), own)
+                let command = payload.and_then(|bytes| M::Format::decode_stored::<M>(bytes).ok());
+                let owner = command.and_then(|command| shards.owner_of(&command));
+                callee_of_job(&shards, owner, own_shard)
             }));
         }
+
+        // Direct calls get a dispatch with one handler for each shard. It replaces the handler of this node, if any.
         let shards = shards.clone();
         self.sagas.push(Box::new(move |registry, jobs, metrics| {
-            let handler_of = |(number, application): (_, &String)| -> Box<dyn Dispatch<M>> {
-                match Some(number) == own {
-                    true => registry.remove::<M>().expect("an exported message has a handler"),
-                    false => {
-                        Box::new(dispatch_to::<M, E>(application, &edge, &jobs.calls, metrics))
+            let applications = shards.applications();
+            let handlers = applications
+                .iter()
+                .enumerate()
+                .map(|(number, application)| -> Box<dyn Dispatch<M>> {
+                    if Some(number) == own_shard {
+                        registry.remove::<M>().expect("an exported message has a handler")
+                    } else {
+                        Box::new(dispatch_to::<M, E>(
+                            application,
+                            &edge_layers,
+                            &jobs.calls,
+                            metrics,
+                        ))
                     }
-                }
-            };
-            let handlers = shards.applications().iter().enumerate().map(handler_of).collect();
+                })
+                .collect();
             let incarnation = jobs.scheduler.journal().incarnation();
-            let links = shards.applications().iter().filter_map(|it| jobs.calls.links.get(it).ok());
-            let witnesses = links.take(own.map_or(0, |_| NEXT_ASKED)).cloned().collect();
+
+            // A witness is another shard that knows the journal of this shard. If a witness knows a different journal,
+            // this shard refuses calls. The own shard has no link, so it is never its own witness.
+            let witness_count = if own_shard.is_some() { NEXT_ASKED } else { 0 };
+            let links = applications.iter().filter_map(|name| jobs.calls.links.get(name).ok());
+            let witnesses = links.take(witness_count).cloned().collect();
+
             registry.insert::<M>(ShardDispatch { shards, handlers, witnesses, incarnation });
         }));
     }
 
-    /// Checks that the other shards can call this one.
+    /// Checks that the other shards can call this one: a single export must trust all of them, and must offer every
+    /// message of their contract. Does nothing if this application is not a shard.
     pub(super) fn check_export_to_shards(&mut self, exports: &[Export]) {
         let Some(own) = &self.applications.shard else { return };
-        let contract = || self.applications.sharded.iter().filter(|it| it.1 == own.shards.name());
-        let is_for_shards = |export: &Export| {
-            let has = |name| export.messages.0.iter().any(|it| it.message.name == name);
-            own.others().all(|it| export.callers.get(it) == Some(&true))
-                && contract().all(|(name, _)| has(*name))
+
+        let trusts_other_shards = |export: &Export| {
+            own.others()
+                .all(|shard| export.callers.get(shard).is_some_and(|is_trusted| *is_trusted))
         };
-        if !exports.iter().any(is_for_shards) {
+        let offers_contract = |export: &Export| {
+            let offers =
+                |name| export.messages.0.iter().any(|offered| offered.message.name == name);
+            let sharded = &self.applications.sharded;
+            let mut contract = sharded.iter().filter(|(_, group)| group == own.shards.name());
+            contract.all(|(name, _)| offers(*name))
+        };
+
+        if !exports.iter().any(|export| trusts_other_shards(export) && offers_contract(export)) {
             let why = "no export offers their contract to them; add one with `.trusted_shards(…)`";
             self.wiring.faults.push(bad_shards(own.shards.name(), why.to_owned()));
         }
     }
 }
 
-/// The application that runs a job whose key belongs to `owner`; none for the `own` shard.
-fn callee_of_job(shards: &Shards, owner: Option<usize>, own: Option<usize>) -> Option<String> {
-    // Any other shard refuses a key without an owner, and that recorded answer ends the job.
-    let number = owner.unwrap_or(usize::from(own == Some(0)));
-    shards.applications().get(number).filter(|_| Some(number) != own).cloned()
+/// The application that runs a job whose key belongs to the shard `owner`; none if the job runs on this node's shard.
+fn callee_of_job(
+    shards: &Shards,
+    owner: Option<usize>,
+    own_shard: Option<usize>,
+) -> Option<String> {
+    // A job whose key has no owner goes to the first shard that is not this one. That shard refuses the key and records
+    // its answer, which ends the job.
+    let first_other_shard = if own_shard == Some(0) { 1 } else { 0 };
+    let number = owner.unwrap_or(first_other_shard);
+    if Some(number) == own_shard {
+        return None;
+    }
+    shards.applications().get(number).cloned()
 }
 
-/// Refuses what would run on whichever shard it reaches, or on all, unless the program has declared that.
-fn check_declared(assembly: &mut Assembly, shards: &Shards, contract: &[MessageDescription]) {
+/// Adds a fault for work that no key assigns to one shard, unless the program has declared that work as `local`.
+///
+/// There are two kinds of such work. A message outside the contract runs on whichever shard it reaches. And a
+/// subscriber or an outbox of an imported event runs on every shard, since each shard has a copy of the event.
+fn check_local_work_is_declared(
+    assembly: &mut Assembly,
+    shards: &Shards,
+    contract: &[MessageDescription],
+) {
     let inventory = &assembly.wiring.inventory;
     let faults = &mut assembly.wiring.faults;
+    // A name that begins with `catga.` belongs to the framework, and needs no declaration.
     let is_declared = |name: &str| {
         name.starts_with("catga.")
             || shards.local.contains(&name)
-            || contract.iter().any(|it| it.name == name)
+            || contract.iter().any(|message| message.name == name)
     };
+
     for (name, request) in &inventory.requests {
         if request.handler != "import" && !is_declared(name) {
             let why = format!(
@@ -166,9 +233,12 @@ fn check_declared(assembly: &mut Assembly, shards: &Shards, contract: &[MessageD
             faults.push(bad_shards(shards.name(), why));
         }
     }
+
     for (name, event) in &inventory.events {
-        let acts = event.readers.iter().any(|(kind, _)| matches!(*kind, "subscriber" | "outbox"));
-        if acts && inventory.imports.values().any(|it| it.contains(name)) && !is_declared(name) {
+        let is_acted_on =
+            event.readers.iter().any(|(kind, _)| matches!(*kind, "subscriber" | "outbox"));
+        let is_imported = inventory.imports.values().any(|provided| provided.contains(name));
+        if is_acted_on && is_imported && !is_declared(name) {
             let why = format!(
                 "each shard would act on each copy of `{name}`; let another application do that, or declare it \
                  `.local::<…>()` and skip the keys of the other shards"
@@ -178,6 +248,7 @@ fn check_declared(assembly: &mut Assembly, shards: &Shards, contract: &[MessageD
     }
 }
 
+/// The fault for a wrong configuration of the group of shards called `name`.
 fn bad_shards(name: &str, why: String) -> StartFault {
     StartFault::BadOption { option: "shards", value: format!("{name:?}"), why }
 }

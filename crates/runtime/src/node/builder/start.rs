@@ -1,4 +1,7 @@
-//! Validates the builder's configuration and opens the journal. [`Starting`] then starts the node on that journal.
+//! The methods that consume a [`Builder`]: `start`, and those that use its services or options without starting a node.
+//!
+//! A start applies the configuration, runs the steps of the builder, and fails with all errors that these have found.
+//! If there are none, it opens the journal. [`Starting`] then starts the node on that journal.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -8,7 +11,8 @@ use catga_host::{BoxFuture, Environment, StopSignals, TokioHost};
 use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
-use super::{Builder, DEFAULT_NAME, Options, Plan, help};
+use super::unused_layers::UnusedLayers;
+use super::{Builder, DEFAULT_NAME, Options, UntypedBuilder, help};
 use crate::base::limits::check_limits;
 use crate::base::supervisor::is_hold_requested;
 use crate::leases::singleton::Singleton;
@@ -24,13 +28,14 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Opens the journal and starts the node. Returns once all projections and tables have caught up.
     ///
     /// # Errors
-    /// All configuration errors, before anything is opened. Later, an error of the journal or a stop
-    /// [signal](Self::signals). [`StartFault::Help`] if the arguments of the process ask for help.
+    /// - [`StartFault::Help`], if the arguments of the process ask for help.
+    /// - All configuration errors at once, before anything is opened.
+    /// - Later, an error of the journal or a stop [signal](Self::signals).
     ///
     /// # Cancel safety
     /// Dropping the future stops the node. A session may have been opened in the journal.
     pub async fn start(self) -> Result<Node, StartError> {
-        self.into_plan().start().await
+        self.into_untyped().start().await
     }
 
     /// Opens the journal and replays its open sagas with the services of this builder, without starting a node. No
@@ -47,14 +52,21 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// # Errors
     /// As [`start`](Self::start).
     pub async fn rehearse(self) -> Result<Rehearsal, StartError> {
-        help::check_arguments(self.options.change.is_some())?;
+        let has_config = self.options.config_override.is_some();
+        help::check_arguments(has_config)?;
+
+        // The configuration is not applied, since a rehearsal must open only its copy of the data.
         let Starting { assembly, parts: Parts { journal, .. }, .. } =
-            self.into_plan().open().await?;
+            self.into_untyped().open().await?;
+
         let rehearsal = async {
+            // Waits until the journal has applied everything that is committed, so that no open saga is missed.
             journal.head(ReadLevel::Linearizable).await?;
             rehearse(assembly.catalog, &*journal).await
         };
         let rehearsal = Box::pin(rehearsal).await;
+
+        // The journal is shut down even if the rehearsal has failed.
         journal.shutdown().await;
         rehearsal.map_err(journal_fault)
     }
@@ -66,20 +78,23 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// As [`start`](Self::start), and if the run cannot be decoded.
     #[doc(hidden)]
     pub async fn replay(self, run: &IncidentRun) -> Result<Result<Vec<String>, String>, String> {
-        let opened = self.into_plan().open().await.map_err(|error| error.to_string())?;
+        let opened = self.into_untyped().open().await.map_err(|error| error.to_string())?;
+        // The replay needs only the catalog of the handlers, since `run` brings its own records.
         opened.parts.journal.shutdown().await;
         replay_run(opened.assembly.catalog, run).map_err(|fault| fault.message().to_owned())
     }
 
-    /// The errors that a start finds in the name, the limits and the backend, with the settings applied. It opens
-    /// nothing, and constructs no service.
+    /// Returns the errors that a start would find in the name, the limits and the backend, after it has applied the
+    /// configuration. This opens nothing, and constructs no service.
     #[doc(hidden)]
     pub fn option_faults(mut self) -> Vec<StartFault> {
+        // The steps of the program would construct its services.
         self.steps.clear();
-        let mut builder = self.into_plan().overridden();
+        let mut builder = self.into_untyped().apply_config();
         let mut assembly = Assembly::default();
         builder.check_options(&mut assembly.wiring.faults);
-        // The remaining steps are those of the settings, and add their errors.
+
+        // The only steps left are those that `apply_config` has queued. They add the errors of the configuration.
         for step in builder.steps {
             step(&mut assembly);
         }
@@ -87,14 +102,18 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     }
 }
 
-impl Plan {
+impl UntypedBuilder {
+    /// Starts the node, unless a stop signal arrives first.
     fn start(mut self) -> BoxFuture<'static, Result<Node, StartError>> {
         Box::pin(async move {
-            help::check_arguments(self.options.change.is_some())?;
-            let custom = self.options.signals.take();
-            let is_custom = custom.is_some();
-            let signals = custom.or_else(StopSignals::listen_as_first_process);
-            let start = Box::pin(async { self.overridden().open().await?.run().await });
+            let has_config = self.options.config_override.is_some();
+            help::check_arguments(has_config)?;
+
+            let signals_of_program = self.options.signals.take();
+            let program_handles_signals = signals_of_program.is_some();
+            let signals = signals_of_program.or_else(StopSignals::listen_as_first_process);
+
+            let start = Box::pin(async { self.apply_config().open().await?.run().await });
             let Some(mut signals) = signals else { return start.await };
             let started = match select(start, pin!(signals.next())).await {
                 Either::Left((started, _)) => started,
@@ -102,19 +121,24 @@ impl Plan {
                     tracing::info!(target: LOG_TARGET,
                         "stopping: the process got a signal before the node had started"
                     );
-                    if is_custom {
+                    if program_handles_signals {
                         return Err(StartError::new(vec![StartFault::Stopped]));
                     }
-                    // Emulates the default action of the signal, which PID 1 of a container lacks.
+                    // This process is PID 1 of a container. The signal would end any other process by default, so this
+                    // process exits too.
                     std::process::exit(0);
                 }
             };
+
+            // The node keeps the signals for its server, so that a signal is not lost before the server runs.
             started.inspect(|node| node.keep_signals(signals))
         })
     }
 
+    /// Adds a fault for each error in the limits, the name and the backend. Also passes the limits to the backend.
     fn check_options(&mut self, faults: &mut Vec<StartFault>) {
         check_limits(&self.options.limits, faults);
+
         if let Some(name) = &self.options.name
             && name.as_str().trim().is_empty()
         {
@@ -124,31 +148,38 @@ impl Plan {
                 why: "a node needs a name".to_owned(),
             });
         }
+
         self.backend.set_limits(&self.options.limits);
         self.backend.check(faults);
     }
 
+    /// Boxes [`check_and_open`](Self::check_and_open), so that its future is compiled in this crate, even for the
+    /// generic callers.
     fn open(self) -> BoxFuture<'static, Result<Starting, StartError>> {
         Box::pin(self.check_and_open())
     }
 
+    /// Runs the steps of the builder, and opens the journal unless they have found a configuration error.
     async fn check_and_open(mut self) -> Result<Starting, StartError> {
         let mut assembly = Assembly::default();
         self.check_options(&mut assembly.wiring.faults);
         let Self { options, backend, steps } = self;
         let name = options.name.unwrap_or_else(|| NodeName::new(DEFAULT_NAME));
+
+        // The steps need to know whether there is a database for tables, so the options come first.
         assembly.wiring.table_backend = options.tables;
         assembly.person_cipher = options.person_cipher;
-        let unused = options.unused_layers.findings();
-        if !unused.is_empty() {
-            unused.iter().for_each(|finding| tracing::error!(target: LOG_TARGET, "{finding}"));
-            assembly.checks.add(Arc::new(move || Some(unused.clone())));
-        }
         assembly.person_ids_are_global = options.person_ids_are_global;
-        for step in steps.into_iter().chain(options.remote_steps) {
+        report_unused_layers(options.unused_layers, &mut assembly);
+
+        for step in steps.into_iter().chain(options.late_steps) {
             step(&mut assembly);
         }
-        options.inboxes.into_iter().for_each(|inbox| assembly.add_inbox(inbox));
+
+        // Inboxes, exports, schedules and contracts refer to handlers, so they are checked after all steps.
+        for inbox in options.inboxes {
+            assembly.add_inbox(inbox);
+        }
         assembly.add_exports(options.exports);
         for schedule in options.schedules {
             match schedule.check(&assembly.catalog, &assembly.schedules) {
@@ -157,19 +188,25 @@ impl Plan {
             }
         }
         Singleton::check(&assembly.singletons, &mut assembly.wiring.faults);
-        let handled = std::mem::take(&mut assembly.handled);
-        assembly.wiring.check_contracts(|message| handled.contains_key(&message));
+        let handled_by = std::mem::take(&mut assembly.handled_by);
+        assembly.wiring.check_contracts(|message| handled_by.contains_key(&message));
+
+        // With CATGA_HOLD_JOBS, an operator starts a node that runs no jobs, in order to repair a job.
         let is_held = is_hold_requested(&Environment::of_process()).unwrap_or_else(|fault| {
             assembly.wiring.faults.push(fault);
             false
         });
+
         let faults = std::mem::take(&mut assembly.wiring.faults);
         if !faults.is_empty() {
             return Err(StartError::new(faults));
         }
+
         let host = options.host.unwrap_or_else(|| Arc::new(TokioHost::current()));
         let mut parts = backend.open(host.clone(), name.clone()).await.map_err(journal_fault)?;
+        // Some backends are always balanced, whatever the program has chosen.
         parts.is_balanced |= options.is_balanced;
+
         let Options { limits, saga_id_salt, backups, .. } = options;
         Ok(Starting {
             name,
@@ -183,4 +220,17 @@ impl Plan {
             tasks: Vec::new(),
         })
     }
+}
+
+/// Logs each layer that wraps nothing, and adds a health check that keeps reporting these layers.
+fn report_unused_layers(unused_layers: UnusedLayers, assembly: &mut Assembly) {
+    let findings = unused_layers.findings();
+    if findings.is_empty() {
+        return;
+    }
+
+    for finding in &findings {
+        tracing::error!(target: LOG_TARGET, "{finding}");
+    }
+    assembly.checks.add(Arc::new(move || Some(findings.clone())));
 }

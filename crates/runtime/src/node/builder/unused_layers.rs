@@ -1,52 +1,69 @@
-//! Finds layers that wrap nothing, since they were added after all services. Tower and axum have the opposite order.
+//! Finds the layers that wrap nothing, and reports each as the finding `layer-unused`.
+//!
+//! A layer wraps only the services that are added after it, so the layer in `.service(…).layer(…)` never runs. This
+//! mistake is easy to make, since tower and axum have the opposite order.
 
 use std::any::type_name;
 
 use crate::{Finding, FindingCode};
 
-/// Follows the layers and the services of one builder or module.
+/// Tracks which layers of one builder or module wrap nothing so far. A layer is known by the name of its type.
 #[derive(Debug, Default)]
 pub(super) struct UnusedLayers {
-    /// Layers before any service are not reported: programs share them between nodes, of which some have no services.
+    /// True once a service, or anything else that layers wrap, has been added.
+    ///
+    /// Layers that are added before then are never reported. A program may give the same layers to all its nodes, even
+    /// to those that have no services.
     has_services: bool,
-    /// The type names of the layers that no service has followed.
-    edge: Vec<&'static str>,
-    handlers: Vec<&'static str>,
-    /// Those at the end of a module, which no later service gets.
-    of_modules: Vec<&'static str>,
+    /// The edge layers that wrap nothing so far.
+    edge_layers: Vec<&'static str>,
+    /// The handler layers that wrap nothing so far.
+    handler_layers: Vec<&'static str>,
+    /// The layers that wrapped nothing when their module ended. They stay unused, since the layers of a module do not
+    /// apply outside it.
+    module_layers: Vec<&'static str>,
 }
 
 impl UnusedLayers {
-    pub(super) fn add_edge<L>(&mut self) {
-        self.edge.extend(self.has_services.then(type_name::<L>));
+    pub(super) fn add_edge_layer<L>(&mut self) {
+        if self.has_services {
+            self.edge_layers.push(type_name::<L>());
+        }
     }
 
     pub(super) fn add_handler_layer<L>(&mut self) {
-        self.handlers.extend(self.has_services.then(type_name::<L>));
+        if self.has_services {
+            self.handler_layers.push(type_name::<L>());
+        }
     }
 
-    pub(super) fn use_edge(&mut self) {
+    /// Notes that all edge layers so far wrap something, such as an import.
+    pub(super) fn use_edge_layers(&mut self) {
         self.has_services = true;
-        self.edge.clear();
+        self.edge_layers.clear();
     }
 
+    /// Notes that all handler layers so far wrap something, such as a subscriber.
     pub(super) fn use_handler_layers(&mut self) {
         self.has_services = true;
-        self.handlers.clear();
+        self.handler_layers.clear();
     }
 
+    /// Notes a service, which all layers so far wrap.
     pub(super) fn add_service(&mut self) {
-        self.use_edge();
+        self.use_edge_layers();
         self.use_handler_layers();
     }
 
+    /// Notes a finished module, and takes over its unused layers. The layers so far wrap the services of the module.
     pub(super) fn add_module(&mut self, module: Self) {
         if module.has_services {
             self.add_service();
         }
-        self.of_modules.extend(module.names());
+        self.module_layers.extend(module.names());
     }
 
+    /// Returns one finding for each layer that wraps nothing.
     pub(super) fn findings(self) -> Vec<Finding> {
         let finding = |layer: &str| {
             let message = format!(
@@ -58,7 +75,8 @@ impl UnusedLayers {
         self.names().map(finding).collect()
     }
 
+    /// The type names of all unused layers.
     fn names(self) -> impl Iterator<Item = &'static str> {
-        [self.edge, self.handlers, self.of_modules].into_iter().flatten()
+        [self.edge_layers, self.handler_layers, self.module_layers].into_iter().flatten()
     }
 }

@@ -1,3 +1,9 @@
+//! [`Wiring`], from which the constructor of a service takes its dependencies: views, tables, clients and handles.
+//!
+//! One wiring serves all services of a node, one after the other. It creates each projection and each table once, and
+//! notes which service has asked for which. It also collects the declared messages and events, and all configuration
+//! errors of the start.
+
 use std::any::TypeId;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -27,34 +33,49 @@ use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault};
 ///
 /// The node folds each projection once, for all services that read it.
 pub struct Wiring {
-    cells: TypeMap,
+    /// The state of each projection and table by its type, so that all services that ask for one share it.
+    shared_views: TypeMap,
+    /// One for each projection. A projector folds the events of the journal into the view.
     pub(crate) projectors: Vec<Projector>,
     pub(crate) tables: Vec<Arc<TableState>>,
     /// Stores the tables; none if the program has chosen no database.
     pub(crate) table_backend: Option<Arc<dyn TableBackend>>,
+    /// The external systems that services call through an [`Outside`].
     pub(crate) dependencies: Dependencies,
     /// The event types that the node reads.
     pub(crate) schemas: EventSchemas,
+    /// The declared event types and aggregates, for the checks that a name does not stand for two different things.
     pub(crate) name_collisions: NameCollisions,
+    /// What the program declares, for the dashboard.
     pub(crate) inventory: Inventory,
+    /// The declared `Unique`s and blind indexes.
     pub(crate) indexes: Vec<IndexName>,
     pub(crate) tenants: TenantRules,
-    /// The Rust type of each message name.
-    names: VecMap<&'static str, MessageType>,
-    /// The contracts of all clients.
-    contracts: Vec<(&'static str, ContractList)>,
+    /// For each message name, the Rust type that has claimed the name first.
+    message_types: VecMap<&'static str, MessageType>,
+    /// The contracts of all clients, and those of [`Builder::requires`](crate::Builder::requires).
+    required_contracts: Vec<RequiredContract>,
+    /// Tracks which views each service can reach.
     pub(crate) views: ViewReach,
+    /// The node that is being built. It is unset until that node exists, so clients and handles work only from then on.
     pub(crate) node: Late<NodeInner>,
-    /// The same node, for the layers that do not know its type.
+    /// The same node as a trait object, for the modules of the runtime that must not depend on `NodeInner`.
     pub(crate) running: Late<dyn Running>,
+    /// The configuration errors so far. The node starts only if there are none.
     pub(crate) faults: Vec<StartFault>,
+}
+
+/// A contract whose messages must all have a handler.
+struct RequiredContract {
+    name: &'static str,
+    messages: ContractList,
 }
 
 #[doc(hidden)]
 impl Default for Wiring {
     fn default() -> Self {
         Self {
-            cells: TypeMap::default(),
+            shared_views: TypeMap::default(),
             projectors: Vec::new(),
             tables: Vec::new(),
             table_backend: None,
@@ -64,8 +85,8 @@ impl Default for Wiring {
             inventory: Inventory::default(),
             indexes: Vec::new(),
             tenants: TenantRules::default(),
-            names: VecMap::new(),
-            contracts: Vec::new(),
+            message_types: VecMap::new(),
+            required_contracts: Vec::new(),
             views: ViewReach::default(),
             node: Late::unset(),
             running: Late::unset(),
@@ -77,100 +98,110 @@ impl Default for Wiring {
 impl Wiring {
     /// Returns a view of the projection `P`.
     ///
-    /// The service's commands run once the view holds everything that was committed before, and are
-    /// answered once it holds their own events.
+    /// A command of the service runs once the view holds everything that was committed before the command. The command
+    /// is answered once the view also holds the events of that command.
     pub fn projection<P: Projection>(&mut self) -> View<P> {
-        if let Some((cell, folded)) = self.cells.get::<P, (Arc<ViewCell<P>>, Arc<Watermark>)>() {
+        // Later requests for `P` share the view that the first request has created.
+        if let Some((cell, folded)) =
+            self.shared_views.get::<P, (Arc<ViewCell<P>>, Arc<Watermark>)>()
+        {
             return View::over(cell.clone()).noted_as(self.views.add_view(folded));
         }
-        if self.has_projection(P::NAME) {
+
+        if self.is_view_name_taken(P::NAME) {
             self.faults.push(StartFault::TwoProjections { name: P::NAME });
         }
         P::visit_events(&mut self.schemas);
         P::visit_events(&mut self.name_collisions);
         P::visit_events(&mut self.inventory.reader("projection", P::NAME));
+
         let cell = Arc::new(ViewCell::new(P::default()));
         let projector = Projector::new(cell.clone());
         let folded = projector.folded.clone();
         let lacks = projector.provenance.lacks.clone();
         self.projectors.push(projector);
-        self.cells.insert::<P, _>((cell.clone(), folded.clone()));
+        self.shared_views.insert::<P, _>((cell.clone(), folded.clone()));
+
         let set = self.views.add_view(&folded);
-        self.views.add_lacks(set, lacks);
+        self.views.add_completeness(set, lacks);
         self.views.add_tags(Some(set), DeclaredTags::of(P::visit_events));
         View::over(cell).noted_as(set)
     }
 
     /// Returns the table `T`: a projection into SQL.
     ///
-    /// As with a [`projection`](Self::projection), the service's commands run once the table holds everything
-    /// that was committed before, and are answered once it holds their own events.
+    /// As with a [`projection`](Self::projection), a command of the service runs once the table holds everything that
+    /// was committed before the command. The command is answered once the table also holds the events of that command.
     pub fn table<T: TableProjection>(&mut self) -> Table<T> {
-        let table = self.table_state::<T>();
+        let table = self.shared_table::<T>();
         table.demand.make_eager();
         let set = self.add_table::<T>(&table, &table.folded);
         Table::over(table).noted_as(set)
     }
 
-    /// Returns the table `T`, for which queries wait instead of commands. Use it for a table that is written much more
-    /// often than it is read.
+    /// Returns the table `T` as a deferred table: commands do not wait for it, and its SQL queries wait instead. Use
+    /// this for a table that is written much more often than it is read.
     ///
-    /// The table gathers events for up to half a second, and writes them together, unless a service also has it from
-    /// [`table`](Self::table). Each SQL query first waits until the rows have all that this node has applied. It fails
-    /// with `position-not-reached` if they cannot be written.
+    /// The table gathers events for up to half a second and writes them together, unless a service also gets the same
+    /// table from [`table`](Self::table). Each SQL query first waits until the rows reflect all events that this node
+    /// has applied. The query fails with `position-not-reached` if those events cannot be written.
     pub fn deferred_table<T: TableProjection>(&mut self) -> Table<T> {
-        let table = self.table_state::<T>();
-        // Each read catches up by itself, so the table is never behind for commands and their guards.
-        let set = self.add_table::<T>(&table, &Arc::new(Watermark::new(Offset(u64::MAX))));
+        let table = self.shared_table::<T>();
+        // Each read catches up by itself, so commands and their guards may treat the table as always current.
+        let always_current = Arc::new(Watermark::new(Offset(u64::MAX)));
+        let set = self.add_table::<T>(&table, &always_current);
         self.views.add_deferred_table();
         Table::over(Arc::new(DeferredReader { table, node: self.running.clone() })).noted_as(set)
     }
 
-    fn table_state<T: TableProjection>(&mut self) -> Arc<TableState> {
-        match self.cells.get::<TableOf<T>, Arc<TableState>>() {
-            Some(table) => table.clone(),
-            None => {
-                if self.has_projection(T::NAME) {
-                    self.faults.push(StartFault::TwoProjections { name: T::NAME });
-                }
-                if self.table_backend.is_none() {
-                    self.faults.push(StartFault::Missing {
-                        option: "tables",
-                        why: format!(
-                            "the table `{}` needs a database: enable the feature `sqlite` of `catga`, or set another one \
-                             with `.tables(…)`",
-                            T::NAME
-                        ),
-                    });
-                }
-                T::visit_events(&mut self.schemas);
-                T::visit_events(&mut self.name_collisions);
-                T::visit_events(&mut self.inventory.reader("table", T::NAME));
-                let table = Arc::new(TableState::of::<T>());
-                self.tables.push(table.clone());
-                self.cells.insert::<TableOf<T>, _>(table.clone());
-                table
-            }
+    /// Returns the state of the table `T`, which all services share. The first call creates it.
+    fn shared_table<T: TableProjection>(&mut self) -> Arc<TableState> {
+        if let Some(table) = self.shared_views.get::<TableOf<T>, Arc<TableState>>() {
+            return table.clone();
         }
+
+        if self.is_view_name_taken(T::NAME) {
+            self.faults.push(StartFault::TwoProjections { name: T::NAME });
+        }
+        if self.table_backend.is_none() {
+            self.faults.push(StartFault::Missing {
+                option: "tables",
+                why: format!(
+                    "the table `{}` needs a database: enable the feature `sqlite` of `catga`, or set another one \
+                     with `.tables(…)`",
+                    T::NAME
+                ),
+            });
+        }
+
+        T::visit_events(&mut self.schemas);
+        T::visit_events(&mut self.name_collisions);
+        T::visit_events(&mut self.inventory.reader("table", T::NAME));
+
+        let table = Arc::new(TableState::of::<T>());
+        self.tables.push(table.clone());
+        self.shared_views.insert::<TableOf<T>, _>(table.clone());
+        table
     }
 
-    /// Gives `table` to the service that is being built, whose commands wait for `folded`.
+    /// Gives `table` to the service that is being built. The commands of that service wait for the watermark `folded`.
+    /// Returns the set that each read of the table must note.
     fn add_table<T: TableProjection>(
         &mut self,
         table: &Arc<TableState>,
         folded: &Arc<Watermark>,
     ) -> ViewSet {
         let set = self.views.add_table(folded, table.clone());
-        self.views.add_lacks(set, table.provenance.lacks.clone());
+        self.views.add_completeness(set, table.provenance.lacks.clone());
         self.views.add_tags(Some(set), DeclaredTags::of(T::visit_events));
         set
     }
 
     /// Declares that handlers load the aggregate `A`, so that its events can change in a rolling upgrade.
     ///
-    /// A node does not record an event while a member with an older release cannot read it. It detects the events of
-    /// its projections, tables and subscribers automatically. The events of an aggregate must be declared with this
-    /// call.
+    /// A node does not record an event while a member with an older release cannot read that event. The node
+    /// knows the events of its projections, tables and subscribers by itself. The events of an aggregate must be
+    /// declared with this call.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -198,7 +229,8 @@ impl Wiring {
         self.indexes.push(index.into());
     }
 
-    fn has_projection(&self, name: &str) -> bool {
+    /// True if a projection or a table already has this name.
+    fn is_view_name_taken(&self, name: &str) -> bool {
         self.projectors.iter().any(|projector| projector.name() == name)
             || self.tables.iter().any(|table| table.definition.name == name)
     }
@@ -220,7 +252,8 @@ impl Wiring {
         People(self.running.clone())
     }
 
-    /// Returns the import of `application`, which decrypts its personal data. It works once the node runs.
+    /// Returns a handle to the import of `application`, which decrypts the personal data of that application. The
+    /// handle works once the node runs.
     pub fn import(&self, application: &str) -> ImportHandle {
         ImportHandle { node: self.node.clone(), application: application.to_owned() }
     }
@@ -237,36 +270,40 @@ impl Wiring {
         self.node_handle()
     }
 
+    /// Notes that each message of `C` needs a handler, which [`check_contracts`](Self::check_contracts) later verifies.
     pub(crate) fn refer_to<C: Contract>(&mut self) {
-        self.contracts.push((C::NAME, ContractList::of::<C>()));
+        let contract = RequiredContract { name: C::NAME, messages: ContractList::of::<C>() };
+        self.required_contracts.push(contract);
     }
 
-    /// Registers the name of a message; another type with the same name is a fault.
-    pub(crate) fn name<M: Message>(&mut self) {
+    /// As [`claim_name`](Self::claim_name), for the message `M`.
+    pub(crate) fn claim_name_of<M: Message>(&mut self) {
         self.claim_name(MessageType::of::<M>());
     }
 
-    pub(crate) fn claim_name(&mut self, this: MessageType) {
-        let known = *self.names.entry(this.name).or_insert(this);
-        if known.id != this.id {
-            let types = [known.rust_name, this.rust_name];
-            self.faults.push(StartFault::SharedName { name: this.name, types });
+    /// Reserves the name of `message` for its Rust type. Adds a fault if another type already has that name.
+    pub(crate) fn claim_name(&mut self, message: MessageType) {
+        let first = *self.message_types.entry(message.name).or_insert(message);
+        if first.id != message.id {
+            let types = [first.rust_name, message.rust_name];
+            self.faults.push(StartFault::SharedName { name: message.name, types });
         }
     }
 
-    /// The views of all services.
+    /// The views of all services, except the tables that are only used as deferred tables.
     pub(crate) fn all_views(&self) -> Views {
         let projections = self.projectors.iter().map(|projector| projector.folded.clone());
         let tables = self.tables.iter().filter(|table| table.demand.is_eager());
         Views::new(projections.chain(tables.map(|table| table.folded.clone())).collect())
     }
 
-    /// Adds a fault for each message of a contract that has no handler.
-    pub(crate) fn check_contracts(&mut self, handles: impl Fn(TypeId) -> bool) {
-        for (referred_by, list) in &self.contracts {
-            for (message_type, message) in list.iter() {
-                let fault = StartFault::NoHandler { message, referred_by };
-                if !handles(message_type) && !self.faults.contains(&fault) {
+    /// Adds a fault for each message of a required contract that has no handler.
+    pub(crate) fn check_contracts(&mut self, has_handler: impl Fn(TypeId) -> bool) {
+        for contract in &self.required_contracts {
+            for (message_type, message) in contract.messages.iter() {
+                let fault = StartFault::NoHandler { message, referred_by: contract.name };
+                // Several clients may have the same contract, and each missing handler is reported once for it.
+                if !has_handler(message_type) && !self.faults.contains(&fault) {
                     self.faults.push(fault);
                 }
             }
@@ -274,10 +311,11 @@ impl Wiring {
     }
 }
 
-/// The `TypeMap` key of a table. It differs from `T`, which may also be a projection.
+/// The key of the table `T` in `Wiring::shared_views`. `T` itself cannot be the key, since the same type may also be a
+/// projection.
 struct TableOf<T>(PhantomData<T>);
 
 catga_core::debug_struct!(
     Wiring,
-    |it| projectors: it.projectors, tables: it.tables, faults: it.faults
+    |wiring| projectors: wiring.projectors, tables: wiring.tables, faults: wiring.faults
 );

@@ -1,3 +1,5 @@
+//! The call that `node.append(…)` returns, which records events in one stream without a handler.
+
 use std::marker::PhantomData;
 
 use catga_core::{
@@ -17,8 +19,10 @@ use crate::node::NodeInner;
 #[must_use = "events that are not awaited are not recorded"]
 pub struct Appending<'a, S> {
     node: &'a NodeInner,
+    /// The fault of an event that could not be added is kept here, and returned when the call is awaited.
     append: Result<DirectAppend, Fault>,
     context: Context,
+    /// False once the caller has replaced the context, which then takes nothing from a calling handler.
     inherits: bool,
     stream: PhantomData<fn(S)>,
 }
@@ -100,7 +104,7 @@ impl<'a, S> IntoFuture for Appending<'a, S> {
     }
 }
 
-/// Not generic, so that this crate compiles it, instead of every program.
+/// Records the events, and waits until the views have them. It is not generic, so that only this crate compiles it.
 fn run(
     node: &NodeInner,
     append: Result<DirectAppend, Fault>,
@@ -116,6 +120,8 @@ fn run(
         if let Some(seen) = context.after {
             crate::base::context::check_incarnation(&*node.context.journal, seen)?;
         }
+
+        // A calling handler must know of this side effect: after a conflict, it would run again and append again.
         if context.key.is_none() && context.message_id.is_none() {
             HandlerScope::note_publication();
         }

@@ -1,3 +1,5 @@
+//! The call that `node.ask(…)` returns: a query with its read level.
+
 use std::pin::Pin;
 use std::task::{self, Poll};
 
@@ -11,6 +13,7 @@ pin_project_lite::pin_project! {
     /// A query that is not sent yet: set [options](CallOptions) and await it for the answer.
     #[must_use = "a query that is not awaited is not asked"]
     pub struct Asking<'a, M: Query> {
+        // Taken at the first poll if the query must wait for this level.
         level: Option<ReadLevel>,
         #[pin]
         call: CallFuture<'a, M>,
@@ -58,4 +61,4 @@ impl<M: Query> Future for Asking<'_, M> {
     }
 }
 
-catga_core::debug_struct!([M: Query] Asking<'_, M>, |it| message: M::NAME, level: it.level);
+catga_core::debug_struct!([M: Query] Asking<'_, M>, |asking| message: M::NAME, level: asking.level);

@@ -1,3 +1,5 @@
+//! A client that sends only the messages of one contract, so that the compiler checks what a module calls.
+
 use std::marker::PhantomData;
 
 use catga_core::{Answer, Command, Contract, Failure, Fault, FaultCode, Offers, Query};
@@ -15,9 +17,9 @@ pub struct Client<C> {
 
 #[derive(Clone)]
 enum NodeRef {
-    /// Created by a running node.
+    /// From `node.client()`. The client keeps the node running.
     Node(Node),
-    /// Created before the node has started.
+    /// From the wiring of a service, before the node has started.
     Wired(NodeHandle),
 }
 

@@ -1,3 +1,8 @@
+//! The future of one command or query: it starts the handler at its first poll, and then polls that handler.
+//!
+//! The handler's future lives in a [`Slot`] within this one, so a plain local call allocates nothing. A call that must
+//! first wait for a position or a read level puts [`limited::run`] into the slot instead.
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
@@ -17,7 +22,8 @@ pin_project_lite::pin_project! {
         node: &'a NodeInner,
         // Taken at the first poll.
         message: Option<M>,
-        // Taken at the first poll. `poll_limited` leaves an empty one, by which later polls find their way back.
+        // The options of the call, if it has any. Taken at the first poll. `poll_limited` then leaves an empty envelope
+        // here, which tells `poll_command` that later polls belong to `poll_limited` too.
         envelope: Option<Box<Envelope>>,
         // Set at the first poll, if the call has a context.
         current: CurrentCall,
@@ -54,8 +60,10 @@ impl<'a, M: Request> CallFuture<'a, M> {
         envelope.is_complete = true;
     }
 
-    /// Polls a call that is handled once this node has reached the read level. It takes `level` if the call must
-    /// wait: the slot then holds another `CallFuture`, and only that one may count the call.
+    /// Polls a query, whose handler may run once this node has reached the read `level`.
+    ///
+    /// If the query must wait, this takes `level` and leaves none, so that later polls go directly to the slot. The slot
+    /// then holds a second `CallFuture`, and the call is counted by that one alone.
     #[inline]
     pub(crate) fn poll_at(
         self: Pin<&mut Self>,
@@ -90,7 +98,7 @@ impl<'a, M: Request> CallFuture<'a, M> {
         }
     }
 
-    /// Polls a command.
+    /// Polls a command. A handler with a `Tx` applies the deadline and the position itself; any other needs [`limited`].
     #[inline]
     pub(crate) fn poll_command(
         self: Pin<&mut Self>,
@@ -120,15 +128,16 @@ impl<'a, M: Request> CallFuture<'a, M> {
 impl<M: Request> Future for CallFuture<'_, M> {
     type Output = Answer<M::Reply, M::Error>;
 
-    // As a function of its own, it adds a tenth to a local call.
+    // Without inlining, a local call takes a tenth longer.
     #[inline(always)]
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let is_first_poll = this.message.is_some();
         if is_first_poll {
-            HandlerScope::note_call::<M>(this.envelope.as_ref().map(|it| &it.context));
+            HandlerScope::note_call::<M>(this.envelope.as_ref().map(|envelope| &envelope.context));
         }
         let mut polled = match this.message.take() {
+            // The fast path: the call has no options, and no calling handler passes any on.
             Some(message) if this.envelope.is_none() && !CurrentCall::is_set() => {
                 this.node.start(message, None, this.slot, cx)
             }
@@ -157,6 +166,7 @@ fn inherit(envelope: Option<Box<Envelope>>) -> Box<Envelope> {
     envelope
 }
 
+/// What the nested calls of the handler inherit. They get only the rest of the deadline.
 fn current_call(node: &NodeInner, context: &Context) -> CurrentCall {
     let Some(deadline) = context.deadline else { return CurrentCall::of(context) };
     let host = Arc::clone(&node.context.host);

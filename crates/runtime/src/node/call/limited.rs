@@ -1,4 +1,7 @@
-//! Applies the deadline and the position of a call to a handler without a `Tx`. Other handlers apply them themselves.
+//! Applies the deadline, the position and the read level of a call to a query, or to a command without a `Tx`.
+//!
+//! For example, `node.ask(query).after(position)` waits here until the views have reached that position. A command with a
+//! `Tx` does not come here, since its path applies those options itself.
 
 use std::any::TypeId;
 use std::time::Duration;
@@ -9,7 +12,8 @@ use catga_host::timeout;
 use crate::command::catalog::Handler;
 use crate::node::NodeInner;
 
-/// The nested calls of a handler end at its deadline. It has this long to return their faults, or a fallback.
+/// How long a handler may outlast its deadline. Its nested calls fail at the deadline, and the handler needs a moment
+/// to return their fault or a fallback.
 const GRACE: Duration = Duration::from_millis(50);
 
 /// True if the caller has set a deadline or a position.
@@ -20,11 +24,8 @@ pub(super) fn is_limited(context: &Context) -> bool {
 
 /// True if `node` has a handler without a `Tx` for `command`.
 pub(super) fn is_plain(node: &NodeInner, command: &str) -> bool {
-    node.jobs
-        .scheduler
-        .catalog
-        .get(command)
-        .is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)))
+    let entry = node.jobs.scheduler.catalog.get(command);
+    entry.is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)))
 }
 
 /// Waits for the position and the `level` of a call, and runs its handler. Drops the handler after the deadline.
@@ -46,15 +47,24 @@ pub(crate) async fn run<M: Request>(
     }
 }
 
-/// The time after which the handler of `message` is dropped, if it runs on this node.
+/// The time after which the handler of `message` is dropped; none if it may run for as long as it needs.
 fn deadline_of(
     node: &NodeInner,
     message: TypeId,
     is_command: bool,
     envelope: Option<&Envelope>,
 ) -> Option<Duration> {
-    let deadline = envelope.filter(|it| it.has_own_deadline || !is_command)?.context.deadline;
-    deadline.filter(|_| !node.applications.imported.contains(&message))
+    let envelope = envelope?;
+    // A command that is dropped may be half done, so only a deadline set with `.deadline(…)` drops it.
+    if is_command && !envelope.has_own_deadline {
+        return None;
+    }
+    let deadline = envelope.context.deadline?;
+    // The call of another application keeps its deadline itself.
+    if node.applications.imported.contains(&message) {
+        return None;
+    }
+    Some(deadline)
 }
 
 #[cold]

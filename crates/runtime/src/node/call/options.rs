@@ -1,3 +1,5 @@
+//! The options that a caller can set on any call, such as an idempotency key, a principal or a deadline.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,7 +54,8 @@ pub trait CallOptions: Sized {
         if context.principal.as_ref().is_some_and(|former| *former != principal) {
             context.grants = Grants::NONE;
         }
-        (context.principal, context.key_owner) = (Some(principal), None);
+        context.principal = Some(principal);
+        context.key_owner = None;
         self
     }
 
@@ -87,7 +90,7 @@ pub trait CallOptions: Sized {
     /// Sets how long the caller waits.
     ///
     /// A query, or a command without a `Tx`, runs in the caller's task and has no deadline by default. Its handler is
-    /// dropped 50 ms after this one, and the outcome of such a command is then unknown.
+    /// dropped 50 ms after the deadline, and the outcome of such a command is then unknown.
     #[must_use]
     fn deadline(mut self, deadline: Duration) -> Self {
         self.context_mut().deadline = Some(deadline);

@@ -1,3 +1,5 @@
+//! The call that `node.send(…)` returns: a command that is sent when it is awaited.
+
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{self, Poll};
@@ -46,7 +48,8 @@ impl<M: Command> CallOptions for Sending<'_, M> {
 
     fn deadline(mut self, deadline: Duration) -> Self {
         let envelope = self.call.envelope_mut();
-        (envelope.context.deadline, envelope.has_own_deadline) = (Some(deadline), true);
+        envelope.context.deadline = Some(deadline);
+        envelope.has_own_deadline = true;
         self
     }
 

@@ -1,4 +1,5 @@
-//! Warns if no node of a balanced cluster can run the sagas, or a remote command of this node.
+//! The health warnings of a balanced cluster, whose nodes may have different services. They report a saga that the node
+//! which runs all sagas lacks, and a remote command for which no running node has a handler.
 
 use crate::{Finding, FindingCode, Node};
 
@@ -7,11 +8,12 @@ pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {
     let Some(balance) = &node.0.commands.balancer.balance else { return };
     let Some(leader) = context.journal.leadership().leader else { return };
     let directory = &balance.directory;
+
     if let Some(why) = directory.saga_warning(&context.name, &leader) {
         found.push(FindingCode::SagaMissing.finding(why));
     }
 
-    // A leader that announces no handlers may have any handler.
+    // If the leader has not announced its handlers, it may have any of them, so no handler is known to be missing.
     if leader != context.name && !directory.knows(&leader) {
         return;
     }

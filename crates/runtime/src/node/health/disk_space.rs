@@ -1,13 +1,15 @@
-//! The free space on the disk of a node's data directory.
+//! Measures the free space on the disk of a node's data directory, and warns when little is left.
 
 use crate::{Finding, FindingCode, Node};
 
 /// Health is degraded below this much free space. A busy node writes this much within a minute.
 const LOW_BYTES: u64 = 256 << 20;
 
-/// The free bytes for the data directory; none without one, or if its file system does not report them.
+/// The free bytes on the disk of the data directory. None if the node has no data directory, or if the file system does
+/// not report its free space.
 pub(crate) fn free_disk_bytes(node: &Node) -> Option<u64> {
-    node.0.context.host.files().space(node.data_dir()?).ok()
+    let files = node.0.context.host.files();
+    files.space(node.data_dir()?).ok()
 }
 
 pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {

@@ -1,3 +1,6 @@
+//! Warns when a bounded table or queue of the node has reached 80% of its limit. Each warning says what will happen at
+//! the limit, and most say what an operator can do about it.
+
 use std::time::Duration;
 
 use catga_engine::RememberedKeys;
@@ -6,26 +9,38 @@ use catga_journal::FillLevel;
 use crate::base::status::approximately;
 use crate::{Finding, FindingCode, Node};
 
-/// Warn when a table has this percentage of its limit.
+/// A table is nearly full from this percentage of its limit on.
 const WARN_PERCENT: usize = 80;
 
-/// Warns of each table that is nearly full and says what to do.
+/// Adds a finding for each table that is nearly full.
 pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {
-    let keys = keys_warning(node.0.context.journal.keys(), node.0.context.limits.keys);
-    let held = node.held().into_iter().map(|held| (held.what, warning(&held)));
-    let finding = |(what, warning): (_, Option<String>)| {
-        Some(FindingCode::NearlyFull.finding(warning?).with("what", what))
+    let context = &node.0.context;
+    let mut add = |what: &'static str, warning: Option<String>| {
+        if let Some(warning) = warning {
+            found.push(FindingCode::NearlyFull.finding(warning).with("what", what));
+        }
     };
-    let others = [("keys", keys), ("dead letters", dead_letters_warning(node))];
-    found.extend(others.into_iter().chain(held).filter_map(finding));
+
+    add("keys", keys_warning(context.journal.keys(), context.limits.keys));
+    add("dead letters", dead_letters_warning(node));
+    for level in node.held() {
+        add(level.what, warning(&level));
+    }
 }
 
-/// The dead letters of one caller can fill the queue that all callers share.
+/// The warning for the subscriber or the table with the most failed events, if their number is near the limit.
+///
+/// All callers share the dead letters of a subscriber. So the events of one caller can fill them, and the subscriber
+/// then stops for all callers.
 fn dead_letters_warning(node: &Node) -> Option<String> {
     let most = node.0.context.limits.dead_letters;
-    let owned = node.subscribers().into_iter().filter(|it| it.is_owner);
-    let counts = owned.map(|it| (it.name, it.dead_letters + it.deferred));
-    let (name, count) = counts.chain(node.0.tables.dead_letters()).max_by_key(|it| it.1)?;
+
+    // Only the node that runs a subscriber knows its current counts.
+    let owned = node.subscribers().into_iter().filter(|status| status.is_owner);
+    let of_subscribers = owned.map(|status| (status.name, status.dead_letters + status.deferred));
+    let of_tables = node.0.tables.dead_letters();
+    let (name, count) = of_subscribers.chain(of_tables).max_by_key(|&(_, count)| count)?;
+
     is_nearly_full(count, most).then(|| {
         format!(
             "`{name}` holds {count} of {most} failed events (`limits.dead_letters`); at the limit it stops for all \
@@ -35,9 +50,11 @@ fn dead_letters_warning(node: &Node) -> Option<String> {
 }
 
 fn is_nearly_full(count: usize, most: usize) -> bool {
+    // An empty table gives no warning, even if its limit is zero.
     count > 0 && count.saturating_mul(100) >= most.saturating_mul(WARN_PERCENT)
 }
 
+/// The warning for the idempotency keys. Keys that have expired do not count.
 fn keys_warning(keys: RememberedKeys, most: usize) -> Option<String> {
     let count = keys.current();
     is_nearly_full(count, most).then(|| {
@@ -50,11 +67,14 @@ fn keys_warning(keys: RememberedKeys, most: usize) -> Option<String> {
     })
 }
 
-fn warning(held: &FillLevel) -> Option<String> {
-    let FillLevel { what, count, most } = *held;
+/// The warning for any other table or queue, if it has a limit and is nearly full.
+fn warning(level: &FillLevel) -> Option<String> {
+    let FillLevel { what, count, most } = *level;
     let most = most.filter(|most| is_nearly_full(count, *most))?;
+
+    // What happens at the limit.
     let then = match what {
-        // Keys have their own warning. Entries in flight reach their limit under any load.
+        // Keys have `keys_warning`. The log entries in flight reach their limit under any load, which is no problem.
         "keys" | "entries under way" => return None,
         "commands" => "commands wait and are then rejected: the node has reached its capacity",
         "queued effects" => {

@@ -1,7 +1,8 @@
-//! Finds the schedules, subscribers and bridges of a follower that no node has started, as when the release that adds
-//! them has not reached the leader.
+//! Warns on a follower when it has a schedule, a subscriber or a bridge that no node has started. That happens if a
+//! release adds such work and reaches the followers, but not the leader, which would run the work.
 //!
-//! The first owner of such work writes its record. From then on, a leader that lacks the work reports it.
+//! The first node that runs the work writes a record for it, so a missing record shows that the work has never started.
+//! Once the record exists, this check is not needed: a leader that lacks the work sees the record and reports it.
 
 use std::time::Duration;
 
@@ -10,59 +11,72 @@ use catga_core::StreamName;
 use crate::base::context::NodeContext;
 use crate::base::supervisor::WorkKind;
 use crate::sends::schedules;
-use crate::{FindingCode, Node};
+use crate::{Finding, FindingCode, Node};
 
-/// How long a rolling release may take to reach the leader.
+/// How long a rolling release may take to reach the leader. A record must be missing this long before the warning.
 const RELEASE_WAIT: Duration = Duration::from_mins(2);
 
-/// Watches the records of the work that runs on one node of a cluster.
-pub(super) struct Unstarted {
-    works: Vec<Expected>,
+/// Watches for the records of all work of this program that runs on only one node of the cluster.
+pub(super) struct UnstartedWork {
+    expected: Vec<ExpectedRecord>,
 }
 
-struct Expected {
+/// The record that exists once some node has started one schedule, subscriber or bridge.
+struct ExpectedRecord {
     kind: WorkKind,
+    /// The name of the schedule, the subscriber or the bridge.
     name: String,
-    record: StreamName,
+    key: StreamName,
+    /// Since when the checks have found no record, on the clock of the host.
     missing_since: Option<Duration>,
 }
 
-impl Unstarted {
+impl UnstartedWork {
     pub(super) fn of(node: &Node) -> Self {
-        let schedules = node.0.jobs.sends.schedules.iter();
-        let schedules =
-            schedules.map(|it| (WorkKind::Schedule, &*it.name, schedules::key(&it.name)));
-        let works = node.0.subscriptions.cursor_keys().chain(schedules);
-        let works = works.map(|(kind, name, record)| Expected {
-            kind,
-            name: name.to_owned(),
-            record,
-            missing_since: None,
-        });
-        Self { works: works.collect() }
+        let mut expected = Vec::new();
+        let mut expect = |kind, name: &str, key| {
+            expected.push(ExpectedRecord { kind, name: name.to_owned(), key, missing_since: None });
+        };
+        for (kind, name, key) in node.0.subscriptions.cursor_keys() {
+            expect(kind, name, key);
+        }
+        for schedule in node.0.jobs.sends.schedules.iter() {
+            expect(WorkKind::Schedule, &schedule.name, schedules::key(&schedule.name));
+        }
+        Self { expected }
     }
 
+    /// Looks for each record, and replaces the findings of the previous check.
     pub(super) async fn check(&mut self, node: &NodeContext) {
+        // A leader starts the work itself, and a node whose jobs are held does not expect any work to start.
         let relies_on_leader = !node.runs_here() && !node.supervisor.is_held();
         let now = node.host.now();
+
         let mut findings = Vec::new();
-        for Expected { kind, name, record, missing_since } in &mut self.works {
-            // A journal that cannot be read has a finding of its own.
-            if !relies_on_leader || !matches!(node.journal.record(record).await, Ok(None)) {
-                *missing_since = None;
-            } else if now >= *missing_since.get_or_insert(now) + RELEASE_WAIT {
-                let kind = kind.word();
-                let message = format!(
-                    "this node has the {kind} `{name}`, but the leader has not started it: run the same release on all nodes"
-                );
-                findings.push(
-                    FindingCode::WorkNotStarted
-                        .finding(message)
-                        .with("kind", kind)
-                        .with("name", name),
-                );
+        for expected in &mut self.expected {
+            // A failed read does not count as a missing record. An unreadable journal has a finding of its own.
+            let is_missing =
+                relies_on_leader && matches!(node.journal.record(&expected.key).await, Ok(None));
+            if !is_missing {
+                expected.missing_since = None;
+                continue;
+            }
+            let missing_since = *expected.missing_since.get_or_insert(now);
+            if now >= missing_since + RELEASE_WAIT {
+                findings.push(expected.finding());
             }
         }
         node.findings.replace("unstarted work", findings);
+    }
+}
+
+impl ExpectedRecord {
+    fn finding(&self) -> Finding {
+        let kind = self.kind.word();
+        let name = &self.name;
+        let message = format!(
+            "this node has the {kind} `{name}`, but the leader has not started it: run the same release on all nodes"
+        );
+        FindingCode::WorkNotStarted.finding(message).with("kind", kind).with("name", name)
     }
 }

@@ -1,5 +1,5 @@
-//! Makes the `Node` of what its builder has collected: registers the handlers, and spawns the tasks that keep the
-//! session open and that read the journal.
+//! Makes the `Node` from what its builder has collected. This registers the handlers, and spawns the tasks that keep
+//! the session open and the tasks that read the journal.
 
 use std::mem::take;
 use std::sync::{Arc, OnceLock};
@@ -23,9 +23,10 @@ use crate::node::causation::history_readers;
 use crate::node::jobs::Jobs;
 use crate::node::metrics::Gauges;
 use crate::node::peer_requests::PeerRequestHandler;
-use crate::node::questions::ResponderSlot;
+use crate::node::questions::Responders;
 use crate::node::route_keys::RouteRecords;
-use crate::node::{Monitoring, NodeInner, Program, Serving};
+use crate::node::serving::Serving;
+use crate::node::{Monitoring, NodeInner, Program};
 use crate::scheduler::Scheduler;
 use crate::views::copies::ViewCopies;
 use crate::views::projections::Projections;
@@ -85,7 +86,7 @@ impl Assembly {
             serving: Serving {
                 listener,
                 endpoint: OnceLock::new(),
-                responder: ResponderSlot::default(),
+                responders: Responders::default(),
                 routes: RouteRecords::default(),
                 signals: Mutex::default(),
             },
@@ -93,7 +94,8 @@ impl Assembly {
             data_dir: OnceLock::new(),
         });
 
-        // The handles that services have got from their wiring work from here on, and so before any command of a peer.
+        // Connect the handles that services have got from their wiring. This precedes `serve`, since the handler of a
+        // peer's command may use such a handle.
         self.wiring.node.set(&node);
         self.wiring.running.set(&(node.clone() as Arc<dyn Running>));
         if let Some(peers) = &node.context.peers {
@@ -102,7 +104,8 @@ impl Assembly {
         Node(node)
     }
 
-    /// Gives the path of commands what the services have declared, and starts their dependencies. Returns the metrics.
+    /// Passes the declarations of the services to `commands`, and starts the dependencies of the services. Returns the
+    /// metrics of the node.
     fn connect(&mut self, commands: &Commands, now: Offset) -> Arc<Metrics> {
         let context = &commands.node;
         commands.streams.tenants.rules.get_or_init(|| take(&mut self.wiring.tenants));
@@ -169,7 +172,8 @@ impl Assembly {
     }
 }
 
-/// Spawns the tasks that keep the session open, compact the journal, upgrade its engine, and compare with the peers.
+/// Spawns the tasks that keep the session open, compact the journal and upgrade its engine. In a cluster, further tasks
+/// compare the releases of the members and exchange the announcements of balanced nodes.
 fn spawn_journal_tasks(commands: &Arc<Commands>, tasks: &mut Vec<Task>) {
     let host = &commands.node.host;
     tasks.push(host.spawn("session", Box::pin(commands.ids.clone().keep_session_open())));

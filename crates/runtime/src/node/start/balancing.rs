@@ -21,10 +21,13 @@ pub(super) async fn join_peers(node: &Node) -> Result<(), StartError> {
             ),
         }]));
     }
-    commands.balancer.announce(commands.releases.outdated().is_some()).await;
+
+    let is_outdated = commands.releases.outdated().is_some();
+    commands.balancer.announce(is_outdated).await;
     Ok(())
 }
 
+/// The error of a program that declares `command` as remote, on a backend without peers.
 pub(super) fn without_peers(command: &str) -> StartError {
     StartError::new(vec![StartFault::BadOption {
         option: "remote",

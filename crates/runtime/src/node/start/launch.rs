@@ -49,11 +49,12 @@ impl Starting {
         // Before the first command of the program, so that a new subscriber gets its events even if this node fails.
         node.0.subscriptions.wait_for_cursors(&node.0.commands).await;
         if let Some(hashing) = hashing {
-            // So that the first load can use its snapshot.
+            // A snapshot is checked against the hash of the executable. Wait for that hash, so that even the first load
+            // of an aggregate can use its snapshot.
             let _ = hashing.await;
         }
 
-        // Last, since the handlers that jobs, inboxes and other applications run read views and call the node.
+        // Jobs, inboxes and exports start last, since they run handlers that read views and call the node.
         start_jobs(&node, last_reading, checkpointer.as_ref()).await;
         let tasks = applications::start(&node.0).await;
         node.0.tasks.lock().extend(tasks);
@@ -113,7 +114,7 @@ async fn start_jobs(
             projectors: inner.projections.0.clone(),
             tables: inner.tables.0.clone(),
             subscriptions: inner.subscriptions.all().to_vec(),
-            in_database: checkpointer.map(|checkpointer| checkpointer.coverage.clone()),
+            checkpoint_coverage: checkpointer.map(|checkpointer| checkpointer.coverage.clone()),
         },
         view_copies: inner.view_copies.clone(),
     };

@@ -19,7 +19,7 @@ use crate::sends::stage;
 use crate::views::tables;
 
 impl Starting {
-    /// Returns the path of commands, on which the later stages write to the journal.
+    /// Returns the node's [`Commands`], through which the later stages write to the journal.
     pub(super) async fn open(&mut self) -> Result<Arc<Commands>, StartError> {
         if let Some(command) = self.assembly.remote.first()
             && self.parts.peers.is_none()
@@ -27,7 +27,8 @@ impl Starting {
             return Err(balancing::without_peers(command));
         }
 
-        // First, since it reads which attempts have ended the former process, and all background work runs under it.
+        // The supervisor comes first, since all background work runs under it. It begins by reading which attempts were
+        // running when the former process ended.
         let supervisor = Supervisor::start(
             self.host.clone(),
             self.parts.data_dir.as_deref(),
@@ -42,9 +43,17 @@ impl Starting {
         let assembly = &mut self.assembly;
         let announcement =
             self.parts.is_balanced.then(|| assembly.announcement(self.host.build_id()));
-        let own = (announcement, assembly.release());
-        let people = (assembly.person_cipher.take(), assembly.person_ids_are_global);
-        let opening = Commands::open(context, own, people, &assembly.wiring.indexes, stage);
+        let release = assembly.release();
+        let cipher = assembly.person_cipher.take();
+        let opening = Commands::open(
+            context,
+            announcement,
+            release,
+            cipher,
+            assembly.person_ids_are_global,
+            &assembly.wiring.indexes,
+            stage,
+        );
         let commands = opening.await.map_err(journal_fault)?;
         if let Some(salt) = self.saga_id_salt {
             commands.saga_salt.choose(salt);
@@ -58,13 +67,8 @@ impl Starting {
             && !wiring.tables.is_empty()
         {
             let place = (self.parts.data_dir.as_deref(), self.parts.journal.incarnation());
-            let opening = tables::open(
-                &wiring.tables,
-                backend,
-                (&self.host, supervisor),
-                &self.limits,
-                place,
-            );
+            let opening =
+                tables::open(&wiring.tables, backend, &self.host, supervisor, &self.limits, place);
             let peers = self.parts.peers.as_deref();
             let opened = without_leading(opening, &*self.host, &self.name, peers).await;
             self.assembly.table_projectors = opened.map_err(StartError::new)?;

@@ -33,10 +33,13 @@ impl Starting {
         let recovery = Recovery::new(
             &commands.node,
             self.parts.data_dir.as_deref(),
-            (&wiring.projectors, self.parts.views.as_ref()),
-            (&wiring.tables, wiring.table_backend.as_ref()),
+            &wiring.projectors,
+            self.parts.views.as_ref(),
+            &wiring.tables,
+            wiring.table_backend.as_ref(),
         );
-        // While the restore point keeps other nodes from joining, since they will ask for these views.
+        // Adopt the views of the backup while the restore point still keeps other nodes from joining. A node that joins
+        // asks for copies of these views.
         if commands.releases.outdated().is_none() {
             let adopted = recovery.adopt_restored(&mut self.assembly.table_projectors).await;
             adopted.map_err(StartError::new)?;
@@ -59,10 +62,11 @@ impl Starting {
         // A program on the wrong journal must fail before the steps that change that journal.
         Box::pin(identity::check(journal, self.assembly.shard.as_deref())).await?;
         Box::pin(check_not_handed_over(journal, catalog)).await?;
-        // Before any command or subscriber runs, since those do not wait for `resume`.
+        // Before any command or subscriber runs. Unlike jobs, these do not wait until an operator resumes a restored
+        // journal.
         Box::pin(note_former_program(commands, catalog)).await?;
 
-        // Before the last step, since this one knows by the restore point that it is needed.
+        // Before the restore point is removed, since only the restore point shows that this step is needed.
         let upgrade = EngineUpgrade(commands.clone());
         Box::pin(upgrade.close_restored_sessions(data_dir)).await?;
         // Before any view or subscriber reads the journal, and before any peer can copy it.

@@ -1,4 +1,5 @@
-//! The third stage of the start: loads where the tables, the projections and the subscribers of this node have stopped.
+//! The third stage of the start: loads the stored state of this node's tables, projections and subscribers, so that
+//! each continues where it has stopped.
 
 use std::sync::Arc;
 
@@ -45,7 +46,8 @@ impl Starting {
         // Before any handler runs, since its timers would replace the reading.
         let last_reading = Box::pin(LastReading::read(&commands.node, &Jobs::queues())).await;
         let is_current = commands.releases.outdated().is_none();
-        // Before any view is loaded. A view may have to begin again at the first event, so no more may be forgotten.
+        // Before any view is loaded. A view may have to begin again at the first event, so retention must not forget
+        // any further events.
         Box::pin(withdraw_report(&commands)).await;
 
         let bookmarks = self.parts.views.as_ref().map(ViewStore::bookmark_files);
@@ -60,7 +62,7 @@ impl Starting {
         let now = before_erasures.unwrap_or_else(|| journal.applied().get());
         if let Some(cursors) = self.parts.cursors.take() {
             let subscriptions = &mut self.assembly.subscriptions;
-            let resumed = subscriptions.resume_cursors(&self.host, &cursors, (journal, now)).await;
+            let resumed = subscriptions.resume_cursors(&self.host, &cursors, journal, now).await;
             resumed.map_err(journal_fault)?;
         }
 

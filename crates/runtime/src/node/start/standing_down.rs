@@ -1,4 +1,5 @@
-//! A node that waits for its views at its start runs no command. As the leader it would stop all other nodes too.
+//! Keeps a starting node from leading while it waits for its views. Such a node runs no command, so as the leader it
+//! would block the commands of all other nodes too.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -12,10 +13,11 @@ use crate::base::peers::PeerCalls;
 
 const LOG_TARGET: &str = "catga_runtime::node::builder::standing_down";
 
-/// Longer than a healthy database takes to open a table.
+/// The time between two checks of the leadership. It is longer than a healthy database takes to open a table, so a
+/// normal start transfers nothing.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Awaits `opening`, and meanwhile passes the leadership on whenever the node `name` has it.
+/// Awaits `opening`, and meanwhile transfers the leadership whenever this node, `name`, is the leader.
 pub(super) async fn without_leading<T>(
     opening: impl Future<Output = T>,
     host: &dyn Host,
@@ -37,11 +39,19 @@ pub(super) async fn without_leading<T>(
     }
 }
 
-/// The next voter by name, if `own` leads. In that order, the leadership gets past several nodes that wait.
+/// The voter that should lead in place of the node `own`; none unless `own` leads.
+///
+/// The successor is the next available voter by name, and after the last name comes the first. So the leadership goes
+/// round the cluster, and does not bounce between two nodes that both wait for their views.
 fn successor(peers: &dyn PeerCalls, own: &NodeName) -> Option<NodeName> {
     let members = peers.members();
-    members.iter().find(|it| it.name == *own && it.is_leader)?;
-    let others = members.into_iter().filter(|it| it.name != *own);
-    let voters = others.filter(|it| it.has_vote && it.state == MemberState::Available);
-    voters.map(|it| it.name).min_by_key(|name| (name < own, name.clone()))
+    let leads = members.iter().any(|member| member.name == *own && member.is_leader);
+    if !leads {
+        return None;
+    }
+
+    let others = members.into_iter().filter(|member| member.name != *own);
+    let voters = others.filter(|member| member.has_vote && member.state == MemberState::Available);
+    // `false` sorts first, so the names after `own` precede the names before it.
+    voters.map(|voter| voter.name).min_by_key(|name| (name < own, name.clone()))
 }

@@ -1,45 +1,63 @@
-//! The attempts at calls, commands and compensations that run on this node.
+//! Starts and polls the attempts that a saga makes on this node, both at steps and at compensations.
+//!
+//! | the step is | its attempt runs |
+//! |---|---|
+//! | a `saga.run` call | within the future of the saga's function |
+//! | a command without a `Tx` | as a future in [`Attempts`] |
+//! | a command with a `Tx` | in the worker, one at a time, since it commits an effect |
+//!
+//! A retry begins here like a first attempt: [`Attempts::runnable`] returns a failed step or compensation again at the
+//! time that [`retries`](super::retries) has recorded.
 
 use std::collections::VecDeque;
 use std::task::{Context, Poll};
 
 use catga_core::sorted::VecMap;
 
-use super::attempt::{Attempt, lagging_views};
-use super::injection::injected;
+use super::TxCommand;
+use super::injection::injected_attempt;
 use super::open_steps::awaited_in;
 use super::run::Run;
+use super::step_attempt::{StepAttempt, lagging_views};
 use crate::base::job_error::JobError;
 use crate::base::supervisor::Work;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::command::sends::CurrentJob;
-use crate::command::stored::StoredCommand;
-use crate::sagas::replay::function::Function;
+use crate::sagas::replay::function::{Function, OpenRequest};
 use crate::scheduler::time::Time;
 
 /// The maximum number of a saga's steps that run at once. A step that waits for its retry does not count.
 pub(super) const PARALLEL_MAX: usize = 256;
 
+/// The attempts of one saga that run on this node, and the results that wait to be recorded.
 #[derive(Default)]
 pub(super) struct Attempts {
-    /// The attempts at calls and at commands without a `Tx`, by step.
-    running: VecMap<u32, Attempt>,
-    /// The results that are not recorded yet.
-    pub(super) results: VecDeque<(u32, AttemptResult)>,
-    /// True if a call was polled since the machine has last advanced.
-    pub(super) is_woken: bool,
+    /// The attempts at calls and at commands without a `Tx`, by step. An attempt stays until its end is recorded.
+    running: VecMap<u32, StepAttempt>,
+    /// The results of handlers and of waits, in the order in which they are to be recorded.
+    pub(super) results: VecDeque<UnrecordedResult>,
+    /// True if the function was polled since the machine has last advanced. A call within it may have ended, or it may
+    /// ask for new steps, so the machine must advance again.
+    pub(super) has_polled_function: bool,
+}
+
+/// How an attempt, a wait or a timer has ended, before the machine has recorded that.
+pub(super) struct UnrecordedResult {
+    pub(super) step: u32,
+    pub(super) result: AttemptResult,
 }
 
 impl Attempts {
+    /// True if no attempt is running. Results may still wait to be recorded.
     pub(super) fn is_empty(&self) -> bool {
         self.running.is_empty()
     }
 
-    pub(super) fn get(&self, step: u32) -> Option<&Attempt> {
+    pub(super) fn get(&self, step: u32) -> Option<&StepAttempt> {
         self.running.get(&step)
     }
 
-    pub(super) fn remove(&mut self, step: u32) -> Option<Attempt> {
+    pub(super) fn remove(&mut self, step: u32) -> Option<StepAttempt> {
         self.running.remove(&step)
     }
 
@@ -48,39 +66,48 @@ impl Attempts {
         self.results.clear();
     }
 
-    /// The steps or the compensation for which an attempt is due. Commands with a `Tx` run one by one.
+    /// The steps for which a first attempt or a retry is due. Once the run has an outcome, that is at most the step
+    /// whose compensation comes next.
     pub(super) fn runnable(
         &self,
         run: &Run,
         function: Option<&Function>,
     ) -> impl Iterator<Item = u32> {
-        let history = &run.saga.history;
-        let record = &run.saga.record;
         let is_due = move |step: &u32| {
             !self.running.contains_key(step) && run.saga.failures.is_due(*step, run.now)
         };
-        let (first, free) = if function.is_some() && run.cancel.is_none() {
-            let command = awaited_in(&run.open.commands, function).find(is_due);
-            let taken = self.awaited(function).count() + usize::from(command.is_some());
-            (command, PARALLEL_MAX.saturating_sub(taken))
+
+        // Commands with a `Tx` run one at a time, and so do compensations. A cancelled saga begins no more steps.
+        let may_begin_steps = function.is_some() && run.cancel_reason.is_none();
+        let serial_step = if may_begin_steps {
+            awaited_in(&run.open.commands, function).find(is_due)
         } else {
-            let compensation = history.next_compensation().filter(|_| record.block.is_none());
-            let is_local = |step: &u32| !history.step(*step).has_remote_compensation();
-            (compensation.map(|(step, _)| step).filter(is_local).filter(is_due), 0)
+            run.next_local_compensation().filter(is_due)
         };
-        first.into_iter().chain(awaited_in(&run.open.external, function).filter(is_due).take(free))
+
+        let free_slots = if may_begin_steps {
+            let taken = self.awaited(function).count() + usize::from(serial_step.is_some());
+            PARALLEL_MAX.saturating_sub(taken)
+        } else {
+            0
+        };
+        let parallel_steps =
+            awaited_in(&run.open.external, function).filter(is_due).take(free_slots);
+        serial_step.into_iter().chain(parallel_steps)
     }
 
-    /// Starts the attempts that are due. Returns the first command whose handler takes a `Tx`, for the worker.
+    /// Starts the attempts that are due. Returns the first due command whose handler takes a `Tx`, for the worker to
+    /// run.
     pub(super) fn start(
         &mut self,
         run: &mut Run,
         mut function: Option<&mut Function>,
-    ) -> Option<(u32, StoredCommand)> {
-        let mut durable = None;
+    ) -> Option<TxCommand> {
+        let mut tx_command = None;
         for step in self.runnable(run, function.as_deref()).collect::<Vec<_>>() {
+            // `runnable` knows only that the function has polled the step. A probe shows whether it still awaits it.
             if let Some(function) = &mut function {
-                self.is_woken = true;
+                self.has_polled_function = true;
                 if !function.probe(step) {
                     continue;
                 }
@@ -88,13 +115,16 @@ impl Attempts {
             if run.may_be_of_other_build() {
                 run.check_fields(step, function.as_deref());
             }
+
             let scheduler = &*run.scheduler;
             let command = run.command_of(step, function.as_deref());
-            let inject = |hook| injected((scheduler, hook), (&run.saga, step), command.as_ref());
+            let inject =
+                |hook| injected_attempt(scheduler, hook, &run.saga, step, command.as_ref());
             let injected = run.sagas.hook.as_deref().and_then(inject);
             let journal = scheduler.journal();
             let mut views = None;
             let handler = match command {
+                // The hook of a test has replaced the attempt.
                 _ if injected.is_some() => injected,
                 Some(command) => match scheduler.catalog.handler(&command.name) {
                     Some(Handler::Plain(handle)) => Some(handle(
@@ -104,34 +134,41 @@ impl Attempts {
                         CurrentJob::of_handler(journal, run.saga.cause_of_step(step)),
                     )),
                     _ => {
-                        durable.get_or_insert((step, command));
+                        tx_command.get_or_insert(TxCommand { step, command });
                         continue;
                     }
                 },
+                // The step is a `saga.run` call. If the views lag, `poll` starts the call once they have caught up.
                 None => {
                     let function = function.as_deref_mut().expect("a call has a function");
-                    run.saga.pass_cause(journal, function);
+                    run.saga.set_cause_of_calls(journal, function);
                     views = lagging_views(scheduler, &run.saga);
                     if views.is_none() {
-                        function.driver.start_call(function.open[&step].0);
+                        let request_id = function.open[&step].id;
+                        function.driver.start_call(request_id);
                     }
                     None
                 }
             };
-            let timeout = (!run.has_own_time(step, function.as_deref()))
-                .then(|| run.now.after(scheduler.node.limits.attempt_timeout));
+
+            let timeout = if run.has_own_time_limit(step, function.as_deref()) {
+                None
+            } else {
+                Some(run.now.after(scheduler.node.limits.attempt_timeout))
+            };
             let started = scheduler.node.tracer.as_ref().map(|tracer| tracer.host().now());
             let span = run.span(step);
-            let attempt = Attempt { timeout, handler, views, span, started, watched: None };
+            let attempt = StepAttempt { timeout, handler, views, span, started, watched: None };
             self.running.insert(step, attempt);
             run.dequeue(step, function.as_deref());
         }
 
-        // The new times of dequeued steps are committed first, since the command's effect may have no other event.
-        durable.filter(|_| run.saga.pending.events.is_empty())
+        // `dequeue` may have added events, and the effect of a command with a `Tx` cannot carry them. So the worker
+        // commits them first, and gets the command in its next pass.
+        if run.saga.pending.events.is_empty() { tx_command } else { None }
     }
 
-    /// Polls the attempts. True if there may be a result to apply.
+    /// Polls the attempts. True if there may be a result to record.
     pub(super) fn poll(
         &mut self,
         run: &Run,
@@ -140,71 +177,84 @@ impl Attempts {
     ) -> bool {
         for (step, attempt) in self.running.iter_mut() {
             if let Some(handler) = &mut attempt.handler
-                && let Poll::Ready(attempted) = attempt.span.in_scope(|| handler.as_mut().poll(cx))
+                && let Poll::Ready(result) = attempt.span.in_scope(|| handler.as_mut().poll(cx))
             {
                 attempt.handler = None;
-                self.results.push_back((*step, attempted));
+                self.results.push_back(UnrecordedResult { step: *step, result });
             }
             if attempt.poll_views(&run.scheduler, cx).is_ready()
                 && let Some(function) = &mut function
-                && let Some((id, _)) = function.open.get(step)
+                && let Some(OpenRequest { id: request_id, .. }) = function.open.get(step)
             {
-                function.driver.start_call(*id);
+                function.driver.start_call(*request_id);
             }
         }
+
+        // Calls run within the function, so polling the function polls them.
         if let Some(function) = &mut function
             && function.driver.poll_woken(cx).is_ready()
         {
             function.driver.poll();
-            self.is_woken = true;
+            self.has_polled_function = true;
+            // If the function was woken again during that poll, this task must come back to it.
             if function.driver.poll_woken(cx).is_ready() {
                 cx.waker().wake_by_ref();
             }
         }
-        self.is_woken || !self.results.is_empty()
+        self.has_polled_function || !self.results.is_empty()
     }
 
-    /// Lets the supervisor watch each awaited attempt. One with a `within` stalls only when another would time out.
+    /// Lets the supervisor watch each awaited attempt for a stall.
+    ///
+    /// An attempt at a step with a `within` may be long on purpose. It counts as stalled only after
+    /// `limits.attempt_timeout`, when any other attempt would time out.
     pub(super) fn watch(&mut self, run: &Run, function: Option<&Function>, work: &Work) {
-        let patience = run.scheduler.node.limits.attempt_timeout;
+        let attempt_timeout = run.scheduler.node.limits.attempt_timeout;
         for (step, attempt) in self.running.iter_mut() {
             if function.is_some_and(|function| !function.awaits(*step)) {
                 attempt.watched = None;
             } else if attempt.watched.is_none() {
-                attempt.watched = Some(work.watch(attempt.timeout.is_none().then_some(patience)));
+                let patience = attempt.timeout.is_none().then_some(attempt_timeout);
+                attempt.watched = Some(work.watch(patience));
             }
         }
     }
 
-    /// The steps of the attempts, without those that the function holds and does not await.
+    /// The steps whose running attempts the saga waits for. That leaves out a step which the function only holds.
     pub(super) fn awaited(&self, function: Option<&Function>) -> impl Iterator<Item = u32> {
-        self.running.keys().copied().filter(move |step| function.is_none_or(|it| it.awaits(*step)))
+        let steps = self.running.keys().copied();
+        steps.filter(move |step| function.is_none_or(|function| function.awaits(*step)))
     }
 
+    /// The times at which the awaited attempts time out.
     pub(super) fn timeouts(&self, function: Option<&Function>) -> impl Iterator<Item = Time> {
         self.awaited(function).filter_map(|step| self.running[&step].timeout)
     }
 
-    /// The next attempt that has ended or timed out.
+    /// Takes the next result, in this order: an ended call, a deferred step that the function awaits, a queued result
+    /// of a handler or a wait, and an attempt that has timed out.
     pub(super) fn next_ended(
         &mut self,
         run: &Run,
         mut function: Option<&mut Function>,
-    ) -> Option<(u32, AttemptResult)> {
+    ) -> Option<UnrecordedResult> {
         if let Some(function) = &mut function
-            && let Some((id, attempted)) = function.driver.take_ended_call_with_fault()
+            && let Some((request_id, result)) = function.driver.take_ended_call_with_fault()
         {
-            return Some((function.numbers[&id], attempted.map_err(JobError::from)));
+            let step = function.numbers[&request_id];
+            return Some(UnrecordedResult { step, result: result.map_err(JobError::from) });
         }
-        if let Some((step, result)) = run.next_deferred(function.as_deref()) {
-            return Some((step, run.recorded(step, result)));
+        if let Some((step, deferred)) = run.next_deferred(function.as_deref()) {
+            return Some(UnrecordedResult { step, result: run.upcast_result(step, deferred) });
         }
-        self.results.pop_front().or_else(|| {
-            let is_late =
-                |step: &u32| self.running[step].timeout.is_some_and(|at| run.now.has_reached(at));
-            let step = self.awaited(function.as_deref()).find(is_late)?;
-            let why = self.running[&step].why_late(&run.scheduler);
-            Some((step, Err(why)))
-        })
+        if let Some(queued) = self.results.pop_front() {
+            return Some(queued);
+        }
+
+        let has_timed_out =
+            |step: &u32| self.running[step].timeout.is_some_and(|at| run.now.has_reached(at));
+        let step = self.awaited(function.as_deref()).find(has_timed_out)?;
+        let error = self.running[&step].timeout_error(&run.scheduler);
+        Some(UnrecordedResult { step, result: Err(error) })
     }
 }

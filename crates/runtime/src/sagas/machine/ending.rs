@@ -1,10 +1,15 @@
-//! The answer of a saga, its compensation and its end.
-
-use std::time::Duration;
+//! Ends a run of a saga, in two phases.
+//!
+//! | phase | begins when | records |
+//! |---|---|---|
+//! | [`Run::close`] | the function ends, or the saga is cancelled | the outcome: `Answered` or `Continued` |
+//! | [`Run::end_if_compensated`] | no child, remote step or compensation is left | `Ended`, or the next `Began` |
+//!
+//! Between the two, the saga waits for its children and for other applications, and runs its
+//! [compensations](super::compensation).
 
 use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode};
-use catga_journal::failpoints::Failpoint;
 
 use super::attempts::Attempts;
 use super::open_steps::OpenSteps;
@@ -13,131 +18,116 @@ use super::signals::Signals;
 use crate::base::error_texts::{ErrorWatch, shortened};
 use crate::base::stored_texts::cancel_reason;
 use crate::sagas::SagaId;
-use crate::sagas::records::event::{RunStart, SagaChange, StepKind, StoredResult};
+use crate::sagas::records::event::{RunStart, SagaChange, StoredResult};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunOutcome;
 use crate::sagas::replay::function::Function;
 use crate::sagas::waits::cursors::CursorRecords;
 
-/// The delay before the compensation of an external step that did not succeed is sent once more.
-const REPEAT_AFTER: Duration = Duration::from_hours(24);
-
 impl Run {
-    /// The event that records the answer of the function.
-    pub(super) fn answered(
+    /// The event that records the `answer` of the function. Returns a blocker if the answer is too large.
+    pub(super) fn answer_event(
         &self,
         mut answer: StepResult,
         watch: ErrorWatch,
     ) -> Result<SagaChange, Blocker> {
+        // Each fault becomes `saga-failed`. Its original code could wrongly tell the caller that nothing was executed,
+        // or that a retry helps.
         if let StepResult::Fault(fault) = &mut answer {
             let text = self.scheduler.node.error_texts.clean(watch, &*fault);
-            // The original code could wrongly claim that nothing was executed, or that a retry helps.
-            *fault = Fault::new(
-                FaultCode::SagaFailed,
-                format!("saga {} has failed: {}", self.saga.id, shortened(&text)),
-            );
+            let message = format!("saga {} has failed: {}", self.saga.id, shortened(&text));
+            *fault = Fault::new(FaultCode::SagaFailed, message);
         }
-        let answer = self
-            .checked(Some(&self.saga.history.began.input.name), answer)
-            .map_err(Blocker::by_code)?;
-        Ok(SagaChange::Answered(answer))
+
+        let command = &self.saga.history.began.input.name;
+        let stored = self.encode_result(Some(command), answer).map_err(Blocker::by_code)?;
+        Ok(SagaChange::Answered(stored))
     }
 
-    /// The event that answers a cancelled saga.
-    pub(super) fn cancelled(&self, is_failing: bool) -> SagaChange {
-        let reason = self.cancel.as_deref().unwrap_or_default();
-        let message = cancel_reason::message(&self.saga.id, reason, is_failing);
+    /// The event that answers a cancelled saga with the fault `saga-cancelled`. `was_failing` is true if the saga was
+    /// paused, or was retrying a step.
+    pub(super) fn cancellation_event(&self, was_failing: bool) -> SagaChange {
+        let reason = self.cancel_reason.as_deref().unwrap_or_default();
+        let message = cancel_reason::message(&self.saga.id, reason, was_failing);
         SagaChange::Answered(StoredResult::of_fault(FaultCode::SagaCancelled, &message))
     }
 
-    /// True if the function awaits a step whose attempts have had no result.
-    pub(super) fn is_failing(&self, function: &Function) -> bool {
+    /// True if the function awaits a step whose attempts so far have failed or were postponed.
+    pub(super) fn awaits_failing_step(&self, function: &Function) -> bool {
         let mut steps = function.open.keys().copied();
         steps.any(|step| function.awaits(step) && self.saga.failures.get(step).is_some())
     }
 
-    /// Releases the open steps, and records the `outcome` of the run.
+    /// Stops all open steps, and records the `outcome` of the run.
     pub(super) fn close(&mut self, outcome: SagaChange, attempts: &mut Attempts) {
         attempts.results.clear();
         self.signals.stream_ends.clear();
+        // A compensation counts its failures under the number of its step, and must begin without those of the step.
         self.saga.failures.clear();
+
         for step in 0..self.saga.history.steps.len() as u32 {
-            if self.saga.history.step(step).is_open() {
+            if self.step(step).is_open() {
                 self.release(step, attempts);
             }
         }
+
+        // A child may have ended already, and then sends no further wake-up.
         self.signals.is_unread = !self.saga.history.children.is_empty();
         self.push(0, outcome);
     }
 
     /// Ends the saga or begins its next run, if no child, no remote step and no compensation is left.
+    ///
+    /// If a compensation is next, this only prepares it; the worker starts its attempt. Returns true if an event was
+    /// recorded.
     pub(super) fn end_if_compensated(&mut self) -> Result<bool, Blocker> {
         let history = &self.saga.history;
+
         if let Some((step, command)) = history.next_compensation() {
             let checked = self.scheduler.catalog.check_compensation(command);
             checked.map_err(|why| Blocker::by_code(why).at(step))?;
-            let is_bound =
-                self.sagas.calls.links.0.is_empty() || history.step(step).has_remote_compensation();
-            return Ok(!is_bound && self.bind_if_imported(step, command.clone(), false));
+
+            // If another application runs the compensation, that must be recorded before the first attempt.
+            let may_need_callee = self.has_links() && !history.step(step).has_remote_compensation();
+            let is_detached = false;
+            return Ok(may_need_callee && self.bind_if_imported(step, command.clone(), is_detached));
         }
+
         if !history.children.is_empty() || !history.unsettled.is_empty() {
             return Ok(false);
         }
+
         if let Some(RunOutcome::Continued(input)) = &history.outcome {
-            let began = RunStart {
+            let start = RunStart {
                 input: input.clone(),
                 run: history.began.run + 1,
                 ..history.began.clone()
             };
-            self.saga.begin_run(self.now, began);
-            (self.open, self.signals) =
-                (OpenSteps::default(), Signals::of(&self.saga.history, self.now));
-            // Otherwise `advance` would loop forever for a function without steps.
-            self.has_more = true;
+            self.begin_next_run(start);
             return Ok(true);
         }
+
+        // The saga must not leave records of event cursors behind. The next read of its signals removes them.
         if self.saga.cursor_records != CursorRecords::Absent {
-            // The next read of signals removes them.
             self.signals.is_unread = true;
             return Ok(false);
         }
+
         if let Some(parent) = &history.began.parent {
             SagaId::of_job(parent).wake(&self.scheduler.commands, &mut self.saga.pending);
         }
-        if self.cancel.is_some() {
+        if self.cancel_reason.is_some() {
             self.saga.pending.delete(self.saga.id.cancel_key());
         }
         self.saga.end(&self.scheduler.commands, self.now);
         Ok(true)
     }
 
-    /// Schedules a second compensation for an external step that did not succeed, since its request may arrive after
-    /// the first. A compensation with a `Tx` is not repeated, since it takes effect exactly once. Neither is another
-    /// command that an operator has put in its place: only the program's own is written to be repeated.
-    pub(super) fn repeat_compensation_later(&mut self, step: u32) {
-        let sends = &self.sagas.sends;
-        let history = &self.saga.history;
-        let origin = self.saga.origin(step, history.step(step).identity);
-        let step = history.step(step);
-        if Failpoint::TxCompensatedTwice.is_active()
-            && step.plan.kind() == StepKind::Command
-            && let Some(command) = step.plan.compensation.clone()
-        {
-            let context = history.began.context.clone();
-            sends.send(&origin, command, context, self.now.ready(), &mut self.saga.pending);
-        }
-
-        let remote = step.remote.as_deref();
-        if (step.plan.kind().is_external() || remote.is_some_and(|it| it.is_external))
-            && !step.has_succeeded()
-            && let Some(command) = &step.plan.compensation
-            && step.planned_compensation.as_ref().is_none_or(|name| *name == command.name)
-            && (self.scheduler.catalog.is_plain(&command.name)
-                || remote.is_some_and(|it| it.is_undo_external))
-        {
-            let context = history.began.context.clone();
-            let due = self.now.after(REPEAT_AFTER);
-            sends.send(&origin, command.clone(), context, due, &mut self.saga.pending);
-        }
+    fn begin_next_run(&mut self, start: RunStart) {
+        self.saga.begin_run(self.now, start);
+        self.open = OpenSteps::default();
+        self.signals = Signals::of(&self.saga.history, self.now);
+        // The worker commits first. Otherwise `advance` would loop forever for a function that only calls `again`.
+        self.must_advance_again = true;
     }
 }

@@ -1,4 +1,7 @@
-//! Reads the stream of one wait for an event.
+//! Searches a stream for the event that one step of a saga waits for.
+//!
+//! It also finds out if the event can never come because the stream has ended, or if retention may have forgotten the
+//! event. [`rounds`](super::rounds) decides whether the saga may take an event that is found here.
 
 use catga_core::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp};
 use catga_journal::{EventScan, KeptFrom};
@@ -10,21 +13,37 @@ use crate::sagas::EventWaits;
 use crate::sagas::records::event::{EventCursor, Plan};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::waits::event_waits::{WaitRecord, wait_key};
+use crate::sagas::waits::searched::Search;
 
-/// The number of events in the first read of a search. Each further read doubles it, up to the maximum.
+/// The number of events in the first read of a search. Each further read doubles it, up to [`READ_MAX`].
 const READ_MIN: usize = 8;
+
+/// The maximum number of events in one read.
 const READ_MAX: usize = 1024;
 
-/// The first open step that waits for some events.
+/// A step that waits for an event. If several steps of a saga wait for the same event, this is the first of them.
 #[derive(Clone)]
 pub(super) struct EventWait<'a> {
     pub(super) node: &'a NodeContext,
-    pub(super) watcher: &'a EventWaits,
+    /// What the waits of all sagas on this node share.
+    pub(super) event_waits: &'a EventWaits,
     pub(super) saga: &'a Instance,
     pub(super) step: u32,
     pub(super) stream: StreamName,
+    /// True for an event of the awaited type.
     pub(super) matches: fn(&RecordedEvent) -> bool,
+    /// The wait sees only the events after this cursor.
     pub(super) cursor: EventCursor,
+}
+
+/// The end of an awaited stream.
+pub(super) struct StreamEnd {
+    /// The offset of the stream's last event.
+    pub(super) offset: Offset,
+    /// The time of that event.
+    pub(super) at: Timestamp,
+    /// The fault with which the wait ends.
+    pub(super) fault: Fault,
 }
 
 impl EventWait<'_> {
@@ -32,78 +51,108 @@ impl EventWait<'_> {
         &self.saga.history.step(self.step).plan
     }
 
-    /// The offset and time of the stream's end, and the fault for this wait; none unless the stream ended by `end`.
-    pub(super) async fn ended(
-        &self,
-        end: Offset,
-    ) -> Result<Option<(Offset, Timestamp, Fault)>, Fault> {
-        let journal = &*self.node.journal;
-        let stream = &self.stream;
-        let last = last_event(journal, stream)
-            .await?
-            .filter(|event| event.boundary() == Some(Boundary::End));
-        let last = last.map(|event| (event.meta.position.offset, event.meta.at));
-        let Some((offset, at)) = last.filter(|(offset, _)| *offset <= end) else { return Ok(None) };
-        let (code, what) = match self.forgotten_at().await?.is_some() {
-            true => (FaultCode::Forgotten, "has ended, and its earlier events are forgotten"),
-            false => (FaultCode::StreamEnded, "has ended without the awaited event"),
-        };
-        Ok(Some((offset, at, Fault::new(code, format!("stream {stream} {what}")))))
+    /// A key that is equal for all waits for the same type of event in the same stream.
+    pub(super) fn search_key(&self) -> Search {
+        Search { stream: self.stream.clone(), matcher: self.matches as usize }
     }
 
-    /// The offset at which events were forgotten that may have matched this wait.
-    async fn forgotten_at(&self) -> Result<Option<Offset>, Fault> {
-        let Some(mark) = self.node.journal.record(&KeptFrom::key(&self.stream)).await? else {
-            return Ok(None);
-        };
-        let may_have_counted = KeptFrom::decode(&mark.value).is_some_and(|kept| {
-            kept.offset.0 >= self.cursor.offset && kept.version > self.cursor.version + 1
-        });
-        Ok(may_have_counted.then_some(mark.offset))
-    }
-
-    /// True if such events were forgotten before the wait was recorded. A recorded wait blocks their retention.
-    pub(super) async fn began_too_late(&self) -> Result<bool, Fault> {
-        if self.node.journal.forgotten_upto().0 < self.cursor.offset.max(1) {
-            return Ok(false);
-        }
-        let Some(forgotten) = self.forgotten_at().await? else { return Ok(false) };
-        let key = wait_key(self.stream.as_str(), self.step, &self.saga.id);
-        let wait = read::<WaitRecord>(&*self.node.journal, &key).await?;
-        Ok(wait.is_none_or(|(offset, wait)| wait.since.unwrap_or(offset.0) > forgotten.0))
-    }
-
+    /// Returns the first matching event after the cursor. It searches at least up to the offset `end`.
     pub(super) async fn find(&self, end: Offset) -> Result<Option<RecordedEvent>, Fault> {
         let journal = &*self.node.journal;
-        let searched = &self.watcher.searched;
+        let searched = &self.event_waits.searched;
         let mut scan = EventScan::default();
-        let mut limit = READ_MIN;
-        let mut first = None;
-        (scan.stream, scan.after_version) = (Some(self.stream.clone()), self.cursor.version);
+        scan.stream = Some(self.stream.clone());
+        scan.after_version = self.cursor.version;
         scan.at = Offset(self.cursor.offset.saturating_sub(1));
+
+        // Long searches of a stream take turns. A later one can then skip what an earlier one has searched in vain.
         let may_be_long = end.0.saturating_sub(scan.at.0) > READ_MAX as u64;
         let _turn = if may_be_long { Some(searched.turn(&self.stream).await) } else { None };
+
+        let mut limit = READ_MIN;
+        // The version of the first event that this search has passed over.
+        let mut first_passed = None;
         loop {
-            let mut others = journal.scan(&mut scan, limit).await?;
-            let found =
-                others.iter().position(self.matches).and_then(|at| others.drain(at..).next());
-            first = first.or(others.first().map(|event| event.meta.version));
+            // After the drain, `passed` has only the events before the match.
+            let mut passed = journal.scan(&mut scan, limit).await?;
+            let match_index = passed.iter().position(self.matches);
+            let found = match_index.and_then(|index| passed.drain(index..).next());
+            first_passed = first_passed.or(passed.first().map(|event| event.meta.version));
             limit = READ_MAX.min(2 * limit);
             let is_done = found.is_some() || scan.at >= end;
-            if let Some((first, last)) = first.zip(others.last().map(|event| &event.meta))
-                && last.version + 1 >= first + READ_MIN as u64
+
+            // A stretch without a match is shared with other waits, unless it is too short to save a read.
+            if let Some(first_version) = first_passed
+                && let Some(last) = passed.last()
+                && last.meta.version + 1 >= first_version + READ_MIN as u64
             {
-                let last = EventCursor::of(last);
-                let known = searched.add((self.stream.clone(), self.matches as usize), first, last);
-                if known.version > last.version {
-                    (scan.at, scan.index) = (Offset(known.offset - 1), None);
-                    (scan.after_version, limit) = (known.version, READ_MIN);
+                let last = EventCursor::of(&last.meta);
+                let known_upto = searched.add(self.search_key(), first_version, last);
+                // Another wait has searched further, so this one continues from there.
+                if known_upto.version > last.version {
+                    scan.at = Offset(known_upto.offset - 1);
+                    scan.index = None;
+                    scan.after_version = known_upto.version;
+                    limit = READ_MIN;
                 }
             }
+
             if is_done {
                 return Ok(found);
             }
             yield_now().await;
         }
+    }
+
+    /// The end of the awaited stream. None unless the stream has ended at the offset `end` or before.
+    pub(super) async fn stream_end(&self, end: Offset) -> Result<Option<StreamEnd>, Fault> {
+        let journal = &*self.node.journal;
+        let stream = &self.stream;
+
+        let last = last_event(journal, stream).await?;
+        let ending = last.filter(|event| event.boundary() == Some(Boundary::End));
+        let place = ending.map(|event| (event.meta.position.offset, event.meta.at));
+        let Some((offset, at)) = place else { return Ok(None) };
+        // The search has stopped at `end`, so the awaited event may still lie between there and the stream's end.
+        if offset > end {
+            return Ok(None);
+        }
+
+        let (code, what) = if self.forgotten_at().await?.is_some() {
+            (FaultCode::Forgotten, "has ended, and its earlier events are forgotten")
+        } else {
+            (FaultCode::StreamEnded, "has ended without the awaited event")
+        };
+        let fault = Fault::new(code, format!("stream {stream} {what}"));
+        Ok(Some(StreamEnd { offset, at, fault }))
+    }
+
+    /// True if events that might have matched were forgotten before the wait was recorded.
+    ///
+    /// That cannot happen afterwards, since a recorded wait keeps retention from forgetting its events.
+    pub(super) async fn began_too_late(&self) -> Result<bool, Fault> {
+        // This check needs no read, and usually decides: no stream has forgotten anything since the cursor.
+        if self.node.journal.forgotten_upto().0 < self.cursor.offset.max(1) {
+            return Ok(false);
+        }
+        let Some(forgotten_at) = self.forgotten_at().await? else { return Ok(false) };
+
+        let key = wait_key(self.stream.as_str(), self.step, &self.saga.id);
+        let Some((offset, record)) = read::<WaitRecord>(&*self.node.journal, &key).await? else {
+            return Ok(true);
+        };
+        let waits_since = record.since.unwrap_or(offset.0);
+        Ok(waits_since > forgotten_at.0)
+    }
+
+    /// The offset of the effect by which the stream has forgotten events after the cursor. None if it has all of them.
+    async fn forgotten_at(&self) -> Result<Option<Offset>, Fault> {
+        let Some(mark) = self.node.journal.record(&KeptFrom::key(&self.stream)).await? else {
+            return Ok(None);
+        };
+        let has_gap_after_cursor = KeptFrom::decode(&mark.value).is_some_and(|kept| {
+            kept.offset.0 >= self.cursor.offset && kept.version > self.cursor.version + 1
+        });
+        Ok(has_gap_after_cursor.then_some(mark.offset))
     }
 }

@@ -1,4 +1,7 @@
-//! Lets the hook of a test replace attempts.
+//! Lets the [`SagaHook`] of a test replace an attempt at a step or a compensation, for example by one that fails.
+//!
+//! The hook can also get the real attempt as a *detached* future, which may outlive the saga. With that, a test can let
+//! a request arrive after its step was compensated.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -14,17 +17,21 @@ use crate::sagas::replay::function::Function;
 use crate::scheduler::Scheduler;
 use crate::{AttemptFuture, DueAttempt, SagaHook};
 
-/// What `hook` runs in place of the attempt at `step`. `command` is none for a call.
+/// The future that `hook` runs in place of the attempt at `step`. None if the real attempt is to run.
+///
+/// `command` is the command of the attempt, and none for a `saga.run` call.
 #[cold]
-pub(super) fn injected(
-    (scheduler, hook): (&Scheduler, &dyn SagaHook),
-    (saga, step): (&Instance, u32),
+pub(super) fn injected_attempt(
+    scheduler: &Scheduler,
+    hook: &dyn SagaHook,
+    saga: &Instance,
+    step: u32,
     command: Option<&StoredCommand>,
 ) -> Option<BoxFuture<'static, AttemptResult>> {
     let history = &saga.history;
-    let plan = &saga.history.step(step).plan;
-    let handler = command.and_then(|it| scheduler.catalog.handler(&it.name));
-    let attempt = DueAttempt {
+    let plan = &history.step(step).plan;
+    let handler = command.and_then(|command| scheduler.catalog.handler(&command.name));
+    let due = DueAttempt {
         saga: saga.id.job(),
         run: history.began.run,
         step,
@@ -34,33 +41,44 @@ pub(super) fn injected(
         has_compensation: plan.compensation.is_some(),
         has_time_limit: plan.due.is_some(),
     };
-    let injected = hook.attempt(&attempt, &|| match (command, handler) {
-        (None, _) => detached_call(scheduler, saga, step),
-        (Some(command), Some(Handler::Plain(run))) => {
-            let journal = scheduler.journal();
-            let job = CurrentJob::of_handler(journal, saga.cause_of_step(step));
-            let context = history.began.context.to_context();
-            let attempt = run(command.payload.clone(), context, journal.applied().get(), job);
-            Some(Box::pin(attempt.err_into()))
+
+    let detach = || -> Option<AttemptFuture> {
+        match (command, handler) {
+            (None, _) => detached_call(scheduler, saga, step),
+            (Some(command), Some(Handler::Plain(handle))) => {
+                let journal = scheduler.journal();
+                let job = CurrentJob::of_handler(journal, saga.cause_of_step(step));
+                let context = history.began.context.to_context();
+                let attempt =
+                    handle(command.payload.clone(), context, journal.applied().get(), job);
+                Some(Box::pin(attempt.err_into()))
+            }
+            // A command with a `Tx` commits together with its saga, so it cannot run on its own.
+            _ => None,
         }
-        _ => None,
-    })?;
+    };
+    let injected = hook.attempt(&due, &detach)?;
     Some(Box::pin(injected.err_into()))
 }
 
-/// Runs a call in another replay of the function, as a deposed leader does.
+/// Runs the call of `step` in a second replay of the saga's function. A deposed leader that still runs the saga has the
+/// same effect.
 fn detached_call(scheduler: &Scheduler, saga: &Instance, step: u32) -> Option<AttemptFuture> {
     let build = scheduler.node.host.build_id();
     let mut function = Function::start(&scheduler.catalog, saga, build).ok()?;
     function.replay(&saga.history).ok()?;
-    saga.pass_cause(scheduler.journal(), &mut function);
+    saga.set_cause_of_calls(scheduler.journal(), &mut function);
+
     let mut driver = function.driver;
-    driver.start_call(function.open.get(&step)?.0);
+    let request_id = &function.open.get(&step)?.id;
+    driver.start_call(*request_id);
+
     Some(Box::pin(poll_fn(move |cx| {
         if driver.poll_woken(cx).is_ready() {
             driver.poll();
+            // The next poll either finds the function woken again, or registers the waker.
             cx.waker().wake_by_ref();
         }
-        driver.take_ended_call().map_or(Poll::Pending, |(_, attempted)| Poll::Ready(attempted))
+        driver.take_ended_call().map_or(Poll::Pending, |(_, result)| Poll::Ready(result))
     })))
 }

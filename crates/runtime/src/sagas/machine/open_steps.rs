@@ -1,4 +1,5 @@
-//! An index of the steps without a result, so that no decision walks all steps of a saga.
+//! Indexes the steps of a saga that are not completed, by what they wait for. A run may have thousands of steps, and
+//! with this index no decision has to walk them all.
 
 use catga_core::sorted::VecSet;
 
@@ -8,29 +9,32 @@ use crate::sagas::records::run_history::{RecordedStep, RunHistory};
 use crate::sagas::replay::function::Function;
 use crate::scheduler::time::Clock;
 
-/// The steps that a function may hold, by what they wait for. Whether it awaits them is for the caller to check.
+/// The numbers of the steps that the function may hold. [`awaited_in`] selects those that it awaits.
+///
+/// The groups have no waits for events or children, and no steps that wait for another application.
 #[derive(Debug, Default)]
 pub(super) struct OpenSteps {
-    /// The steps that need an attempt at a call, or at a command without a `Tx`.
+    /// The steps that need an attempt at a `saga.run` call, or at a command without a `Tx`.
     pub(super) external: VecSet<u32>,
     /// The steps that need an attempt at a command with a `Tx`.
     pub(super) commands: VecSet<u32>,
-    /// The steps that are in neither group until the journal time of their retry.
+    /// The failed steps, as `(journal time of the retry in ms, step)`. At that time, a step returns to `external` or
+    /// `commands`.
     pub(super) retries: VecSet<(u64, u32)>,
-    /// The steps with a recorded result, which the function must await.
+    /// The steps whose result is recorded as deferred. They complete once the function awaits them.
     pub(super) deferred: VecSet<u32>,
-    /// The time and the step of each timer and each running `within`, for each [`Clock`].
+    /// For each [`Clock`], the timers and the running time limits, as `(due time in ms, step)`.
     pub(super) timers: [VecSet<(i128, u32)>; Clock::ALL.len()],
 }
 
 impl OpenSteps {
-    /// Includes the abandoned steps, which a new release may await again.
+    /// Indexes the steps of `saga`. That includes the abandoned steps, which a new release may await again.
     pub(super) fn of(saga: &Instance) -> Self {
         let mut open = Self::default();
         for (step, number) in saga.history.steps.iter().zip(0..) {
             if step.plan.kind().has_result() && step.completion.is_none() {
                 open.insert(number, step);
-                open.set_aside(number, saga);
+                open.set_aside_until_retry(number, saga);
             }
         }
         open
@@ -40,11 +44,15 @@ impl OpenSteps {
         if let Some(group) = self.group_of(step) {
             group.insert(number);
         }
-        if let Some(due) = step.plan.due.filter(|_| !step.plan.is_queued) {
+        // The time limit of a queued step begins only with its first attempt.
+        if let Some(due) = step.plan.due
+            && !step.plan.is_queued
+        {
             self.timers[due.clock() as usize].insert((due.signed_ms(), number));
         }
     }
 
+    /// Removes a step. `step` must still have the state in which it was inserted.
     pub(super) fn remove(&mut self, number: u32, step: &RecordedStep) {
         if let Some(group) = self.group_of(step) {
             group.remove(&number);
@@ -54,8 +62,8 @@ impl OpenSteps {
         }
     }
 
-    /// Takes a step out of its group if it waits for a retry.
-    pub(super) fn set_aside(&mut self, number: u32, saga: &Instance) {
+    /// Moves a step from its group to [`retries`](Self::retries), if it has failed and waits for its next attempt.
+    pub(super) fn set_aside_until_retry(&mut self, number: u32, saga: &Instance) {
         if let Some(failures) = saga.failures.get(number)
             && (self.commands.remove(&number) || self.external.remove(&number))
         {
@@ -63,10 +71,13 @@ impl OpenSteps {
         }
     }
 
-    /// Puts the steps whose retries are due at `now_ms` back.
+    /// Moves the steps whose retries are due at the journal time `now_ms` back to their groups.
     pub(super) fn resume_retries(&mut self, now_ms: u64, history: &RunHistory) {
-        while let Some(&(ms, number)) = self.retries.first().filter(|(ms, _)| *ms <= now_ms) {
-            self.retries.remove(&(ms, number));
+        while let Some(&(due_ms, number)) = self.retries.first()
+            && due_ms <= now_ms
+        {
+            self.retries.remove(&(due_ms, number));
+            // The step may have timed out or been abandoned while it waited.
             if history.step(number).is_open() {
                 self.insert(number, history.step(number));
             }
@@ -74,20 +85,28 @@ impl OpenSteps {
     }
 
     fn group_of(&mut self, step: &RecordedStep) -> Option<&mut VecSet<u32>> {
-        match step.plan.kind() {
-            _ if step.deferred.is_some() => Some(&mut self.deferred),
-            _ if step.is_remote() => None,
-            StepKind::Command => Some(&mut self.commands),
-            kind => kind.is_external().then_some(&mut self.external),
+        let kind = step.plan.kind();
+        if step.deferred.is_some() {
+            Some(&mut self.deferred)
+        } else if step.is_remote() {
+            // `RunHistory::unsettled` lists the steps that wait for another application.
+            None
+        } else if kind == StepKind::Command {
+            Some(&mut self.commands)
+        } else if kind.is_external() {
+            Some(&mut self.external)
+        } else {
+            None
         }
     }
 }
 
-/// The open steps of a group that the function awaits.
+/// The steps of `group` that the function awaits. Without a function there are none.
 pub(super) fn awaited_in(
     group: &VecSet<u32>,
     function: Option<&Function>,
 ) -> impl Iterator<Item = u32> {
+    // Without a function, this ends at the first step instead of walking the group.
     let steps = group.iter().copied().take_while(move |_| function.is_some());
     steps.filter(move |step| function.is_some_and(|function| function.awaits(*step)))
 }

@@ -1,7 +1,18 @@
-//! The calls, withdrawals and compensations that other applications answer.
+//! Starts and polls a saga's attempts in other applications. The application that runs a command is its *callee*.
 //!
-//! A step is bound to its callee in the effect of its plan, and is unsettled until the callee has recorded an answer.
-//! Once the function no longer waits for it, each attempt is a withdrawal.
+//! A step is bound to its callee in the effect that has its plan. It is then *unsettled* until the callee has recorded
+//! an answer, since only the callee knows whether the command has run. The state of the step decides the [`Purpose`] of
+//! its next attempt:
+//!
+//! | state of the step | the next attempt |
+//! |---|---|
+//! | unsettled, and the function waits for it | calls the command |
+//! | unsettled, but dropped, timed out or replaced, or its run is cancelled or over | withdraws the call |
+//! | its compensation is bound to a callee, and comes next | calls the compensation |
+//! | the same, but an operator has replaced the compensation | withdraws the former compensation |
+//!
+//! A *withdrawal* makes the callee promise never to run the command, or else return the answer that it has recorded.
+//! [`remote_answers`](super::remote_answers) records how an attempt has ended.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -22,132 +33,180 @@ use crate::command::sends::GotEvents;
 use crate::command::stored::StoredCommand;
 use crate::sagas::replay::function::Function;
 
-pub(super) type Attempted = Result<JobAnswer, JobError>;
+/// How one attempt in another application has ended.
+pub(super) type RemoteResult = Result<JobAnswer, JobError>;
 
+/// What an attempt asks of the callee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Purpose {
+    /// True if the attempt is about the step's compensation, and not about the step's own command.
     pub(super) is_compensation: bool,
+    /// True if the attempt withdraws the command instead of calling it.
     pub(super) is_withdrawal: bool,
 }
 
-/// The attempts whose answers are not recorded yet, by step.
+/// A saga's attempts in other applications, until their ends are recorded. The keys are the numbers of the steps.
 #[derive(Default)]
 pub(super) struct RemoteCalls {
-    running: VecMap<u32, (Purpose, BoxFuture<'static, Attempted>)>,
-    ended: VecMap<u32, (Purpose, Attempted)>,
-    /// The steps whose withdrawal this machine has tried. Until then, a recorded pause may be that of the call.
-    withdrawn: VecSet<u32>,
+    running: VecMap<u32, RunningCall>,
+    ended: VecMap<u32, EndedCall>,
+    /// The steps whose withdrawal this machine has tried. The first withdrawal of a step ignores the recorded time of
+    /// its next attempt, since that time may stem from a failure of the call.
+    tried_withdrawals: VecSet<u32>,
+}
+
+struct RunningCall {
+    purpose: Purpose,
+    future: BoxFuture<'static, RemoteResult>,
+}
+
+/// An attempt that has ended, before the machine has recorded that.
+pub(super) struct EndedCall {
+    pub(super) purpose: Purpose,
+    pub(super) result: RemoteResult,
 }
 
 impl RemoteCalls {
+    /// True if no attempt is running, and none waits to be recorded.
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.running.is_empty() && self.ended.is_empty()
     }
 
+    /// Polls the running attempts. Ready if [`next_ended`](Self::next_ended) has an attempt to return.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.running.retain(|step, (purpose, attempt)| {
-            let Poll::Ready(attempted) = attempt.as_mut().poll(cx) else { return true };
-            self.ended.insert(*step, (*purpose, attempted));
+        self.running.retain(|step, call| {
+            let Poll::Ready(result) = call.future.as_mut().poll(cx) else { return true };
+            self.ended.insert(*step, EndedCall { purpose: call.purpose, result });
             false
         });
         if self.ended.is_empty() { Poll::Pending } else { Poll::Ready(()) }
     }
 
+    /// Takes the ended attempt of the step with the lowest number.
     #[inline]
-    pub(super) fn next_ended(&mut self) -> Option<(u32, (Purpose, Attempted))> {
+    pub(super) fn next_ended(&mut self) -> Option<(u32, EndedCall)> {
         self.ended.pop_first()
     }
 
-    /// The attempts that are due.
+    /// The steps for which a first attempt or a retry is due, as far as [`PARALLEL_MAX`] allows.
     pub(super) fn due(&self, run: &Run, function: Option<&Function>) -> impl Iterator<Item = u32> {
         let history = &run.saga.history;
-        let compensation = history.has_remote_steps.then(|| history.next_compensation()).flatten();
-        let steps =
-            compensation.map(|(step, _)| step).into_iter().chain(history.unsettled.iter().copied());
-        let is_due = move |step: &u32| {
-            let is_awaited = || function.is_some_and(|function| function.awaits(*step));
-            let has_paused = || run.saga.failures.is_due(*step, run.now);
-            let is_due = |purpose: Purpose| match purpose {
-                Purpose { is_compensation: true, .. } => has_paused(),
-                Purpose { is_withdrawal: true, .. } => {
-                    !self.withdrawn.contains(step) || has_paused()
-                }
-                _ => has_paused() && is_awaited(),
-            };
-            !self.running.contains_key(step)
-                && !self.ended.contains_key(step)
-                && Purpose::of(run, *step).is_some_and(is_due)
-        };
-        steps.filter(is_due).take(PARALLEL_MAX.saturating_sub(self.running.len()))
+        let compensation =
+            if history.has_remote_steps { history.next_compensation() } else { None };
+        let compensated_step = compensation.map(|(step, _)| step);
+        let candidates = compensated_step.into_iter().chain(history.unsettled.iter().copied());
+
+        let free_slots = PARALLEL_MAX.saturating_sub(self.running.len());
+        candidates.filter(move |step| self.is_due(run, function, *step)).take(free_slots)
     }
 
-    /// Drops the running attempts that no longer have their purpose.
+    fn is_due(&self, run: &Run, function: Option<&Function>, step: u32) -> bool {
+        if self.running.contains_key(&step) || self.ended.contains_key(&step) {
+            return false;
+        }
+        let Some(purpose) = Purpose::of(run, step) else { return false };
+
+        let has_waited = run.saga.failures.is_due(step, run.now);
+        if purpose.is_compensation {
+            has_waited
+        } else if purpose.is_withdrawal {
+            has_waited || !self.tried_withdrawals.contains(&step)
+        } else {
+            has_waited && function.is_some_and(|function| function.awaits(step))
+        }
+    }
+
+    /// Drops each running attempt whose step needs another purpose by now, such as the call of a step that has timed
+    /// out.
     pub(super) fn drop_stale(&mut self, run: &Run) {
-        self.running.retain(|step, (purpose, _)| Purpose::of(run, *step) == Some(*purpose));
+        self.running.retain(|step, call| Purpose::of(run, *step) == Some(call.purpose));
     }
 
-    /// Starts the attempts that are due. Returns true if that has polled the function.
+    /// Starts the attempts that are due. Returns true if the saga's function may have been polled for that.
     pub(super) fn start(&mut self, run: &mut Run, mut function: Option<&mut Function>) -> bool {
-        let mut is_woken = false;
+        let mut has_polled_function = false;
         for step in self.due(run, function.as_deref()).collect::<Vec<_>>() {
             let Some(purpose) = Purpose::of(run, step) else { continue };
-            if !(purpose.is_compensation || purpose.is_withdrawal) {
-                is_woken = true;
+
+            // `due` knows only that the function has polled the step. A probe shows whether it still awaits it.
+            if purpose.is_step_call() {
+                has_polled_function = true;
                 if !function.as_mut().is_some_and(|function| function.probe(step)) {
                     continue;
                 }
                 run.dequeue(step, function.as_deref());
             }
             if purpose.is_withdrawal {
-                self.withdrawn.insert(step);
+                self.tried_withdrawals.insert(step);
             }
-            let attempt = attempt_at(run, function.as_deref(), step, purpose);
-            self.running.extend(attempt.map(|attempt| (step, (purpose, attempt))));
+
+            if let Some(future) = new_attempt(run, function.as_deref(), step, purpose) {
+                self.running.insert(step, RunningCall { purpose, future });
+            }
         }
-        is_woken
+        has_polled_function
     }
 }
 
 impl Purpose {
-    /// What an attempt at `step` would be for now.
+    /// The purpose that an attempt at the step `number` would have now. None if the step needs no remote attempt, or if
+    /// the saga is blocked.
     pub(super) fn of(run: &Run, number: u32) -> Option<Self> {
-        let history = &run.saga.history;
-        let step =
-            history.steps.get(number as usize).filter(|_| run.saga.record.block.is_none())?;
-        let remote = step.remote.as_ref()?;
-        if !remote.is_unsettled {
-            let is_next = remote.undo.is_some() && history.next_compensation()?.0 == number;
-            return is_next
-                .then_some(Self { is_compensation: true, is_withdrawal: remote.is_undo_replaced });
+        if run.saga.record.block.is_some() {
+            return None;
         }
+        let history = &run.saga.history;
+        let step = history.steps.get(number as usize)?;
+        let remote = step.remote.as_ref()?;
+
+        // A step that is settled, or that has run locally, can only need an attempt at its compensation.
+        if !remote.is_unsettled {
+            remote.compensation.as_ref()?;
+            let (next_to_compensate, _) = history.next_compensation()?;
+            let purpose =
+                Self { is_compensation: true, is_withdrawal: remote.is_compensation_replaced };
+            return (next_to_compensate == number).then_some(purpose);
+        }
+
         let is_withdrawal = history.outcome.is_some()
             || !step.is_open()
-            || run.cancel.is_some()
+            || run.cancel_reason.is_some()
             || run.is_late(number)
-            // An operator has accepted another command in its place.
+            // An operator has accepted another command in place of the one that was called.
             || remote.job.as_ref()?.command != step.plan.operation;
         Some(Self { is_compensation: false, is_withdrawal })
     }
 
+    /// True if the attempt calls the step's own command.
+    pub(super) fn is_step_call(self) -> bool {
+        !self.is_compensation && !self.is_withdrawal
+    }
+
+    /// The recorded job that an attempt with this purpose is about. None if that job is already settled.
     pub(super) fn job(self, run: &Run, step: u32) -> Option<&RemoteJob> {
         let remote = run.saga.history.steps.get(step as usize)?.remote.as_ref()?;
         if self.is_compensation {
-            remote.undo.as_ref()
+            remote.compensation.as_ref()
+        } else if remote.is_unsettled {
+            remote.job.as_ref()
         } else {
-            remote.job.as_ref().filter(|_| remote.is_unsettled)
+            None
         }
     }
 }
 
-fn attempt_at(
+/// Creates the future of one attempt at `step`. None if the step has no job or no command for `purpose`.
+fn new_attempt(
     run: &Run,
     function: Option<&Function>,
     step: u32,
     purpose: Purpose,
-) -> Option<BoxFuture<'static, Attempted>> {
+) -> Option<BoxFuture<'static, RemoteResult>> {
     let Purpose { is_compensation, is_withdrawal } = purpose;
     let calls = Arc::clone(&run.sagas.calls);
+
+    // These two failpoints skip a withdrawal, to prove that the simulator notices that.
     if is_withdrawal && is_compensation && Failpoint::ReplacedWithoutWithdrawal.is_active() {
         return Some(Box::pin(ready(Ok(JobAnswer::Withdrawn(GotEvents::default())))));
     }
@@ -160,17 +219,19 @@ fn attempt_at(
             at: Position::default(),
         }))));
     }
+
     let job = purpose.job(run, step)?.clone();
-    let command = match is_withdrawal {
-        true => {
-            let schema = calls.catalog.get(&job.command).map_or(1, |it| it.schemas.version);
-            StoredCommand { schema, ..StoredCommand::default() }
-        }
-        false => run.command_of(step, function)?,
+    let command = if is_withdrawal {
+        // A withdrawal needs only the version of the command, and no payload.
+        let schema = calls.catalog.get(&job.command).map_or(1, |entry| entry.schemas.version);
+        StoredCommand { schema, ..StoredCommand::default() }
+    } else {
+        run.command_of(step, function)?
     };
+
     let origin = run.saga.origin_as(step, run.step(step).identity, is_compensation);
     let call = JobCall {
-        cause: (!is_withdrawal && !is_compensation).then(|| run.saga.cause_of_job(step, &job)),
+        cause: purpose.is_step_call().then(|| run.saga.cause_of_job(step, &job)),
         job,
         origin,
         command,

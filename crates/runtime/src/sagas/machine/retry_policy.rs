@@ -1,7 +1,10 @@
-//! Applies the retry policy that a function has given a step.
+//! Applies the policy that a saga's function has given a step with `.retry(…)`. [`retries`](super::retries) calls this
+//! for a failed attempt, and itself handles the steps without a policy.
 //!
-//! The policy is not recorded, so a release can change it for open steps. After the last attempt, the step's time is
-//! up: it then ends like one whose `within` has passed, which includes the withdrawal from another application.
+//! The policy is not recorded, so a release can change it for open steps.
+//!
+//! When the last attempt has failed, the step's time limit is set to now. The step then ends like one whose `within`
+//! has passed: with the fault `step-timed-out`, and with a withdrawal if another application runs it.
 
 use std::time::Duration;
 
@@ -20,95 +23,108 @@ use crate::scheduler::time::Now;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::retry_policy";
 
-/// A delay of zero would never grow, and each failure is an effect.
+/// The shortest delay between two attempts. A delay of zero would never grow, and each failure costs an effect.
 const DELAY_MIN: Duration = Duration::from_millis(1);
 
-/// The time between the attempts during an outage of Catga.
+/// The shortest time between two attempts during an outage of Catga itself.
 const OUTAGE_WAIT: Duration = Duration::from_secs(5);
 
-/// Records how an attempt at `step` has failed. Returns false, and records nothing, if no policy applies.
+/// Records a failed attempt at `step` by the step's policy. Returns false, and records nothing, if no policy applies.
 ///
-/// An attempt that an outage of the other system has postponed counts too: otherwise the step would never give up.
+/// An attempt counts even if an outage of the called system has postponed it, since otherwise the step would never give
+/// up. It does not count during an outage of Catga itself.
 #[cold]
-pub(super) fn record(
+pub(super) fn apply(
     run: &mut Run,
     function: Option<&Function>,
     step: u32,
     error: &JobError,
 ) -> bool {
-    let Some(retry) = policy(run, function, step) else { return false };
-    let postponed = match (error.kind, error.hints().reason) {
+    let Some(policy) = policy_of(run, function, step) else { return false };
+    let wait_min = match (error.kind, error.hints().reason) {
         (JobErrorKind::Transient, _) => Duration::ZERO,
-        // The step only waits for a slow handler of another application.
+        // Nothing has failed: the step only waits for a slow handler of another application.
         (JobErrorKind::Postponed(_), Some(Reason::CalleeAtWork)) => return false,
         (JobErrorKind::Postponed(wait), _) => wait,
         (JobErrorKind::Permanent, _) => return false,
     };
-    if error.hints().is_awaited() {
-        postpone(run, step, error, postponed.max(OUTAGE_WAIT));
+
+    let is_outage_of_catga = error.hints().is_node_outage();
+    if is_outage_of_catga {
+        run.postpone(step, error, wait_min.max(OUTAGE_WAIT));
     } else {
-        count(run, (step, retry), error, postponed);
+        count_attempt(run, step, policy, error, wait_min);
     }
     true
 }
 
-/// Why `step` has ended without a result, to follow its name.
-pub(super) fn why_given_up(run: &Run, function: Option<&Function>, step: u32) -> &'static str {
-    match policy(run, function, step)
-        .map(|retry| retry.delays_after(run.saga.failures.attempts(step)))
-    {
-        Some(None) => "had no result after its last attempt",
-        _ => "had no result in time",
+/// The policy of an open step. None once the run has an outcome, since a compensation has no policy.
+fn policy_of(run: &Run, function: Option<&Function>, step: u32) -> Option<Retry> {
+    if run.saga.history.outcome.is_some() {
+        return None;
     }
+    let request = &function?.open.get(&step)?.request;
+    request.retry
 }
 
-/// A compensation has no policy.
-fn policy(run: &Run, function: Option<&Function>, step: u32) -> Option<Retry> {
-    let function = function.filter(|_| run.saga.history.outcome.is_none())?;
-    function.open.get(&step)?.1.retry
-}
-
-/// Records the time of the next attempt, without using one up.
-pub(super) fn postpone(run: &mut Run, step: u32, error: &JobError, wait: Duration) {
-    run.saga.failures.change(step, |it| it.postpone(error, wait, &run.scheduler.commands));
-    run.sagas.metrics.count_step("postponed");
-    streaks::note_failure(run, step, Some(wait));
-}
-
-/// Uses up an attempt, and records the time of the next one or that there is none.
-fn count(run: &mut Run, (step, retry): (u32, Retry), error: &JobError, postponed: Duration) {
+/// Counts a failed attempt. Schedules the next one after at least `wait_min`, or gives the step up if it was the last.
+fn count_attempt(run: &mut Run, step: u32, policy: Retry, error: &JobError, wait_min: Duration) {
     let commands = &run.scheduler.commands;
-    let before = run.saga.failures.attempts(step);
-    let attempts = before.saturating_add(1);
+    let earlier_attempts = run.saga.failures.attempts(step);
+    let attempts = earlier_attempts.saturating_add(1);
     let now = Now::of(commands);
-    let delay = retry.delays_after(attempts).map(|(first, longest)| {
+
+    // There is no delay after the last attempt.
+    let delay = policy.delays_after(attempts).map(|(first, longest)| {
         let backoff = Backoff::new(first.max(DELAY_MIN), longest.max(DELAY_MIN));
-        backoff.delay(before, commands.node.host.random()).max(postponed)
+        backoff.delay(earlier_attempts, commands.node.host.random()).max(wait_min)
     });
-    run.saga.failures.change(step, |it| {
-        // After the last attempt, the wait only keeps another from beginning before the step has ended.
-        it.add_with(delay.unwrap_or(commands.node.limits.attempt_timeout), error, commands);
-        // A delay may be long, so it counts downtimes as a timer does.
-        it.next_attempt.set_after = delay.and_then(|it| now.time_of(Due::After(it)).set_after);
+    run.saga.failures.change(step, |failures| {
+        // The last attempt gets a wait too. It only keeps another attempt from beginning before the step has timed out.
+        let wait = delay.unwrap_or(commands.node.limits.attempt_timeout);
+        failures.add_with(wait, error, commands);
+        // A delay may be long, so it counts the downtimes of the cluster as a timer does.
+        failures.next_attempt.set_after =
+            delay.and_then(|delay| now.time_of(Due::After(delay)).set_after);
     });
     record_clocks(now, &mut run.saga.pending);
     run.sagas.metrics.count_step("failed");
     streaks::note_failure(run, step, None);
+
     let plan = &run.step(step).plan;
     let saga = &run.saga.id;
     let what = plan.label();
     let error = error.to_string();
     let correlation_id = run.context.correlation.as_deref();
     if delay.is_some() {
-        tracing::warn!(target: LOG_TARGET, %saga, what, attempts, error, correlation_id, "a step of a saga failed; trying again");
+        tracing::warn!(
+            target: LOG_TARGET,
+            %saga, what, attempts, error, correlation_id,
+            "a step of a saga failed; trying again"
+        );
     } else {
-        tracing::warn!(target: LOG_TARGET, %saga, what, attempts, error, correlation_id, "the last attempt at a step of a saga failed");
-        let plan = Plan { due: Some(now.time_of(Due::NOW)), is_queued: false, ..plan.clone() };
-        run.push(step, SagaChange::Planned(Box::new(plan)));
+        tracing::warn!(
+            target: LOG_TARGET,
+            %saga, what, attempts, error, correlation_id,
+            "the last attempt at a step of a saga failed"
+        );
+        let expired = Plan { due: Some(now.time_of(Due::NOW)), is_queued: false, ..plan.clone() };
+        run.push(step, SagaChange::Planned(Box::new(expired)));
     }
 }
 
-/// The result of a step that is given up.
+/// Says why `step` is given up, in words that follow the step's name in a message.
+pub(super) fn why_given_up(run: &Run, function: Option<&Function>, step: u32) -> &'static str {
+    let has_used_all_attempts = policy_of(run, function, step)
+        .is_some_and(|policy| policy.delays_after(run.saga.failures.attempts(step)).is_none());
+    if has_used_all_attempts {
+        "had no result after its last attempt"
+    } else {
+        "had no result in time"
+    }
+}
+
+/// The result of a step that is given up: the fault `step-timed-out`, with `message` and the step's last error.
 pub(super) fn timeout(run: &Run, step: u32, mut message: String) -> StepResult {
     if let Some(failures) = run.saga.failures.get(step) {
         message = format!("{message}; the last error was: {}", failures.last_error);

@@ -1,70 +1,63 @@
-//! The events and the ends of children that a saga waits for.
+//! Tracks the *signals* that a saga waits for: events in streams, and the ends of its children.
+//!
+//! A wake-up does not say which signal has arrived, so the saga has to look in the journal. This file keeps the index
+//! of the waits, and knows when a read is needed. [`reading`] does that read, and [`renewal`] rewrites the records of
+//! waits that another build has made.
+
+mod reading;
+mod renewal;
 
 use std::collections::BTreeSet;
 
-use catga_core::saga::{Action, EventMatcher, StepResult};
-use catga_core::sorted::{VecMap, sort_by_key};
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp, payload_hash};
-use catga_journal::{Filter, Journal};
+use catga_core::saga::{Action, EventMatcher};
+use catga_core::sorted::VecMap;
+use catga_core::{Offset, Timestamp, payload_hash};
 
-use super::event_wait::EventWait;
-use crate::base::job_error::JobError;
-use crate::command::catalog::AttemptResult;
-use crate::command::stored::{encode, read, unreadable};
-use crate::sagas::records::event::{EventCursor, Plan, SagaChange, StepKind};
+use crate::sagas::records::event::{Plan, StepKind};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_history::RunHistory;
-use crate::sagas::records::upcast::current_result;
 use crate::sagas::replay::function::Function;
 use crate::sagas::waits::cursors::CursorRecords;
-use crate::sagas::waits::dropped_children::check_inherited;
-use crate::sagas::waits::early_events;
-use crate::sagas::waits::event_waits::{WaitRecord, build_of_waits, wait_key};
-use crate::sagas::{EventWaits, PREFIX, SagaId, SagaRuntime, SagaState};
-use crate::scheduler::Scheduler;
 use crate::scheduler::time::{Now, Time};
-
-/// The number of events in one read of the changes.
-const PAGE: usize = 64;
-
-/// Up to this number of waits, each read checks them all.
-const FEW_WAITS: usize = 16;
-
-/// The number of effects that are as cheap to read as one wait.
-const EFFECTS_PER_WAIT: u64 = 8;
-
-/// A result, with the offset and the index at which it was recorded.
-type Signal = ((Offset, u32), u32, AttemptResult);
-
-/// The hash of the awaited stream or child, the hash of the event's name, and the step.
-type WaitKey = (u64, u64, u32);
-
-/// A waiting step: its index, its stream, its filter, and the cursor of the last event that the saga has received.
-type Awaited = (u32, StreamName, fn(&RecordedEvent) -> bool, EventCursor);
 
 /// The waits of a run, and how far they are read.
 pub(crate) struct Signals {
-    /// True if an awaited event or the end of a child may have arrived. No timer fires before they are read.
+    /// True if an awaited event or the end of a child may have arrived since the last read. No timer fires until the
+    /// next read.
     pub(crate) is_unread: bool,
     /// The open waits for events, and the children that have not ended.
     waits: BTreeSet<WaitKey>,
-    /// The streams to read next. The others had no signal up to `read_upto`.
-    stale: BTreeSet<u64>,
+    /// The [targets](WaitKey::target) that the next read must check. The other targets had no signal up to `read_upto`.
+    stale_targets: BTreeSet<u64>,
+    /// The offset up to which the last read has looked for changes. If it is none, the next read checks all waits.
     read_upto: Option<Offset>,
     /// The time of the last read.
     pub(super) read_at: Now,
-    /// The waits that the function did not await at that read.
+    /// The waits that the last read has skipped, because the function held them without awaiting them.
     held: Vec<u32>,
-    /// True if steps have waited for one event under two of its names.
+    /// True if two steps have waited for the same type of event under different names, as after the event was renamed.
     has_aliases: bool,
-    /// The time at which the stream ended, for each wait that has failed for that reason.
+    /// For each wait that ends with a fault, the time at which its stream ended, or the time of the event that it was
+    /// denied. That time orders the fault against timers.
     pub(super) stream_ends: VecMap<u32, Timestamp>,
-    /// The children that are sent again, and whose former answers the function may have dropped.
+    /// The child steps whose answer the function may have dropped before it began the same child again. The next read
+    /// checks whether an event was lost with that answer.
     pub(super) doubted_children: Vec<u32>,
 }
 
+/// One wait. The order of the fields keeps the waits for the same event together, with the earliest step first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct WaitKey {
+    /// The hash of the awaited stream, or of the name of the child saga.
+    target: u64,
+    /// The hash of the name of the event, or of the child's command. It has only 63 bits, so that adding one to skip to
+    /// the next name cannot overflow.
+    name: u64,
+    step: u32,
+}
+
 impl Signals {
-    /// Includes the abandoned waits, which a new release may await again.
+    /// Indexes the waits of `history`. That includes the abandoned waits, which a new release may await again.
     pub(super) fn of(history: &RunHistory, now: Now) -> Self {
         let is_waiting = |number: &u32| {
             let step = history.step(*number);
@@ -73,11 +66,12 @@ impl Signals {
         };
         let steps = (0..history.steps.len() as u32).filter(is_waiting);
         let mut waits = BTreeSet::new();
-        waits.extend(steps.map(|step| key_of(step, &history.step(step).plan)));
+        waits.extend(steps.map(|step| WaitKey::of(step, &history.step(step).plan)));
+
         Self {
             is_unread: false,
             waits,
-            stale: BTreeSet::new(),
+            stale_targets: BTreeSet::new(),
             read_upto: None,
             read_at: now,
             held: Vec::new(),
@@ -87,278 +81,73 @@ impl Signals {
         }
     }
 
-    /// Updates the wait of a step that was planned or has ended.
+    /// Updates the index after the step `number` was planned or has ended.
     pub(super) fn update(&mut self, number: u32, history: &RunHistory) {
         let step = history.step(number);
         if !step.plan.kind().is_wait() {
             return;
         }
+
         let is_event = step.plan.kind() == StepKind::Event;
-        let key = key_of(number, &step.plan);
-        self.stale.insert(key.0);
+        let key = WaitKey::of(number, &step.plan);
+        self.stale_targets.insert(key.target);
+
         if history.children.contains(&number) || (is_event && step.is_open()) {
             self.waits.insert(key);
         } else if self.waits.remove(&key) && is_event {
-            let mut behind = self.waits.range((key.0, key.1, 0)..=(key.0, key.1, u32::MAX));
-            self.is_unread |= self.has_aliases || behind.next().is_some();
+            // Of several steps that wait for the same event, a read serves only the first. So the next of them needs
+            // another read. A step that waits under an alias is outside this range, so with aliases the saga always
+            // reads again.
+            let same_event = WaitKey { step: 0, ..key }..=WaitKey { step: u32::MAX, ..key };
+            self.is_unread |= self.has_aliases || self.waits.range(same_event).next().is_some();
         }
     }
 
-    /// Notes a wake-up.
-    pub(super) fn expect(&mut self, saga: &Instance) {
+    /// Asks for a read after a wake-up, if the saga has waits. A read also removes the records of event cursors, so a
+    /// saga that may have such records gets one too.
+    pub(super) fn note_wake_up(&mut self, saga: &Instance) {
         self.is_unread |= !self.waits.is_empty() || saga.cursor_records != CursorRecords::Absent;
     }
 
-    /// True if the function awaits a held wait again, or before one of the `timers` fires, since
-    /// a wake-up may be late.
+    /// True if the saga needs a read although it has had no wake-up. There are two cases:
+    ///
+    /// - The function awaits a wait that the last read has skipped.
+    /// - One of `due_times` has passed since the last read. An earlier event must win against that timer, and the
+    ///   wake-up for the event may be late.
     pub(super) fn needs_read(
         &self,
         function: &Function,
         now: Now,
-        mut timers: impl Iterator<Item = Time>,
+        mut due_times: impl Iterator<Item = Time>,
     ) -> bool {
-        let is_due = |due| now.has_reached(due) && !self.read_at.has_reached(due);
-        self.held.iter().any(|step| function.awaits(*step))
-            || (timers.any(is_due)
-                && self.waits.iter().any(|(.., step)| function.open.contains_key(step)))
+        if self.held.iter().any(|step| function.awaits(*step)) {
+            return true;
+        }
+        let is_newly_due = |due| now.has_reached(due) && !self.read_at.has_reached(due);
+        due_times.any(is_newly_due)
+            && self.waits.iter().any(|wait| function.open.contains_key(&wait.step))
     }
 
     pub(super) fn has_waits(&self) -> bool {
         !self.waits.is_empty()
     }
+}
 
-    /// Returns the results of the waits, in the order of the journal. The waits must be committed, so that a later
-    /// event wakes the saga.
-    pub(super) async fn read(
-        &mut self,
-        sagas: &SagaRuntime,
-        watcher: &EventWaits,
-        saga: &mut Instance,
-        mut function: Option<&mut Function>,
-    ) -> Result<impl Iterator<Item = (u32, AttemptResult)> + use<>, Fault> {
-        let scheduler = &*sagas.scheduler;
-        let journal = scheduler.journal();
-        let now = scheduler.now();
-        let end = journal.applied().get();
-        let has_renewed_waits = renew_waits(sagas, saga, function.as_deref_mut()).await?;
-        if saga.record.state() == SagaState::Paused {
-            // It takes no result now, and reads all waits when it goes on.
-            (self.read_upto, self.stale) = (None, BTreeSet::new());
-        } else {
-            self.note_changes(journal, end).await?;
+impl WaitKey {
+    fn of(step: u32, plan: &Plan) -> Self {
+        Self {
+            target: payload_hash(plan.target.as_bytes()),
+            name: payload_hash(plan.operation.as_bytes()) >> 1,
+            step,
         }
-        let (children, awaited) = self.take_stale(&saga.history, function.as_deref_mut());
-        let waits = self.event_waits(sagas, saga, awaited).await?;
-        waits.iter().for_each(|(_, stream, ..)| watcher.watch(stream, journal));
-        let mut signals = Vec::<Signal>::new();
-        let watched_from = journal.applied().get();
-        for step in children {
-            let id = SagaId::of_job(&saga.history.step(step).plan.target);
-            // Until the outcome, the function or a new release may still ask for the answer.
-            let has_outcome = saga.history.outcome.is_some();
-            if journal.record(id.stream()).await?.is_some()
-                || !(has_outcome || self.probe(step, function.as_deref_mut()))
-            {
-                continue;
-            }
-            let child = Instance::load(journal, &id).await?;
-            let answered =
-                child.as_ref().and_then(|child| Some((child.loaded_upto, child.history.answer()?)));
-            let (offset, answer) =
-                answered.ok_or_else(|| unreadable(id.stream(), "it has no answer"))?;
-            if has_outcome {
-                saga.push(now.wall, step, SagaChange::ChildEnded(answer.is_success()));
-                self.update(step, &saga.history);
-            } else {
-                let result =
-                    current_result(&scheduler.catalog, &saga.history.step(step).plan, answer);
-                signals.push(((offset, 0), step, result.map_err(JobError::permanent_because)));
-            }
-        }
-        saga.tidy_cursors(journal).await?;
-        let node = &*scheduler.node;
-        for (step, stream, matches, cursor) in waits {
-            let wait = EventWait { node, watcher, saga, step, stream, matches, cursor };
-            if let Some(event) = wait.next(watched_from).await? {
-                if let Some(types) = scheduler.commands.releases.name_collisions.get() {
-                    types.check_fields(std::slice::from_ref(&event));
-                }
-                if scheduler.node.copied.has_any() {
-                    early_events::check(&scheduler.node, saga, &event);
-                }
-                let place = (event.meta.position.offset, event.meta.index);
-                let result = self.result_of(scheduler, saga, step, event).await?;
-                signals.push((place, step, Ok(result)));
-            } else if let Some((offset, at, fault)) = wait.ended(watched_from).await? {
-                self.stream_ends.insert(step, at);
-                // Sorts after the stream's last event, which another step may wait for.
-                signals.push(((offset, u32::MAX), step, Ok(StepResult::Fault(fault))));
-                continue;
-            }
-            if wait.began_too_late().await? {
-                node.misses.report_saga(node, &saga.id.to_string(), &wait.stream);
-            }
-        }
-        let unsettled = signals.iter().map(|(_, step, _)| step).chain(&self.held);
-        self.stale.extend(unsettled.map(|step| key_of(*step, &saga.history.step(*step).plan).0));
-        sort_by_key(&mut signals, |(place, ..)| *place);
-        // Signals after `end` wait for the next read: a stream that was read first may have an earlier event by now.
-        let later = signals.split_off(signals.partition_point(|((offset, _), ..)| *offset <= end));
-        // An event between this read and the effect that renews its wait may wake nothing.
-        (self.is_unread, self.read_at) = (!later.is_empty() || has_renewed_waits, now);
-        Ok(signals.into_iter().map(|(_, step, result)| (step, result)))
-    }
-
-    /// The result of the wait `step`, which has found `event`. The stream of another tenant ends it with a fault.
-    async fn result_of(
-        &mut self,
-        scheduler: &Scheduler,
-        saga: &Instance,
-        step: u32,
-        event: RecordedEvent,
-    ) -> Result<StepResult, Fault> {
-        let tenant = saga.history.began.context.tenant.as_deref();
-        match scheduler.commands.streams.tenants.admit_event(&event.meta, tenant).await {
-            Err(fault) if fault.code() == FaultCode::Denied => {
-                self.stream_ends.insert(step, event.meta.at);
-                Ok(StepResult::Fault(fault))
-            }
-            admitted => admitted.map(|()| StepResult::Event(Box::new(event))),
-        }
-    }
-
-    /// Marks the streams that have changed up to `end` as stale, or all streams if that is cheaper.
-    async fn note_changes(&mut self, journal: &dyn Journal, end: Offset) -> Result<(), Fault> {
-        let waits = self.waits.len();
-        let is_near = |after: &Offset| after.0 + EFFECTS_PER_WAIT * waits as u64 >= end.0;
-        let after = self.read_upto.replace(end).filter(|it| waits > FEW_WAITS && is_near(it));
-        let Some(mut after) = after else {
-            self.stale.extend(self.waits.iter().map(|(stream, ..)| stream));
-            return Ok(());
-        };
-        while after < end {
-            let page = journal.page(after, &Filter::All, PAGE).await?;
-            for stream in page.events.iter().map(|event| event.meta.stream.as_str()) {
-                self.stale
-                    .insert(payload_hash(stream.strip_prefix(PREFIX).unwrap_or(stream).as_bytes()));
-            }
-            after = page.upto;
-        }
-        Ok(())
-    }
-
-    /// The children of the stale streams, and the first awaited step for each of their events.
-    fn take_stale(
-        &mut self,
-        history: &RunHistory,
-        mut function: Option<&mut Function>,
-    ) -> (Vec<u32>, Vec<(u32, EventMatcher)>) {
-        let mut children = Vec::new();
-        let mut awaited = Vec::new();
-        self.held.clear();
-        for stream in std::mem::take(&mut self.stale) {
-            let mut from = (stream, 0, 0);
-            let last = (stream, u64::MAX, u32::MAX);
-            while let Some(&(_, name, step)) = self.waits.range(from..=last).next() {
-                from = (stream, name, step + 1);
-                if history.children.contains(&step) {
-                    children.push(step);
-                } else if let Some(matcher) = matcher_of(function.as_deref(), step).cloned()
-                    && self.probe(step, function.as_deref_mut())
-                {
-                    awaited.push((step, matcher));
-                    from = (stream, name + 1, 0);
-                }
-            }
-        }
-        sort_by_key(&mut awaited, |(step, it)| (it.names, &history.step(*step).plan.target, *step));
-        (children, awaited)
-    }
-
-    /// True if the function awaits an open wait. Otherwise the wait is noted as held.
-    fn probe(&mut self, step: u32, function: Option<&mut Function>) -> bool {
-        let is_awaited = function.is_some_and(|function| function.probe(step));
-        self.held.extend((!is_awaited).then_some(step));
-        is_awaited
-    }
-
-    async fn event_waits(
-        &mut self,
-        sagas: &SagaRuntime,
-        saga: &Instance,
-        awaited: Vec<(u32, EventMatcher)>,
-    ) -> Result<Vec<Awaited>, Fault> {
-        let commands = &sagas.scheduler.commands;
-        let began = &saga.history.began;
-        let journal = &*commands.node.journal;
-        let types = commands.releases.name_collisions.get();
-        let mut waits = Vec::new();
-        let mut former = None;
-        for (step, matcher) in awaited {
-            let plan = &saga.history.step(step).plan;
-            let key = (matcher.names, &plan.target);
-            if former.replace(key) == Some(key) {
-                self.has_aliases = true;
-                continue;
-            }
-            let cursor = saga.event_cursor(journal, plan, matcher.names).await?;
-            if began.family.is_some()
-                && cursor.version > 0
-                && Some(cursor.offset) < began.events_from
-                && !began.cursors.contains_key(&plan.cursor_name(&plan.operation))
-            {
-                // Damage in other sagas must not stop this one.
-                _ = Box::pin(check_inherited(sagas, saga, (plan, matcher.names), cursor)).await;
-            }
-            let stream = StreamName::from_stored(plan.target.as_str());
-            let id = (matcher.shape)().id;
-            if let Some(check) = types.and_then(|it| it.move_check(id, || vec![(matcher.shape)()]))
-            {
-                let after = Offset(cursor.offset.saturating_sub(1));
-                // Damage in other streams must not stop this saga.
-                _ = Box::pin(check.wait(&commands.node, &stream, after)).await;
-            }
-            waits.push((step, stream, matcher.matches, cursor));
-        }
-        Ok(waits)
     }
 }
 
-/// The hash of the name has 63 bits, so that a walk can skip to the next name.
-fn key_of(step: u32, plan: &Plan) -> WaitKey {
-    (payload_hash(plan.target.as_bytes()), payload_hash(plan.operation.as_bytes()) >> 1, step)
-}
-
+/// The events that `step` waits for. None unless the function holds the step, and the step is a wait for an event.
 fn matcher_of(function: Option<&Function>, step: u32) -> Option<&EventMatcher> {
-    match &function?.open.get(&step)?.1.action {
+    let request = &function?.open.get(&step)?.request;
+    match &request.action {
         Action::Event(matcher) => Some(matcher),
         _ => None,
     }
-}
-
-/// Rewrites the waits that another build has recorded. Returns true if the function holds one of them.
-async fn renew_waits(
-    sagas: &SagaRuntime,
-    saga: &mut Instance,
-    function: Option<&mut Function>,
-) -> Result<bool, Fault> {
-    let Instance { id, history, pending, has_former_waits, .. } = saga;
-    if !std::mem::take(has_former_waits) || history.outcome.is_some() {
-        return Ok(false);
-    }
-    let journal = sagas.scheduler.journal();
-    let mut is_held = false;
-    for (step, number) in history.steps.iter().zip(0..) {
-        if step.plan.kind() != StepKind::Event || !step.is_open() {
-            continue;
-        }
-        let key = wait_key(&step.plan.target, number, id);
-        let Some((offset, wait)) = read::<WaitRecord>(journal, &key).await? else { continue };
-        let matcher = matcher_of(function.as_deref(), number);
-        if let Some(renewed) = wait.renewed(offset, matcher, build_of_waits(sagas)) {
-            pending.put(key, encode(&renewed));
-            is_held |= matcher.is_some();
-        }
-    }
-    Ok(is_held)
 }

@@ -1,4 +1,7 @@
-//! Tells the supervisor how the attempts at a step end, so that it finds a step that succeeds in no saga.
+//! Tells the supervisor how the attempts at a step end, so that it can report a step that succeeds in no saga.
+//!
+//! A *streak* is a series of failed attempts at the same step, across all sagas of one command. Suppose that each order
+//! gives up its step `charge` after three attempts. No single saga fails for long, but the streak of `charge` grows.
 
 use std::time::Duration;
 
@@ -8,19 +11,23 @@ use super::retry_policy::is_timeout;
 use super::run::Run;
 use crate::base::supervisor::{Setback, Subject};
 
-/// Notes the attempt that was last added to the failures of `step`.
+/// Extends the streak of `step` by the attempt that was last added to its failures.
+///
+/// `postponed_for` is the wait if that attempt was postponed, and none if it counts as a failure.
 pub(super) fn note_failure(run: &Run, step: u32, postponed_for: Option<Duration>) {
     if let Some(failures) = run.saga.failures.get(step) {
-        extend_streak(run, step, failures.setback(postponed_for.unwrap_or_default(), true));
+        let are_recorded = true;
+        extend_streak(run, step, failures.setback(postponed_for.unwrap_or_default(), are_recorded));
     }
 }
 
-/// Notes a running attempt that `within` has ended.
+/// Extends the streak of `step` by an attempt that was still running when the step's `within` passed.
 pub(super) fn note_timeout(run: &Run, step: u32) {
     let error = "it had no result in time";
     extend_streak(run, step, Setback { error, postponed_for: Duration::ZERO, is_reported: false });
 }
 
+/// Ends the streak of `step`, unless `result` is a timeout. Any other result shows that the step can get an answer.
 #[inline]
 pub(super) fn note_result(run: &Run, step: u32, result: &StepResult) {
     let streaks = &run.scheduler.node.supervisor.streaks;
@@ -34,14 +41,16 @@ fn extend_streak(run: &Run, step: u32, setback: Setback<'_>) {
     node.supervisor.streaks.extend(subject(run, step), setback, node.host.now());
 }
 
-/// A call is known by the first part of its name, since the other parts are usually ids.
+/// The key of the streak: the command of the saga, and the command of the step or of its compensation.
+///
+/// A step without a command is known by the first part of its name, since the other parts are usually ids.
 #[cold]
 fn subject(run: &Run, step: u32) -> Subject<'_> {
     let history = &run.saga.history;
     let plan = &history.step(step).plan;
-    let step = match plan.compensation.as_ref().filter(|_| history.outcome.is_some()) {
-        Some(compensation) => Some(compensation.name.as_str()),
-        None => plan.command().or_else(|| plan.label().split('/').next()),
+    let name = match &plan.compensation {
+        Some(compensation) if history.outcome.is_some() => Some(compensation.name.as_str()),
+        _ => plan.command().or_else(|| plan.label().split('/').next()),
     };
-    Subject { command: &history.began.input.name, step, send: None }
+    Subject { command: &history.began.input.name, step: name, send: None }
 }

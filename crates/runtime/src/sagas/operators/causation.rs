@@ -1,4 +1,7 @@
-//! What the tree of causes needs of a saga besides its decoded events.
+//! Supplies the facts about a saga that the tree of causes and consequences (`node/causation.rs`) shows.
+//!
+//! The tree gets most of them from the saga's [decoded events](super::decoding). This file adds the current state of an
+//! open saga, and the details of a step's result.
 
 use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::Journal;
@@ -9,18 +12,19 @@ use crate::command::stored::read;
 use crate::sagas::records::event::{SagaChange, SagaEvent};
 use crate::sagas::{SagaRecord, SagaState};
 
-/// An open saga.
+/// The current state of a saga that has not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenSaga {
-    /// Its state.
+    /// The state of the saga.
     pub state: SagaState,
-    /// Why it is blocked. The text may be encrypted.
+    /// Why the saga is paused or stuck. The text may be encrypted.
     pub reason: Option<String>,
-    /// The step that blocks it.
+    /// The index of the step that blocks the saga.
     pub blocked_step: Option<u32>,
 }
 
 impl OpenSaga {
+    /// Reads the saga that has this `stream`; none if the saga has ended or does not exist.
     pub(crate) async fn read(
         journal: &dyn Journal,
         stream: &StreamName,
@@ -33,15 +37,21 @@ impl OpenSaga {
     }
 }
 
-/// If `event` has a result of `command`, the offset of the awaited event, or the code of the rejection or the fault.
+/// Reads the result of a step, or the answer of a saga, from `event`; none if the event has neither.
+///
+/// Returns the offset of the received event if the result is that of a wait, and the code of the error if the result is
+/// a rejection or a fault. `command` is the command that gave the result, which is needed for the code of a rejection.
 pub(crate) fn result_in(
     event: &RecordedEvent,
     command: Option<&str>,
     catalog: &Catalog,
 ) -> Option<(Option<Offset>, Option<&'static str>)> {
     match SagaEvent::of(event).ok()?.change? {
-        SagaChange::Completed(it) | SagaChange::Deferred(it) | SagaChange::Answered(it) => {
-            Some((it.event.map(|event| Offset(event.offset)), code_of(catalog, command, &it)))
+        SagaChange::Completed(result)
+        | SagaChange::Deferred(result)
+        | SagaChange::Answered(result) => {
+            let received_at = result.event.map(|received| Offset(received.offset));
+            Some((received_at, code_of(catalog, command, &result)))
         }
         _ => None,
     }

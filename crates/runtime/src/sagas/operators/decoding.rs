@@ -1,4 +1,7 @@
-//! Shows the events in the stream of a saga as JSON.
+//! Decodes a single event from the stream of a saga, so that tools can show it as JSON.
+//!
+//! These events are stored as Protocol Buffers, which an operator cannot read in the history. For example, the event
+//! `catga.saga.step-planned` becomes an object with the index, the name, the kind and the input of the step.
 
 use catga_core::{Fault, RecordedEvent};
 use serde_json::{Value, json};
@@ -15,17 +18,17 @@ const EVENTS_BACK_MAX: usize = 2000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DecodedSagaEvent {
-    /// Its saga.
+    /// The saga whose stream has the event.
     pub saga: SagaName,
-    /// The index of its step within the run; none if it is about the whole run.
+    /// The index of the step that the event is about; none if the event is about the whole run.
     pub step: Option<u32>,
-    /// That step.
+    /// The plan of that step. [`Sagas::decode`] sets it only for the event that plans the step.
     pub plan: Option<PlannedStep>,
-    /// The saga that waits for this one, in the event that begins a run.
+    /// The saga that waits for this saga. Set only for the event that begins a run.
     pub parent: Option<SagaName>,
     /// The application that is called, or that has answered.
     pub callee: Option<Callee>,
-    /// Its payload, with decrypted error texts.
+    /// The payload of the event, with decrypted error texts.
     pub json: Value,
 }
 
@@ -33,15 +36,15 @@ pub struct DecodedSagaEvent {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PlannedStep {
-    /// Its name, or that of its command or event.
+    /// The name that the function has given to the step, or else the name of its command or event.
     pub name: String,
-    /// The name of its command or event, or of the call.
+    /// The name of the step's command, event or call.
     pub operation: String,
     /// As [`StepStatus::kind`](crate::sagas::StepStatus::kind).
     pub kind: &'static str,
-    /// The name of the command that compensates it.
+    /// The name of the command that compensates the step.
     pub compensation: Option<String>,
-    /// The saga that it begins.
+    /// The child saga that the step begins.
     pub child: Option<SagaName>,
 }
 
@@ -58,12 +61,14 @@ impl PlannedStep {
 }
 
 impl Sagas<'_> {
-    /// Decodes an event of a saga; none for other events, and for those of a later build. Only an event that plans a
-    /// step has a `plan`.
+    /// Decodes an event of a saga. Returns none for any other event, and for an event that only a later build knows.
+    ///
+    /// This reads nothing from the journal, so only an event that plans a step gets a `plan`.
     pub fn decode(self, recorded: &RecordedEvent) -> Option<DecodedSagaEvent> {
         let saga = SagaName::of_stream(recorded.meta.stream.as_str())?;
         let event = SagaEvent::of(recorded).ok()?;
         let change = event.change.as_ref()?;
+
         let mut decoded = DecodedSagaEvent {
             saga,
             step: Some(event.step),
@@ -74,8 +79,8 @@ impl Sagas<'_> {
         };
         match change {
             SagaChange::Began(began) => {
-                (decoded.step, decoded.parent) =
-                    (None, began.parent.as_deref().map(SagaName::of_job));
+                decoded.step = None;
+                decoded.parent = began.parent.as_deref().map(SagaName::of_job);
             }
             SagaChange::Answered(_)
             | SagaChange::Continued(_)
@@ -89,20 +94,24 @@ impl Sagas<'_> {
             }
             _ => {}
         }
+
         let note = event.note.as_deref();
         let mut failures = note.and_then(FailedAttempts::of);
-        failures
-            .iter_mut()
-            .for_each(|it| self.0.scheduler.node.error_texts.show(&mut it.last_error));
-        let shared = json!({
+        if let Some(failures) = &mut failures {
+            self.0.scheduler.node.error_texts.show(&mut failures.last_error);
+        }
+        let operator = note.and_then(|note| note.operator.as_ref()).filter(|name| !name.is_empty());
+        let common_fields = json!({
             "step": decoded.step,
             "parent": decoded.parent,
             "callee": decoded.callee,
             "failures": failures,
-            "operator": note.and_then(|it| it.operator.as_ref()).filter(|name| !name.is_empty()),
+            "operator": operator,
         });
-        let own = self.fields(&decoded.saga.command, change);
-        for fields in [shared, own] {
+        let own_fields = self.fields_of_change(&decoded.saga.command, change);
+
+        // Both objects are merged, without their null fields.
+        for fields in [common_fields, own_fields] {
             let Value::Object(fields) = fields else { continue };
             for (name, value) in fields.into_iter().filter(|(_, value)| !value.is_null()) {
                 decoded.json[name] = value;
@@ -111,22 +120,29 @@ impl Sagas<'_> {
         Some(decoded)
     }
 
-    /// As [`decode`](Self::decode), with the `plan` of any event of a step, if it is among the 2,000 events before.
+    /// As [`decode`](Self::decode), but sets the `plan` for every event about a step.
+    ///
+    /// The plan is searched for in the 2,000 events of the saga before `event`.
     ///
     /// # Errors
     /// When the journal cannot be read.
     pub async fn describe(self, event: &RecordedEvent) -> Result<Option<DecodedSagaEvent>, Fault> {
         let Some(mut decoded) = self.decode(event) else { return Ok(None) };
-        if let (Some(step), None) = (decoded.step, &decoded.plan) {
-            let is_plan =
-                |it: &RecordedEvent| Ok(&*it.name == PLANNED && SagaEvent::of(it)?.step == step);
+        if let Some(step) = decoded.step
+            && decoded.plan.is_none()
+        {
+            let is_plan = |earlier: &RecordedEvent| {
+                Ok(&*earlier.name == PLANNED && SagaEvent::of(earlier)?.step == step)
+            };
             let planned = self.last_before(event, &is_plan).await?;
-            decoded.plan = planned.and_then(|it| self.decode(&it)?.plan);
+            decoded.plan = planned.and_then(|planned| self.decode(&planned)?.plan);
         }
         Ok(Some(decoded))
     }
 
-    /// The last event before `event` in its stream that `is_wanted`.
+    /// Searches the stream of `event` backwards, and returns the latest earlier event that `is_wanted`.
+    ///
+    /// The search gives up after [`EVENTS_BACK_MAX`] events.
     pub(super) async fn last_before(
         self,
         event: &RecordedEvent,
@@ -134,11 +150,16 @@ impl Sagas<'_> {
     ) -> Result<Option<RecordedEvent>, Fault> {
         let journal = self.0.scheduler.journal();
         let meta = &event.meta;
+        // The search begins with the effect of `event`, which may also have earlier events of the stream.
         let mut before = meta.position.offset.next();
         let mut read = 0;
         while before.0 > 1 && read < EVENTS_BACK_MAX {
+            // The wanted event is usually near, so the first read is small. Later reads double the total.
             let page = journal.stream_page_before(&meta.stream, before, read.max(8)).await?;
-            (before, read) = (page.upto, read + page.events.len().max(1));
+            before = page.upto;
+            // An empty page counts too, so that the number of reads is limited.
+            read += page.events.len().max(1);
+
             for earlier in page.events {
                 if earlier.meta.version < meta.version && is_wanted(&earlier)? {
                     return Ok(Some(earlier));
@@ -148,18 +169,22 @@ impl Sagas<'_> {
         Ok(None)
     }
 
-    fn fields(self, saga: &str, change: &SagaChange) -> Value {
+    /// The JSON fields that are specific to the kind of `change`; null if it has none.
+    fn fields_of_change(self, saga_command: &str, change: &SagaChange) -> Value {
         let catalog = &self.0.scheduler.catalog;
-        let command =
-            |it: &StoredCommand| json!({ "command": it.name, "input": catalog.json_of(it) });
-        let result = |result: &StoredResult, format: Option<&str>| {
+        let command_json = |command: &StoredCommand| {
+            let input = catalog.json_of(command);
+            json!({ "command": command.name, "input": input })
+        };
+        let result_json = |result: &StoredResult, format: Option<&str>| {
             let mut result = SagaAnswer::of(result, format);
             if let SagaAnswer::Fault(text) = &mut result {
                 self.0.scheduler.node.error_texts.show(text);
             }
-            // A reply may be null.
+            // The result is nested under one field, since a reply may be null and the caller removes null fields.
             json!({ "result": result })
         };
+
         match change {
             SagaChange::Began(began) => json!({
                 "command": began.input.name,
@@ -170,20 +195,23 @@ impl Sagas<'_> {
                 "name": plan.label(),
                 "kind": plan.kind().as_str(),
                 "input": payload_json_in(catalog.format_of(&plan.operation), &plan.input),
-                "target": Some(&plan.target).filter(|it| !it.is_empty()),
-                "compensation": plan.compensation.as_ref().map(command),
-                "keeps": Some(&plan.kept).filter(|it| !it.is_empty()),
+                "target": (!plan.target.is_empty()).then_some(&plan.target),
+                "compensation": plan.compensation.as_ref().map(command_json),
+                "keeps": (!plan.kept.is_empty()).then_some(&plan.kept),
             }),
-            SagaChange::Completed(it) | SagaChange::Deferred(it) => {
-                result(it, catalog.step_format_of(saga))
+            SagaChange::Completed(result) | SagaChange::Deferred(result) => {
+                result_json(result, catalog.step_format_of(saga_command))
             }
-            SagaChange::Answered(it) => result(it, catalog.format_of(saga)),
-            SagaChange::Continued(it) | SagaChange::CompensationReplaced(it) => command(it),
+            SagaChange::Answered(answer) => result_json(answer, catalog.format_of(saga_command)),
+            SagaChange::Continued(command) | SagaChange::CompensationReplaced(command) => {
+                command_json(command)
+            }
             SagaChange::ChildEnded(has_replied) => json!({ "hasReplied": has_replied }),
             SagaChange::Called(job) => json!({ "command": job.command }),
-            SagaChange::Settled(it) => {
-                json!({ "hasRun": it.has_run, "isCompensation": it.is_compensation })
-            }
+            SagaChange::Settled(settlement) => json!({
+                "hasRun": settlement.has_run,
+                "isCompensation": settlement.is_compensation,
+            }),
             SagaChange::RenameAccepted(name) => json!({ "name": name }),
             _ => Value::Null,
         }

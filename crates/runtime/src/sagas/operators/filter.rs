@@ -1,4 +1,7 @@
-//! Says which records and events of sagas a search wants.
+//! Defines the filter of a search for sagas, and applies it to a saga's record or to one of its events.
+//!
+//! A search for open sagas checks their records. A search that includes ended sagas checks events, since an ended saga
+//! has no record. The scans themselves check the command, the key and the group.
 
 use catga_core::{RecordedEvent, Timestamp};
 
@@ -10,29 +13,32 @@ use crate::sagas::records::event::{
 use crate::sagas::{SagaRecord, SagaState, SagasSeen};
 use crate::{SearchText, payload_json};
 
-/// Which sagas [`Sagas::find`](crate::sagas::Sagas::find) and `groups` read. The default is all that have not ended.
+/// Selects the sagas for [`Sagas::find`](crate::sagas::Sagas::find) and [`Sagas::groups`](crate::sagas::Sagas::groups).
+///
+/// A saga must meet all conditions that are set. The default selects all sagas that have not ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SagaFilter {
-    /// Their state.
+    /// Only sagas in this state.
     pub state: Option<SagaState>,
-    /// The name of their command.
+    /// Only sagas of the command with this name.
     pub command: Option<String>,
-    /// The beginning of their keys.
+    /// Only sagas whose keys begin with this text.
     pub key: String,
-    /// The id of their [group](crate::sagas::SagaGroup).
+    /// Only sagas of the [group](crate::sagas::SagaGroup) with this id.
     pub cause: Option<String>,
-    /// Only those that were blocked or failing at this [moment](crate::sagas::SagaGroup::seen), and have not moved on since.
+    /// Only sagas that were blocked or failing at this [moment](crate::sagas::SagaGroup::seen), and have not moved on
+    /// since.
     pub seen: Option<SagasSeen>,
     /// Selects sagas of several states.
     pub scope: SagaScope,
-    /// Their key, their caller, or a value of their input, their steps or their answer.
+    /// Only sagas that have this text in their key, their caller, or a value of their input, steps or answer.
     pub text: Option<SearchText>,
-    /// Only those that have ended with a `reply`, a `rejection` or a `fault`.
+    /// Only sagas that have ended with this kind of answer: `reply`, `rejection` or `fault`.
     pub outcome: Option<&'static str>,
-    /// Only those that began at this time or later.
+    /// Only sagas that began at this time or later.
     pub since: Option<Timestamp>,
-    /// Only those that began before this time.
+    /// Only sagas that began before this time.
     pub until: Option<Timestamp>,
 }
 
@@ -40,67 +46,91 @@ pub struct SagaFilter {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SagaScope {
-    /// The open sagas, unless the state or the outcome asks for ended ones.
+    /// The open sagas, unless the `state` or the `outcome` of the filter asks for ended sagas.
     #[default]
     Open,
-    /// Those with a step or a compensation that is still retried.
+    /// The sagas with a step or a compensation that has failed and is still retried.
     Failing,
-    /// Those that are failing, paused or stuck.
+    /// The sagas that are failing, paused or stuck.
     Troubled,
-    /// Open and ended ones.
+    /// Both open and ended sagas.
     All,
 }
 
 impl SagaFilter {
-    /// True if ended sagas may pass. A search then reads the history.
+    /// True if ended sagas may pass the filter. A search must then read the history.
     pub fn includes_ended(&self) -> bool {
-        let by_scope = self.scope == SagaScope::All
-            || (self.scope == SagaScope::Open && self.outcome.is_some());
-        self.state.map_or(by_scope, |state| state == SagaState::Ended)
+        if let Some(state) = self.state {
+            return state == SagaState::Ended;
+        }
+        self.scope == SagaScope::All || (self.scope == SagaScope::Open && self.outcome.is_some())
     }
 
+    /// True if the open saga with this `record` has the wanted scope, state and time of start.
     pub(super) fn wants_record(&self, record: &SagaRecord) -> bool {
         let is_in_scope = match self.scope {
             SagaScope::Open | SagaScope::All => true,
             SagaScope::Failing => record.has_trouble() && record.block.is_none(),
             SagaScope::Troubled => record.has_trouble(),
         };
-        let has_state = self.state.is_none_or(|it| it == record.state());
+        let has_state = self.state.is_none_or(|state| state == record.state());
+        // A filter with an outcome wants only ended sagas.
         is_in_scope && has_state && self.outcome.is_none() && self.wants_start(record.began_ms)
     }
 
+    /// True if `began_ms` is between `since` and `until`.
     pub(super) fn wants_start(&self, began_ms: u64) -> bool {
         let began = Timestamp::from_millis(began_ms);
-        self.since.is_none_or(|it| began >= it) && self.until.is_none_or(|it| began < it)
+        self.since.is_none_or(|since| began >= since)
+            && self.until.is_none_or(|until| began < until)
     }
 
-    /// The names of the events by which a saga is found. Retention leaves only its answer and its end.
+    /// The names of the events by which a scan of the history finds the wanted sagas.
+    ///
+    /// Each list has the answer or the end, since retention leaves only those events of an old saga.
     pub(super) fn event_names(&self) -> &'static [&'static str] {
-        match (&self.text, self.outcome, self.state) {
-            (Some(_), ..) => &[BEGAN, PLANNED, COMPLETED, ANSWERED, ENDED],
-            (None, Some(_), _) => &[ANSWERED],
-            (None, None, Some(_)) => &[ENDED],
-            (None, None, None) => &[BEGAN, ENDED],
+        if self.text.is_some() {
+            &[BEGAN, PLANNED, COMPLETED, ANSWERED, ENDED]
+        } else if self.outcome.is_some() {
+            &[ANSWERED]
+        } else if self.state.is_some() {
+            // The history is scanned for no other state than `Ended`.
+            &[ENDED]
+        } else {
+            &[BEGAN, ENDED]
         }
     }
 
-    /// Where `event` has the text, unless something in it rules out its saga. Empty if no text is sought.
+    /// Checks one `event` of a saga against the filter.
+    ///
+    /// Returns the field and the value that have the filter's text, or an empty string if the filter has no text.
+    /// Returns none if the event lacks the text, or does not fit the filter's times or outcome.
     pub(super) fn match_in(&self, event: &RecordedEvent, catalog: &Catalog) -> Option<String> {
-        let decoded = self.event_names().contains(&&*event.name).then(|| SagaEvent::of(event));
-        let Some(Ok(SagaEvent { at_ms, summary, change: Some(change), .. })) = decoded else {
+        if !self.event_names().contains(&&*event.name) {
+            return None;
+        }
+        let Ok(SagaEvent { at_ms, summary, change: Some(change), .. }) = SagaEvent::of(event)
+        else {
             return None;
         };
-        let may_pass = match &change {
+
+        let may_be_temporary = match &change {
+            // The end of a saga has the time of its start in the `summary`.
             SagaChange::Began(_) | SagaChange::Ended(_) => {
-                self.wants_start(summary.map_or(at_ms, |it| it.began_ms))
+                self.wants_start(summary.map_or(at_ms, |run| run.began_ms))
             }
-            SagaChange::Answered(answer) => self.outcome.is_none_or(|it| it == outcome_of(answer)),
-            // A step before `since` is of an earlier run, which a scan may not reach.
-            _ => self.since.is_none_or(|it| at_ms >= it.as_millis()),
+            SagaChange::Answered(answer) => {
+                self.outcome.is_none_or(|outcome| outcome == outcome_of(answer))
+            }
+            // A step before `since` belongs to an earlier run. It must not match: a saga is listed only at its earliest
+            // match, and the scan may stop before it reaches that step.
+            _ => self.since.is_none_or(|since| at_ms >= since.as_millis()),
         };
-        let Some(text) = self.text.as_ref().filter(|_| may_pass) else {
-            return may_pass.then(String::new);
-        };
+        if !may_be_temporary {
+            return None;
+        }
+
+        let Some(text) = &self.text else { return Some(String::new()) };
         let in_origin = || text.match_in_origin(&event.meta);
         let in_input = |json| text.match_in_json("input", &json);
         match change {
@@ -109,10 +139,12 @@ impl SagaFilter {
                 .match_in("step", &plan.target)
                 .or_else(|| in_input(payload_json(&plan.input)))
                 .or_else(|| in_input(catalog.json_of(plan.compensation.as_ref()?))),
-            // The text of a fault may be encrypted.
-            SagaChange::Completed(it) | SagaChange::Answered(it) => {
-                let json = (outcome_of(&it) != "fault").then(|| payload_json(&it.payload))?;
-                text.match_in_json("answer", &json)
+            SagaChange::Completed(result) | SagaChange::Answered(result) => {
+                // A fault is not searched, since its text may be encrypted.
+                if outcome_of(&result) == "fault" {
+                    return None;
+                }
+                text.match_in_json("answer", &payload_json(&result.payload))
             }
             _ => in_origin(),
         }

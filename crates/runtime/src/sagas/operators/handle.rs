@@ -1,3 +1,8 @@
+//! The entry points for programs and operators: [`Sagas`] for all sagas, and [`SagaHandle`] for one saga.
+//!
+//! This file selects a saga, reads its status and cancels it. It also has [`SagaHandle::change`], by which each cancel
+//! and repair is committed. The other files of this folder add further methods to both types.
+
 use catga_core::{Context, Fault, FaultCode, MessageId, Offset};
 use catga_host::BoxFuture;
 
@@ -6,6 +11,7 @@ use crate::Listing;
 use crate::base::error_texts::shortened;
 use crate::base::stored_texts::cancel_reason;
 use crate::command::commit::Writes;
+use crate::command::sends::ids::SagaParts;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::note::Note;
 use crate::sagas::records::run_details::RunDetails;
@@ -18,7 +24,7 @@ use crate::scheduler::time::Now;
 ///
 /// ```
 /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
-/// for saga in node.sagas().list(Some(catga::SagaState::Paused), "", 100).await?.items {
+/// for saga in node.sagas().list(Some(catga::status::SagaState::Paused), "", 100).await?.items {
 ///     node.sagas().get(&saga.command, &saga.key, saga.principal.as_deref()).retry().await?;
 /// }
 /// # Ok(()) }
@@ -40,7 +46,9 @@ pub struct Sagas<'n>(pub(crate) &'n SagaRuntime);
 pub struct SagaHandle<'n> {
     pub(super) sagas: &'n SagaRuntime,
     pub(crate) id: SagaId,
+    /// The version that a repair or a cancel requires, from [`at_version`](Self::at_version).
     version: Option<u64>,
+    /// The name that is recorded with a repair, from [`by`](Self::by); empty if there is none.
     operator: String,
 }
 
@@ -54,7 +62,8 @@ impl<'n> Sagas<'n> {
         SagaHandle { sagas: self.0, id, version: None, operator: String::new() }
     }
 
-    /// The key of the saga that a call without a key has begun, by the id in its [report](crate::Sending::reported).
+    /// The generated key of a saga that was called without a key. `id` comes from the
+    /// [report](crate::Sending::reported) of that call.
     pub fn key_of_call(self, id: MessageId) -> String {
         SagaId::key_of_call(self.0.scheduler.node.journal.incarnation(), id)
     }
@@ -70,8 +79,8 @@ impl<'n> Sagas<'n> {
         self.0.scheduler.catalog.sagas().collect()
     }
 
-    /// Lists at most `limit` sagas that have not ended, all or those in `state`. `from` is empty, or the `next` of the
-    /// former page.
+    /// Lists at most `limit` sagas that have not ended. With a `state`, lists only the sagas in that state. `from` is
+    /// empty, or the `next` of the previous page.
     ///
     /// # Errors
     /// When the journal cannot be read, or `state` is `Ended`.
@@ -86,10 +95,13 @@ impl<'n> Sagas<'n> {
                 "sagas that have ended are not listed; ask for one by its key, or use `find`",
             ));
         }
+
         self.catch_up().await?;
         let filter = SagaFilter { state, ..SagaFilter::default() };
-        let (sagas, page) =
-            self.find_open(&filter, from, limit.clamp(1, ITEMS_MAX), &|| false).await?;
+        let limit = limit.clamp(1, ITEMS_MAX);
+        let never_spent = || false;
+        let (sagas, page) = self.find_records(&filter, from, limit, &never_spent).await?;
+
         let mut items = Vec::new();
         for (id, record) in &sagas {
             let is_held = self.0.scheduler.holds(record.incarnation).await?;
@@ -103,15 +115,16 @@ impl SagaHandle<'_> {
     /// Selects the saga of this principal. Each principal has its own keys.
     #[must_use]
     pub fn principal(self, principal: &str) -> Self {
-        let (command, key, _) = self.id.parts();
+        let SagaParts { command, key, .. } = self.id.parts();
         Self { id: Sagas(self.sagas).get(&command, &key, Some(principal)).id, ..self }
     }
 
-    /// Selects the saga that this authenticated caller has begun over HTTP, such as the caller of
-    /// [`Context::current`]. Callers with the same id in different tenants have different sagas.
+    /// Selects the saga that an authenticated `caller` has begun over HTTP. In a handler, pass [`Context::current`].
+    ///
+    /// Callers with the same id in different tenants have different sagas.
     #[must_use]
     pub fn of(self, caller: &Context) -> Self {
-        let (command, key, _) = self.id.parts();
+        let SagaParts { command, key, .. } = self.id.parts();
         let principal = caller.qualified_principal();
         Self { id: Sagas(self.sagas).get(&command, &key, principal.as_deref()).id, ..self }
     }
@@ -129,14 +142,15 @@ impl SagaHandle<'_> {
         Self { operator: shortened(operator), ..self }
     }
 
-    /// True if the saga has begun. It does not read its steps.
+    /// True if the saga has begun. This is cheaper than [`status`](Self::status), since it does not read the steps.
     ///
     /// # Errors
     /// When the journal cannot be read.
     pub async fn exists(&self) -> Result<bool, Fault> {
         let journal = self.sagas.scheduler.node.current_journal().await?;
         let id = self.id.clone().stored(journal).await?;
-        Ok(!journal.stream_page_before(id.stream(), Offset(u64::MAX), 1).await?.events.is_empty())
+        let last = journal.stream_page_before(id.stream(), Offset(u64::MAX), 1).await?;
+        Ok(!last.events.is_empty())
     }
 
     /// Reads the state, the steps and the answer.
@@ -154,17 +168,20 @@ impl SagaHandle<'_> {
     /// Requests that the saga stops and compensates its steps. The request is durable when this returns.
     ///
     /// The saga first waits for its running attempts. If its function then needs no other step, its answer stands.
-    /// Otherwise its caller gets the fault `saga-cancelled`. Only its [`status`](Self::status) has the `reason`.
+    /// Otherwise its caller gets the fault `saga-cancelled`. The `reason` appears only in the
+    /// [`status`](Self::status).
     ///
-    /// If a transaction has sent the saga with `catga.send`, and this node has its inbox, this waits for its start.
+    /// A transaction of the program's own database may have sent the saga with `catga.send`, so that it has not begun
+    /// yet. If this node has the inbox of that database, this method waits until the saga has begun.
     ///
     /// # Errors
-    /// `wrong-state` if the saga has answered. A retryable fault if such a saga has not begun within `limits.deadline`.
+    /// `wrong-state` if the saga has answered. A retryable fault if a saga that was sent with `catga.send` has not
+    /// begun within `limits.deadline`.
     pub async fn cancel(&self, reason: &str) -> Result<(), Fault> {
         self.request_cancel(&cancel_reason::private(reason)).await
     }
 
-    /// As [`cancel`](Self::cancel), and the caller of the saga reads `reason` in its fault.
+    /// As [`cancel`](Self::cancel), but the caller of the saga sees `reason` in the fault that it gets.
     ///
     /// # Errors
     /// `wrong-state` if the saga has answered.
@@ -172,6 +189,7 @@ impl SagaHandle<'_> {
         self.request_cancel(&shortened(reason)).await
     }
 
+    /// Records a request to cancel the saga, and wakes the saga's worker, which carries the request out.
     async fn request_cancel(&self, reason: &str) -> Result<(), Fault> {
         let mut decide = |saga: &mut Instance| {
             if saga.history.answer().is_some() {
@@ -180,12 +198,15 @@ impl SagaHandle<'_> {
             }
             let mut writes = Writes::default();
             saga.id.cancel(reason, &self.sagas.scheduler.commands, &mut writes);
+            // The request is a separate record, so it needs a condition only if the caller has asked for a version.
             if self.version.is_some() {
                 saga.require_unchanged(&mut writes);
             }
             Ok(writes)
         };
         let cancelled = self.change("cancel", &mut decide).await;
+
+        // A missing saga may still be on its way from the program's own database.
         let is_missing = matches!(&cancelled, Err(fault) if fault.code() == FaultCode::NotFound);
         if is_missing && Box::pin(wait_for_sent_row(self.sagas, &self.id)).await? {
             return self.change("cancel", &mut decide).await;
@@ -193,7 +214,10 @@ impl SagaHandle<'_> {
         cancelled
     }
 
-    /// Commits what `decide` makes of the saga, if that has the expected version. Both are repeated after a conflict.
+    /// Loads the saga, and commits the writes that `decide` returns for it. After a conflict, it starts over.
+    ///
+    /// Fails if the saga does not have the [required version](Self::at_version). `request` is a word such as `cancel`,
+    /// for the text of that fault.
     pub(crate) fn change<'a>(
         &'a self,
         request: &'a str,
@@ -204,49 +228,63 @@ impl SagaHandle<'_> {
             let mut conflicts = Conflicts::default();
             loop {
                 let mut saga = self.load().await?;
-                let now = saga.record.version_for_repairs();
-                if let Some(seen) = self.version.filter(|seen| *seen != now) {
-                    let why = format!("it has version {now}, not {seen}; look at its status again");
+                let current = saga.record.version_for_repairs();
+                if let Some(seen) = self.version
+                    && seen != current
+                {
+                    let why =
+                        format!("it has version {current}, not {seen}; look at its status again");
                     return Err(self.wrong_state(request, &why));
                 }
-                if !conflicts.must_repeat(commands.request_side_effect(decide(&mut saga)?).await)? {
+
+                let writes = decide(&mut saga)?;
+                let committed = commands.request_side_effect(writes).await;
+                if !conflicts.must_repeat(committed)? {
                     return Ok(());
                 }
             }
         })
     }
 
-    /// The fault of a request that would hit something else after a conflict than before.
+    /// The fault for a `request` that had a conflict, and whose second try would affect something else than its first.
     pub(super) fn just_changed(&self, request: &str) -> Fault {
         self.wrong_state(request, "it has just changed; look at its status again")
     }
 
-    /// The note of a repair, with the failures of `step`, which the repair removes.
+    /// The note for the event of a repair. It names the operator, and preserves the failed attempts at `step`, which
+    /// the repair removes from the saga's record.
     pub(crate) fn note(&self, saga: &Instance, step: Option<u32>, now: Now) -> Box<Note> {
         let texts = &self.sagas.scheduler.node.error_texts;
         let mut note =
             step.and_then(|step| Note::of_step(saga, step, texts, now)).unwrap_or_default();
-        (note.operator, note.retried_ms) = (Some(self.operator.clone()), now.wall.as_millis());
+        note.operator = Some(self.operator.clone());
+        note.retried_ms = now.wall.as_millis();
         note
     }
 
+    /// Reads the latest state of the saga. Fails with `not-found` if it does not exist.
     pub(crate) async fn load(&self) -> Result<Instance, Fault> {
         self.load_into(None).await
     }
 
+    /// As [`load`](Self::load), and also collects the `details` that only the status shows.
     fn load_into<'a>(
         &'a self,
         mut details: Option<&'a mut RunDetails>,
     ) -> BoxFuture<'a, Result<Instance, Fault>> {
         Box::pin(async move {
             let journal = self.sagas.scheduler.node.current_journal().await?;
-            let own = Instance::load_into(journal, &self.id, true, details.as_deref_mut()).await?;
-            let saga = match (own, self.id.former()) {
-                (None, Some(former)) => {
-                    Instance::load_into(journal, &former, true, details).await?
-                }
-                (saga, _) => saga,
-            };
+            let with_ended_run = true;
+            let mut saga =
+                Instance::load_into(journal, &self.id, with_ended_run, details.as_deref_mut())
+                    .await?;
+            // An earlier build has stored the sagas of the empty principal under another id.
+            if saga.is_none()
+                && let Some(former_id) = self.id.former()
+            {
+                saga = Instance::load_into(journal, &former_id, with_ended_run, details).await?;
+            }
+
             saga.ok_or_else(|| {
                 let message = format!("there is no saga {}; try `history find`", self.id);
                 Fault::new(FaultCode::NotFound, message).of_call()
@@ -254,11 +292,9 @@ impl SagaHandle<'_> {
         })
     }
 
+    /// The fault which says `why` a `request`, such as `skip`, does not apply to the saga.
     pub(super) fn wrong_state(&self, request: &str, why: &str) -> Fault {
-        Fault::new(
-            FaultCode::WrongState,
-            format!("`{request}` does not apply to saga {}: {why}", self.id),
-        )
-        .of_call()
+        let message = format!("`{request}` does not apply to saga {}: {why}", self.id);
+        Fault::new(FaultCode::WrongState, message).of_call()
     }
 }

@@ -1,4 +1,10 @@
-//! Finds sagas by their events, from the end of the history back.
+//! Finds sagas by their events, reading the history of the journal from its end backwards.
+//!
+//! An ended saga has no record, so only this scan can find it. For example, a search for the sagas that have answered
+//! with a fault reads the events `catga.saga.answered`, newest first. The `next` of a page is the offset before which
+//! the scan continues.
+//!
+//! Several events of one saga may match. Only the earliest of them counts, so that each saga is on only one page.
 
 use catga_core::{Fault, Offset, RecordedEvent, Timestamp};
 use catga_journal::{Filter, Search};
@@ -7,6 +13,7 @@ use super::search::IsSpent;
 use super::status::{code_of, outcome_of};
 use crate::base::context::last_event;
 use crate::base::race::yield_now;
+use crate::command::sends::ids::SagaParts;
 use crate::command::stored::read;
 use crate::sagas::records::event::{ANSWERED, BEGAN, ENDED, SagaChange, SagaEvent};
 use crate::sagas::{
@@ -14,16 +21,20 @@ use crate::sagas::{
 };
 
 /// The number of events in one read.
-const EVENTS: usize = 256;
+const EVENTS_PER_READ: usize = 256;
 
-/// How far a scan reads past `since`, because the clocks of the nodes differ.
+/// How far a scan reads past [`SagaFilter::since`]. The clocks of the nodes differ, so events are not sorted by time.
 const SKEW_MS: u64 = 600_000;
 
-/// Gets each event of a scan, and returns true if it takes a place in the page.
+/// Gets each event of a scan. Returns true if the caller lists that event as a result of its own, which leaves room for
+/// one saga less on the page.
 type Visit<'a> = &'a mut (dyn FnMut(&RecordedEvent) -> bool + Send);
 
 impl Sagas<'_> {
     /// As [`find`](Self::find), for a `filter` that includes ended sagas.
+    ///
+    /// With `visit`, the scan reads all events and not only those of sagas. So the caller can search other streams in
+    /// the same pass.
     #[doc(hidden)]
     pub async fn find_in_history(
         self,
@@ -41,93 +52,128 @@ impl Sagas<'_> {
                 Fault::invalid(format!("`{from}` is not the `next` of a page of this search"))
             })?),
         };
+
+        // `search` lets the journal skip ranges without such events, and `events` filters the rest.
         let mut search = Search::default();
+        let mut events = Filter::All;
+        if visit.is_none() {
+            search.names = names.iter().map(|name| (*name).into()).collect();
+            events = Filter::Names(names);
+        }
+
+        // The scan never stops at its `start`, so that each page makes progress.
+        let must_stop = |before, is_full| before < start && (is_full || is_spent());
         let mut found = FoundSagas::default();
         let mut before = start;
-        search.names = names.iter().filter(|_| visit.is_none()).map(|it| (*it).into()).collect();
-        let events = if visit.is_none() { Filter::Names(names) } else { Filter::All };
-        // Each page makes progress.
-        let must_stop = |before, is_full| before < start && (is_full || is_spent());
-        'pages: while before.0 > 1 && !must_stop(before, found.items.len() >= limit) {
-            let page =
-                journal.page_before(journal.skip_before(before, &search), &events, EVENTS).await?;
+        'reads: while before.0 > 1 && !must_stop(before, found.items.len() >= limit) {
+            let read_before = journal.skip_before(before, &search);
+            let page = journal.page_before(read_before, &events, EVENTS_PER_READ).await?;
             for event @ RecordedEvent { name, meta, .. } in &page.events {
-                // A page has all the sagas of an effect, or none.
-                if meta.position.offset < before && must_stop(before, found.items.len() >= limit) {
-                    break 'pages;
+                // `next` is an offset, so the scan can stop only between two effects.
+                let is_next_effect = meta.position.offset < before;
+                if is_next_effect && must_stop(before, found.items.len() >= limit) {
+                    break 'reads;
                 }
-                if filter.since.is_some_and(|it| meta.at.as_millis() + SKEW_MS < it.as_millis()) {
+                // The remaining events are too old for the filter, so there is no next page.
+                if let Some(since) = filter.since
+                    && meta.at.as_millis() + SKEW_MS < since.as_millis()
+                {
                     return Ok(FoundSagas { complete: true, ..found });
                 }
-                if let Some(matched) = filter.match_in(event, &self.0.scheduler.catalog) {
+
+                if let Some(matched) = filter.match_in(event, &self.0.scheduler.catalog)
+                    && let Some(saga) = self.saga_found_by(filter, event).await?
+                {
                     let matched = filter.text.is_some().then_some(matched);
-                    let saga = self.found_by(filter, event).await?;
-                    found.items.extend(saga.map(|it| FoundSaga { matched, ..it }));
+                    found.items.push(FoundSaga { matched, ..saga });
                 }
-                limit = limit.saturating_sub(visit.as_mut().is_some_and(|it| it(event)).into());
-                found.examined +=
-                    u64::from(names.len() == 1 || (&**name == BEGAN && meta.version == 1));
-                (before, found.back_to) = (meta.position.offset, Some(meta.at));
+                if let Some(visit) = &mut visit
+                    && visit(event)
+                {
+                    limit = limit.saturating_sub(1);
+                }
+
+                // If the scan reads several kinds of event, each saga is counted only at its very first event.
+                if names.len() == 1 || (&**name == BEGAN && meta.version == 1) {
+                    found.examined += 1;
+                }
+                before = meta.position.offset;
+                found.back_to = Some(meta.at);
             }
             before = page.upto;
             yield_now().await;
         }
+
         let next = (before.0 > 1).then(|| before.0.to_string());
-        Ok(FoundSagas { complete: next.is_none() || found.items.len() >= limit, next, ..found })
+        let complete = next.is_none() || found.items.len() >= limit;
+        Ok(FoundSagas { complete, next, ..found })
     }
 
-    /// The saga of `event`, if it passes the `filter`. Only its first wanted event finds it, so it is on one page.
-    async fn found_by(
+    /// Returns the saga of the matching `event`, if that saga passes `filter` and has no earlier matching event.
+    async fn saga_found_by(
         self,
         filter: &SagaFilter,
         event: &RecordedEvent,
     ) -> Result<Option<FoundSaga>, Fault> {
         let journal = self.0.scheduler.journal();
+        let catalog = &self.0.scheduler.catalog;
         let stream = &event.meta.stream;
         let Some(id) = stream.as_str().strip_prefix(PREFIX).map(SagaId::of_job) else {
             return Ok(None);
         };
-        let (command, key, _) = id.parts();
-        let is_wanted =
-            |it: &RecordedEvent| Ok(filter.match_in(it, &self.0.scheduler.catalog).is_some());
-        if filter.command.as_ref().is_some_and(|it| *it != command)
-            || !key.starts_with(&filter.key)
-            || filter.cause.is_some()
-            || filter.seen.is_some()
-            || (filter.event_names().len() > 1
-                && self.last_before(event, &is_wanted).await?.is_some())
-        {
+
+        let SagaParts { command, key, .. } = id.parts();
+        let has_wanted_name = filter.command.as_ref().is_none_or(|wanted| *wanted == command)
+            && key.starts_with(&filter.key);
+        // Only the scan of the records finds the sagas of a group.
+        let asks_for_group = filter.cause.is_some() || filter.seen.is_some();
+        if !has_wanted_name || asks_for_group {
             return Ok(None);
         }
+
+        // A scan for a single name reads answers or ends, of which a saga has only one.
+        let matches = |earlier: &RecordedEvent| Ok(filter.match_in(earlier, catalog).is_some());
+        if filter.event_names().len() > 1 && self.last_before(event, &matches).await?.is_some() {
+            return Ok(None);
+        }
+
+        // A saga that has a record is still open.
         if let Some((_, record)) = read::<SagaRecord>(journal, stream).await? {
-            return match filter.wants_record(&record) {
-                true => self.listed(&id, &record).await.map(Some),
-                false => Ok(None),
-            };
+            if !filter.wants_record(&record) {
+                return Ok(None);
+            }
+            return self.item_of_open(&id, &record).await.map(Some);
         }
-        let Some(end) = last_event(journal, stream).await?.filter(|it| &*it.name == ENDED) else {
-            return Ok(None);
-        };
-        let SagaEvent { at_ms, summary, .. } = SagaEvent::of(&end)?;
-        let began_ms = summary.map_or(at_ms, |it| it.began_ms);
+
+        let last = last_event(journal, stream).await?;
+        let Some(end) = last.filter(|last| &*last.name == ENDED) else { return Ok(None) };
+        let SagaEvent { at_ms: ended_ms, summary: run, .. } = SagaEvent::of(&end)?;
+        // An earlier build has not recorded the start of the run in the last event.
+        let began_ms = run.map_or(ended_ms, |run| run.began_ms);
+
+        // The record is gone, so the summary is made from a stand-in.
         let record = SagaRecord { version: end.meta.version, began_ms, ..SagaRecord::default() };
-        let summary = SagaSummary::of(&id, &record, false, &self.0.scheduler.node.error_texts);
-        // Only compensations are between the answer and the end.
+        let is_held = false;
+        let summary = SagaSummary::of(&id, &record, is_held, &self.0.scheduler.node.error_texts);
+
+        // This search is short, since only compensations are between the answer and the end.
         let answered = self.last_before(&end, &|event| Ok(&*event.name == ANSWERED)).await?;
-        let answer =
-            match answered.as_ref().map(SagaEvent::of).transpose()?.and_then(|it| it.change) {
-                Some(SagaChange::Answered(answer)) => Some(answer),
-                _ => None,
-            };
+        let answered = answered.as_ref().map(SagaEvent::of).transpose()?;
+        let answer = match answered.and_then(|event| event.change) {
+            Some(SagaChange::Answered(answer)) => Some(answer),
+            _ => None,
+        };
         let outcome = answer.as_ref().map(outcome_of);
-        let passes =
-            filter.wants_start(began_ms) && filter.outcome.is_none_or(|it| Some(it) == outcome);
-        Ok(passes.then(|| FoundSaga {
+        let has_wanted_outcome = filter.outcome.is_none() || filter.outcome == outcome;
+        if !filter.wants_start(began_ms) || !has_wanted_outcome {
+            return Ok(None);
+        }
+
+        Ok(Some(FoundSaga {
             summary: SagaSummary { state: SagaState::Ended, actions: Vec::new(), ..summary },
-            ended: Some(Timestamp::from_millis(at_ms)),
+            ended: Some(Timestamp::from_millis(ended_ms)),
             outcome,
-            answer_code: answer
-                .and_then(|it| code_of(&self.0.scheduler.catalog, Some(&command), &it)),
+            answer_code: answer.and_then(|answer| code_of(catalog, Some(&command), &answer)),
             awaits: Vec::new(),
             matched: None,
         }))

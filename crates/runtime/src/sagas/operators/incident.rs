@@ -1,6 +1,9 @@
-//! The incident file: a run of a saga or the events of some streams, which a node exports and a test loads.
+//! Encodes and decodes an incident file, which carries recorded data from production into a test.
 //!
-//! It is JSON, with payloads in base64 as they are stored. A reader ignores unknown fields, and rejects other versions.
+//! A node exports one run of a saga, or the events of some streams. A test loads the file to reproduce a problem.
+//!
+//! The file is JSON, and has each payload as it is stored, in base64. A reader ignores unknown fields, and rejects a
+//! file with another version.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,7 +16,10 @@ use catga_core::{
 };
 use serde::{Deserialize, Serialize};
 
+/// The value of the field `format`, which tells an incident file from other JSON.
 const FORMAT: &str = "catga-incident";
+
+/// The only version of the file that this release writes and reads.
 const VERSION: u64 = 1;
 
 /// The content of an incident file.
@@ -30,18 +36,20 @@ pub struct Incident {
 pub struct IncidentRun {
     /// The stream of the saga.
     pub stream: StreamName,
-    /// Why it was paused or stuck at the export.
+    /// Why the saga was paused or stuck at the time of the export.
     pub reason: Option<String>,
-    /// The payloads of its events.
+    /// The payloads of the run's events, oldest first.
     pub events: Vec<Bytes>,
 }
 
+/// The fields that every version of the file has. They are read first, so that another version gets a clear error.
 #[derive(Deserialize)]
 struct Header {
     format: String,
     version: u64,
 }
 
+/// An [`Incident`] as it is written in the file.
 #[derive(Serialize, Deserialize)]
 struct File {
     format: String,
@@ -50,6 +58,7 @@ struct File {
     events: Vec<StoredEvent>,
 }
 
+/// An [`IncidentRun`] as it is written in the file.
 #[derive(Serialize, Deserialize)]
 struct StoredRun {
     stream: String,
@@ -57,6 +66,7 @@ struct StoredRun {
     events: Vec<String>,
 }
 
+/// A [`RecordedEvent`] as it is written in the file.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct StoredEvent {
@@ -86,7 +96,7 @@ impl Incident {
     /// The maximum size of a file.
     pub const BYTES_MAX: usize = 32 << 20;
 
-    /// Returns the file; none if it would be larger than [`BYTES_MAX`](Self::BYTES_MAX).
+    /// Returns the bytes of the file; none if it would be larger than [`BYTES_MAX`](Self::BYTES_MAX).
     pub fn encode(&self) -> Option<Vec<u8>> {
         let saga = self.saga.as_ref().map(|run| StoredRun {
             stream: run.stream.as_str().to_owned(),
@@ -95,18 +105,21 @@ impl Incident {
         });
         let events = self.events.iter().map(StoredEvent::of).collect();
         let file = File { format: FORMAT.to_owned(), version: VERSION, saga, events };
-        let mut file = serde_json::to_vec_pretty(&file).ok()?;
-        file.push(b'\n');
-        (file.len() <= Self::BYTES_MAX).then_some(file)
+
+        let mut bytes = serde_json::to_vec_pretty(&file).ok()?;
+        bytes.push(b'\n');
+        (bytes.len() <= Self::BYTES_MAX).then_some(bytes)
     }
 
-    /// Reads a file.
+    /// Reads the bytes of a file.
     ///
     /// # Errors
-    /// When it is no incident file, has another version, or is damaged.
-    // Only tests read incidents. With `inline`, only they compile the readers of JSON.
+    /// When `file` is not an incident file, has another version, or is damaged.
+    // Only tests read incidents. An `inline` function is compiled where it is used, so other programs do not compile
+    // the JSON readers. The functions below are `inline` for the same reason.
     #[inline]
     pub fn decode(file: &[u8]) -> Result<Self, String> {
+        // An editor may have added a byte order mark.
         let file = catga_host::without_mark(file);
         let header: Header = serde_json::from_slice(file)
             .map_err(|error| format!("it is not an incident file: {error}"))?;
@@ -123,12 +136,14 @@ impl Incident {
         Self::decode_current(file).map_err(|why| format!("it is damaged: {why}"))
     }
 
+    /// Reads a file that is known to have the current version.
     #[inline]
     fn decode_current(file: &[u8]) -> Result<Self, String> {
         let File { saga, events, .. } =
             serde_json::from_slice(file).map_err(|error| error.to_string())?;
         let saga = saga.map(|StoredRun { stream, reason, events }| {
-            let events = events.iter().map(|text| payload(text)).collect::<Result<_, _>>()?;
+            let events =
+                events.iter().map(|text| decode_payload(text)).collect::<Result<_, _>>()?;
             Ok::<_, String>(IncidentRun { stream: StreamName::from_stored(stream), reason, events })
         });
         let events = events.into_iter().map(StoredEvent::decode).collect::<Result<Vec<_>, _>>()?;
@@ -137,14 +152,16 @@ impl Incident {
     }
 }
 
+/// Checks that `events` are in the order of the journal, and that the versions of each stream ascend.
 #[inline]
 fn check_order(events: &[RecordedEvent]) -> Result<(), String> {
     let mut versions = HashMap::new();
-    let mut last = None;
+    let mut last_place = None;
     for RecordedEvent { meta, .. } in events {
-        let place = Some((meta.position.offset, meta.index));
-        let former = versions.insert(&meta.stream, meta.version).unwrap_or(0);
-        if place <= std::mem::replace(&mut last, place) || meta.version <= former {
+        let place = (meta.position.offset, meta.index);
+        let previous_place = last_place.replace(place);
+        let previous_version = versions.insert(&meta.stream, meta.version).unwrap_or(0);
+        if Some(place) <= previous_place || meta.version <= previous_version {
             return Err(format!("version {} of {} is out of order", meta.version, meta.stream));
         }
     }
@@ -179,8 +196,8 @@ impl StoredEvent {
         let stream = StreamName::from_stored(self.stream);
         let mut meta = EventMeta::new(self.position, stream, self.version, self.at);
         meta.index = self.index;
-        meta.message_id = message_id(&self.message_id)?;
-        meta.causation = self.causation.as_deref().map(message_id).transpose()?;
+        meta.message_id = parse_message_id(&self.message_id)?;
+        meta.causation = self.causation.as_deref().map(parse_message_id).transpose()?;
         meta.correlation = self.correlation.map(Arc::from);
         meta.principal = self.principal.map(Arc::from);
         meta.tenant = self.tenant.map(Arc::from);
@@ -188,23 +205,25 @@ impl StoredEvent {
         Ok(RecordedEvent {
             name: self.name.into(),
             schema: self.schema,
-            payload: payload(&self.payload)?,
+            payload: decode_payload(&self.payload)?,
             tags: self.tags.into_iter().map(Tag::from_stored).collect(),
             meta,
         })
     }
 }
 
-fn payload(text: &str) -> Result<Bytes, String> {
+fn decode_payload(text: &str) -> Result<Bytes, String> {
     BASE64
         .decode(text)
         .map(Bytes::from)
         .map_err(|error| format!("a payload is not base64: {error}"))
 }
 
-fn message_id(text: &str) -> Result<MessageId, String> {
-    let parse = |(session, sequence): (&str, &str)| {
+/// Parses `SESSION.SEQUENCE`.
+fn parse_message_id(text: &str) -> Result<MessageId, String> {
+    let parse = || {
+        let (session, sequence) = text.split_once('.')?;
         Some(MessageId::new(SessionId(session.parse().ok()?), sequence.parse().ok()?))
     };
-    text.split_once('.').and_then(parse).ok_or_else(|| format!("{text:?} is not a message id"))
+    parse().ok_or_else(|| format!("{text:?} is not a message id"))
 }

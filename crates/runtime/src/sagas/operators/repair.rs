@@ -1,4 +1,17 @@
-//! Unblocks paused and stuck sagas. Workers do not change such a saga, so any node may write to it.
+//! Unblocks paused and stuck sagas.
+//!
+//! A saga is **paused** if its function cannot go on, and **stuck** if a compensation cannot. In both cases its record
+//! has a [`Blocker`]. A repair records the operator's decision as an event, removes the blocker and makes the saga due.
+//! Workers do not change a blocked saga, so any node may write the repair.
+//!
+//! | repair | applies if | the saga then |
+//! |---|---|---|
+//! | `retry` | the saga is paused or stuck | tries again |
+//! | `skip` | a step or a compensation blocks it | goes on without that step or compensation |
+//! | `accept` | a release has changed a recorded step | uses the recorded step for the changed one |
+//! | `replace` | the saga is stuck | runs another command as the compensation |
+//!
+//! [`retry_blocked_by_code`] needs no operator. It retries the sagas that a new release may be able to run.
 
 use catga_core::{Command, EncodedCommand, Fault, FaultCode};
 use futures_util::StreamExt;
@@ -15,42 +28,49 @@ use crate::scheduler::{Scheduler, Tasks};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::repair";
 
-/// The sagas that a new owner unblocks at once.
+/// The most sagas that a new owner unblocks concurrently.
 const BATCH: usize = 256;
 
 impl SagaHandle<'_> {
     /// Lets a paused or stuck saga try again.
     ///
     /// # Errors
-    /// `wrong-state` if it is neither.
+    /// `wrong-state` if the saga is neither paused nor stuck.
     pub async fn retry(&self) -> Result<(), Fault> {
         self.repair("retry", &|_, _| Ok(SagaChange::Retried(()))).await
     }
 
     /// Skips the step or the compensation that blocks the saga.
     ///
-    /// A stuck compensation never runs. A failing step ends with the fault `step-timed-out`. A recorded command with
-    /// another input stays as it is, and the command that the function asks for runs as another step.
+    /// - A skipped compensation never runs.
+    /// - A failing step ends with the fault `step-timed-out`.
+    /// - If a release has changed the input or the name of a recorded step, the recorded step stays as it is. What the
+    ///   function asks for instead runs as a new step.
     ///
     /// # Errors
     /// `wrong-state` if no step blocks the saga.
     pub async fn skip(&self) -> Result<(), Fault> {
-        let change = |block: &Blocker, is_stuck| match block.step {
-            None => Err("no step blocks it"),
-            _ if is_stuck => Ok(SagaChange::CompensationSkipped(())),
-            _ if block.digest.is_some() || block.name.is_some() => Ok(SagaChange::StepSkipped(())),
-            _ => {
-                let message = format!("an operator has skipped the step: {}", block.reason);
-                Ok(SagaChange::Completed(StoredResult::of_fault(FaultCode::StepTimedOut, &message)))
+        let change = |block: &Blocker, is_stuck| {
+            if block.step.is_none() {
+                return Err("no step blocks it");
             }
+            if is_stuck {
+                return Ok(SagaChange::CompensationSkipped(()));
+            }
+            let is_changed_step = block.digest.is_some() || block.name.is_some();
+            if is_changed_step {
+                return Ok(SagaChange::StepSkipped(()));
+            }
+            let message = format!("an operator has skipped the step: {}", block.reason);
+            Ok(SagaChange::Completed(StoredResult::of_fault(FaultCode::StepTimedOut, &message)))
         };
         self.repair("skip", &change).await
     }
 
-    /// Accepts a new release's changed input, name or command as a match for the recorded step.
+    /// Declares that a step whose input, name or command a release has changed is still the recorded step.
     ///
     /// # Errors
-    /// `wrong-state` if the saga is not paused for that reason.
+    /// `wrong-state` if the saga is not paused by such a change.
     pub async fn accept(&self) -> Result<(), Fault> {
         let change = |block: &Blocker, _| block.acceptance().ok_or("no changed input blocks it");
         self.repair("accept", &change).await
@@ -59,7 +79,7 @@ impl SagaHandle<'_> {
     /// Runs `command` in place of the compensation at which the saga is stuck.
     ///
     /// # Errors
-    /// `wrong-state` if it is not stuck, and `invalid-message` if this node cannot run the command.
+    /// `wrong-state` if the saga is not stuck, and `invalid-message` if this node cannot run the command.
     pub async fn replace<C: Command>(&self, command: C) -> Result<(), Fault> {
         self.replace_by(EncodedCommand::of(&command)).await
     }
@@ -73,52 +93,67 @@ impl SagaHandle<'_> {
         self.replace_by((entry.from_json)(json)).await
     }
 
+    /// Replaces the stuck compensation. `command` is the result of encoding the operator's command.
     async fn replace_by(&self, command: Result<EncodedCommand, Fault>) -> Result<(), Fault> {
         let command = command.map_err(|fault| Fault::invalid(fault.message()))?;
         let scheduler = &*self.sagas.scheduler;
         let command = to_stored(&scheduler.commands, &command).map_err(Fault::invalid)?;
         scheduler.catalog.check_compensation(&command).map_err(Fault::invalid)?;
+
         let change = |_: &Blocker, is_stuck: bool| {
-            let change = SagaChange::CompensationReplaced(command.clone());
-            is_stuck.then_some(change).ok_or("it is not stuck")
+            if !is_stuck {
+                return Err("it is not stuck");
+            }
+            Ok(SagaChange::CompensationReplaced(command.clone()))
         };
         self.repair("replace", &change).await
     }
 
-    /// Records a `change`, which gets the blocker and whether the saga is stuck.
+    /// Unblocks the saga, and records the event that `change` returns.
+    ///
+    /// `change` gets the blocker, and whether the saga is stuck. Its error says why the `request` does not apply.
     async fn repair(
         &self,
         request: &str,
         change: &(dyn Fn(&Blocker, bool) -> Result<SagaChange, &'static str> + Sync),
     ) -> Result<(), Fault> {
         let commands = &self.sagas.scheduler.commands;
-        let mut meant = None;
+        let mut first_version = None;
         let mut decide = |saga: &mut Instance| {
+            // This closure runs again after a conflict. Another step may block the saga by then, which the operator
+            // has not seen.
             let version = saga.record.version_for_repairs();
-            if *meant.get_or_insert(version) != version {
+            if *first_version.get_or_insert(version) != version {
                 return Err(self.just_changed(request));
             }
-            let block = saga.record.block.take();
-            let block =
-                block.ok_or_else(|| self.wrong_state(request, "it is neither paused nor stuck"))?;
-            let change = change(&block, saga.record.is_compensating)
-                .map_err(|why| self.wrong_state(request, why))?;
+
+            let Some(block) = saga.record.block.take() else {
+                return Err(self.wrong_state(request, "it is neither paused nor stuck"));
+            };
+            let is_stuck = saga.record.is_compensating;
+            let change = change(&block, is_stuck).map_err(|why| self.wrong_state(request, why))?;
+
             let now = Now::of(commands);
             let step = block.step.unwrap_or_default();
-            if let (SagaChange::InputAccepted(_), Some(asked)) = (&change, &block.asked) {
+            // `InputAccepted` changes only the digest. If the function asks for another command, the step is first
+            // planned again with that command.
+            if let SagaChange::InputAccepted(_) = &change
+                && let Some(asked) = &block.asked
+            {
                 let Plan { kind, operation, .. } = (**asked).clone();
-                let plan = Plan {
-                    kind,
-                    operation,
-                    name: block.name.clone(),
-                    ..saga.history.step(step).plan.clone()
-                };
+                let recorded = saga.history.step(step).plan.clone();
+                let plan = Plan { kind, operation, name: block.name.clone(), ..recorded };
                 saga.push(now.wall, step, SagaChange::Planned(Box::new(plan)));
             }
-            saga.push_noted(now.wall, step, change, Some(self.note(saga, block.step, now)));
+            let note = self.note(saga, block.step, now);
+            saga.push_noted(now.wall, step, change, Some(note));
             saga.unblock(now);
-            // The operator accepts that the function asks for other steps than it has recorded.
-            saga.record.build.take_if(|_| block.is_by_code);
+
+            // A saga pauses if the build that planned its steps asks for other steps in a replay. The operator accepts
+            // such a difference, so the saga forgets which build that was.
+            if block.is_by_code {
+                saga.record.build = None;
+            }
             Ok(saga.take_writes())
         };
         self.change(request, &mut decide).await?;
@@ -127,23 +162,29 @@ impl SagaHandle<'_> {
     }
 }
 
-/// Unblocks the sagas that the code of a former leader could not run.
+/// Unblocks the sagas that the code of a former owner could not run.
+///
+/// Each new owner does this, since it may run a release that has fixed the code. If not, those sagas block again.
 pub(crate) async fn retry_blocked_by_code(scheduler: &Scheduler) -> Result<(), Fault> {
     let commands = &scheduler.commands;
-    let mut scan = RecordScan::new(&*commands.node.journal, PREFIX, "");
+    let journal = &*commands.node.journal;
+    let mut scan = RecordScan::new(journal, PREFIX, "");
     let mut commits = Tasks::new();
     while let Some(ScannedRecord { name, offset, record }) = scan.next::<SagaRecord>().await? {
         if record.block.as_ref().is_some_and(|block| block.is_by_code) {
             let id = SagaId::of_job(&name);
             let mut saga = Instance::of_record(id, Some((offset, record)));
-            // So that the effect removes them.
-            saga.failures =
-                StepFailures::load(&*commands.node.journal, &saga.id, &saga.record).await?;
+            // The failures may have records of their own. The effect can remove those only if they are loaded.
+            saga.failures = StepFailures::load(journal, &saga.id, &saga.record).await?;
+            // If the saga blocks again at once, it keeps the time of this block.
             saga.record.retried_block_ms = saga.record.blocked_ms();
             saga.unblock(Now::of(commands));
+
             let commit = scheduler.commit(saga.take_writes());
             commits.push(Box::pin(async { commit.await.map(drop) }));
         }
+
+        // A full batch is finished before the scan goes on.
         if commits.len() == BATCH {
             while commits.next().await.transpose()?.is_some() {}
         }

@@ -1,4 +1,8 @@
-//! Tells the sagas that an operator has seen in a group from those that have changed or joined it since.
+//! Restricts the repair of a [group](super::groups) to the sagas that the operator has seen in that group.
+//!
+//! Suppose an operator looks at a group of 40 stuck sagas, and decides to skip their compensations. By then, five more
+//! sagas are stuck with the same error. The request carries the moment at which the group was read, so it leaves out
+//! those five, and also each saga that has moved on since.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,10 +16,14 @@ use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::listing::ScannedRecord;
 use crate::scheduler::time::Now;
 
-/// The moment at which [`Sagas::groups`](crate::sagas::Sagas::groups) began to read. Its text is valid on any node.
+/// The moment at which [`Sagas::groups`](crate::sagas::Sagas::groups) began to read.
+///
+/// It can be formatted as text and parsed again. That text is valid on any node of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SagasSeen {
+    /// How far the node had applied the journal.
     position: Position,
+    /// The journal time, which is compared with the time since which a step has been failing.
     journal_ms: u64,
 }
 
@@ -25,7 +33,7 @@ impl SagasSeen {
         Self { position, journal_ms: Now::of(commands).journal_ms }
     }
 
-    /// Fails unless `journal` has passed this moment.
+    /// Fails unless this moment belongs to `journal`, and `journal` has reached it.
     pub(crate) fn check(self, journal: &dyn Journal) -> Result<(), Fault> {
         let Position { incarnation, offset, .. } = self.position;
         if incarnation == journal.incarnation() && offset <= journal.applied().get() {
@@ -36,7 +44,7 @@ impl SagasSeen {
         )))
     }
 
-    /// True if the saga was blocked or failing then, and has not moved on.
+    /// True if `saga` was blocked or failing at this moment, and has not moved on since.
     pub(super) async fn includes(
         self,
         journal: &dyn Journal,
@@ -44,11 +52,15 @@ impl SagasSeen {
     ) -> Result<bool, Fault> {
         let record = &saga.record;
         let seen = self.position.offset;
-        if saga.offset <= seen {
+        let is_unchanged = saga.offset <= seen;
+        if is_unchanged {
             return Ok(record.has_trouble());
         }
-        // Each failed attempt rewrites the record, but adds no event.
-        let was_failing = record.most_failures().is_some_and(|it| it.since_ms <= self.journal_ms);
+
+        // A changed record need not mean that the saga has moved on, since each failed attempt rewrites the record.
+        // Such an attempt adds no event. So a saga is still included if it keeps failing and has no new event.
+        let was_failing =
+            record.most_failures().is_some_and(|failures| failures.since_ms <= self.journal_ms);
         if record.block.is_some() || !was_failing {
             return Ok(false);
         }
@@ -58,6 +70,7 @@ impl SagasSeen {
     }
 }
 
+/// The text is `POSITION.JOURNAL_MS`.
 impl fmt::Display for SagasSeen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.position, self.journal_ms)

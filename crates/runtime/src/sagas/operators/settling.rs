@@ -1,4 +1,8 @@
-//! Lets an operator answer for another application.
+//! Lets an operator answer a step or a compensation in place of the other application that runs it.
+//!
+//! Such a step ends only when the other application says whether the step has run. Suppose a saga has called a
+//! warehouse, which is then shut down for good. An operator finds out whether the goods were reserved, and **settles**
+//! the step with that fact.
 
 use catga_core::saga::StepResult;
 use catga_core::{Fault, FaultCode};
@@ -12,24 +16,51 @@ use crate::sagas::records::upcast::stored_result;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::settling";
 
+/// Identifies the call to another application that a step's index stands for at one moment.
+///
+/// The same index may later stand for the step's compensation, for another try of that, or for a step of the next run.
+#[derive(Clone, Copy, PartialEq)]
+struct RemoteCallId {
+    /// The version of the stream before the current run.
+    run_start: u64,
+    /// True while the call is that of the step itself.
+    is_step_unsettled: bool,
+    /// The number of calls of the compensation that are already settled.
+    settled_compensations: u32,
+    is_compensation_replaced: bool,
+}
+
+impl RemoteCallId {
+    /// None if there is no such `step`, or if no other application runs the step or its compensation.
+    fn of(saga: &Instance, step: usize) -> Option<Self> {
+        let remote = saga.history.steps.get(step)?.remote.as_ref()?;
+        Some(Self {
+            run_start: saga.record.run_start,
+            is_step_unsettled: remote.is_unsettled,
+            settled_compensations: remote.compensation_rounds,
+            is_compensation_replaced: remote.is_compensation_replaced,
+        })
+    }
+}
+
 impl SagaHandle<'_> {
-    /// Says whether a step or its compensation has run in another application that cannot say it: the job has expired,
-    /// or the application is gone for good. `step` is an index into [`SagaStatus::steps`](crate::sagas::SagaStatus::steps).
+    /// Records whether a step, or its compensation, has run in another application.
     ///
-    /// `reply` is none if it has not run. A step then times out, and a compensation is sent again. Otherwise it is the
-    /// JSON of the reply, which is read only if the function still waits for it.
+    /// Use this if that application cannot answer any more, because the job has expired or the application is gone for
+    /// good. `step` is an index into [`SagaStatus::steps`](crate::sagas::SagaStatus::steps).
+    ///
+    /// - If the command has run, `reply` is the JSON of its reply. The JSON is read only if the function still waits
+    ///   for the step.
+    /// - If the command has not run, `reply` is none. A step then times out, and a compensation is sent again.
     ///
     /// # Errors
     /// `wrong-state` if the step waits for no other application, and `invalid-message` if the reply does not fit.
     pub async fn settle(&self, step: usize, reply: Option<&str>) -> Result<(), Fault> {
-        let mut meant = None;
+        let mut first_call = None;
         let mut decide = |saga: &mut Instance| {
-            // The number of the step may come to mean its compensation, or a step of the next run.
-            let remote = saga.history.steps.get(step).and_then(|it| it.remote.as_ref());
-            let job = remote.map(|it| {
-                (saga.record.run_start, it.is_unsettled, it.undo_rounds, it.is_undo_replaced)
-            });
-            if *meant.get_or_insert(job) != job {
+            // This closure runs again after a conflict, and must then settle the same call or none.
+            let call = RemoteCallId::of(saga, step);
+            if *first_call.get_or_insert(call) != call {
                 return Err(self.just_changed("settle"));
             }
             self.settlement(saga, step, reply)
@@ -39,6 +70,7 @@ impl SagaHandle<'_> {
         Ok(())
     }
 
+    /// Returns the effect that settles `step` and lets the saga go on.
     fn settlement(
         &self,
         saga: &mut Instance,
@@ -48,16 +80,20 @@ impl SagaHandle<'_> {
         let scheduler = &*self.sagas.scheduler;
         let now = scheduler.now();
         let history = &saga.history;
-        let recorded = history.steps.get(step).filter(|_| !saga.has_ended());
-
-        let Some(recorded) = recorded.filter(|it| it.awaits_callee()) else {
-            return Err(
-                self.wrong_state("settle", &format!("step {step} waits for no other application"))
-            );
+        let recorded = match history.steps.get(step) {
+            Some(recorded) if !saga.has_ended() && recorded.awaits_callee() => recorded,
+            _ => {
+                let why = format!("step {step} waits for no other application");
+                return Err(self.wrong_state("settle", &why));
+            }
         };
-        let is_compensation = !history.unsettled.contains(&(step as u32));
+        let number = step as u32;
+
+        // If the step itself is settled, the call that waits for an answer is that of its compensation.
+        let is_compensation = !history.unsettled.contains(&number);
         let result = match reply {
             Some(_) if is_compensation => Some(SagaChange::Compensated(())),
+            // The function does not wait for the step any more, so the step gets no result.
             _ if history.outcome.is_some() || !recorded.is_open() => None,
             Some(json) => {
                 let name = &recorded.plan.operation;
@@ -74,12 +110,17 @@ impl SagaHandle<'_> {
                 Some(SagaChange::Completed(StoredResult::of_fault(FaultCode::StepTimedOut, why)))
             }
         };
-        let settled = SagaChange::Settled(Settlement::new(reply.is_some(), is_compensation));
-        let note = self.note(saga, Some(step as u32), now);
-        saga.push_noted(now.wall, step as u32, settled, Some(note));
-        result.into_iter().for_each(|change| saga.push(now.wall, step as u32, change));
+
+        let has_run = reply.is_some();
+        let settled = SagaChange::Settled(Settlement::new(has_run, is_compensation));
+        let note = self.note(saga, Some(number), now);
+        saga.push_noted(now.wall, number, settled, Some(note));
+        if let Some(result) = result {
+            saga.push(now.wall, number, result);
+        }
         saga.unblock(now);
-        // A worker may be calling.
+        // The saga need not have been blocked, so a worker may still be calling the other application. The wake-up
+        // tells that worker of the change.
         saga.id.wake(&scheduler.commands, &mut saga.pending);
         Ok(saga.take_writes())
     }

@@ -1,4 +1,7 @@
-//! The status of a saga, for programs and operators.
+//! Builds the full status of one saga: its state, its input, its steps and its answer.
+//!
+//! `sagas show` and the dashboard show this status. Payloads appear as JSON, so that a reader does not need the
+//! program's types. A program that has the types can get the input and the answer as values of its command.
 
 use catga_core::saga::StepResult;
 use catga_core::{Answer, Fault, Position, Request, Timestamp};
@@ -19,41 +22,43 @@ use crate::scheduler::Scheduler;
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct SagaStatus {
-    /// Its name and state.
+    /// The name and the state of the saga.
     #[serde(flatten)]
     pub summary: SagaSummary,
-    /// How often it has called `again`.
+    /// The number of the current run, which is how often the saga has called `again`.
     pub run: u64,
-    /// The input of the run.
+    /// The input of the current run.
     pub input: Value,
     /// The steps, in the order in which they began.
     pub steps: Vec<StepStatus>,
-    /// Its answer, once it has one, for operators. [`answer_of`](Self::answer_of) is what its caller may read.
+    /// The answer, once the saga has one. This form is for operators, and may have details that the saga's caller must
+    /// not see. [`answer_of`](Self::answer_of) has the form for the caller.
     pub answer: Option<SagaAnswer>,
-    /// The code of that answer, if it is a rejection or a fault.
+    /// The code of the answer, if that is a rejection or a fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answer_code: Option<&'static str>,
-    /// When its function ended.
+    /// When the function ended. Compensations may run after that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answered: Option<Timestamp>,
-    /// When it ended.
+    /// When the saga ended.
     pub ended: Option<Timestamp>,
-    /// True if retention has removed its input and its steps. `input` is then null, and `steps` is empty.
+    /// True if retention has removed the input and the steps. `input` is then null, and `steps` is empty.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub forgotten: bool,
-    /// The stream with its events.
+    /// The name of the stream that has the saga's events.
     pub stream: String,
     /// The position of the effect that began the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<Position>,
-    /// The saga that has begun it as a child.
+    /// The saga that has begun this saga as its child.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<SagaName>,
-    /// The index of the step that blocks it, or whose compensation does.
+    /// The index of the step that blocks the saga, or whose compensation does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked_step: Option<u32>,
     /// The repairs of the run, oldest first.
     pub repairs: Vec<SagaRepair>,
+    /// The input and the answer as they are stored, from which their typed values are decoded.
     #[serde(skip)]
     pub(crate) call: RecordedCall,
 }
@@ -72,7 +77,9 @@ pub enum SagaAnswer {
 }
 
 impl SagaStatus {
-    /// Its error texts are decrypted.
+    /// Builds the status of a loaded `saga`, and decrypts its error texts.
+    ///
+    /// `is_held` is true if the saga does not run because it comes from a restored backup.
     pub(crate) fn of(
         saga: &Instance,
         details: RunDetails,
@@ -85,24 +92,27 @@ impl SagaStatus {
         let now = scheduler.now();
         let catalog = &scheduler.catalog;
         let format = catalog.format_of(&history.began.input.name);
+        let answer = history.answer();
+        let input =
+            if history.is_forgotten { Value::Null } else { catalog.json_of(&history.began.input) };
+
         let mut status = Self {
+            // An ended saga has no record, so these three fields are taken from the history.
             summary: SagaSummary {
                 state,
                 began: history.began_at,
-                actions: actions(&saga.record, history.answer().is_some()),
+                actions: actions(&saga.record, answer.is_some()),
                 ..SagaSummary::of(&saga.id, &saga.record, is_held, texts)
             },
             run: history.began.run,
-            input: match history.is_forgotten {
-                true => Value::Null,
-                false => catalog.json_of(&history.began.input),
-            },
+            input,
             forgotten: history.is_forgotten,
             steps: StepStatus::all(saga, &details, catalog, now),
-            answer: history.answer().map(|answer| SagaAnswer::of(answer, format)),
-            answer_code: history
-                .answer()
-                .and_then(|answer| code_of(catalog, Some(&saga.id.parts().0), answer)),
+            answer: answer.map(|answer| SagaAnswer::of(answer, format)),
+            answer_code: answer.and_then(|answer| {
+                let command = saga.id.parts().command;
+                code_of(catalog, Some(&command), answer)
+            }),
             answered: details.outcome.map(|(_, at)| at),
             ended: history.ended_at,
             stream: saga.id.stream().to_string(),
@@ -112,18 +122,21 @@ impl SagaStatus {
             repairs: details.repairs,
             call: RecordedCall {
                 input: (!history.is_forgotten).then(|| history.began.input.clone()),
-                answer: history.answer().cloned(),
+                answer: answer.cloned(),
             },
         };
-        let steps = status.steps.iter_mut().flat_map(StepStatus::errors);
-        steps.chain(fault_text(&mut status.answer)).for_each(|error| texts.show(error));
+
+        let errors_of_steps = status.steps.iter_mut().flat_map(StepStatus::error_texts);
+        for error in errors_of_steps.chain(fault_text(&mut status.answer)) {
+            texts.show(error);
+        }
         status
     }
 
     /// The input of the run as the command `C`.
     ///
     /// # Errors
-    /// `unreadable` if it does not decode as `C`, and `forgotten` if it is not kept any more.
+    /// `unreadable` if the input does not decode as `C`, and `forgotten` if retention has removed it.
     pub fn input_of<C: Request>(&self) -> Result<C, Fault> {
         self.call.input_of::<C>()
     }
@@ -142,6 +155,7 @@ impl SagaStatus {
 }
 
 impl SagaAnswer {
+    /// Decodes `result`, whose payload has the named `format`. The text of a fault is not decrypted.
     pub(crate) fn of(result: &StoredResult, format: Option<&str>) -> Self {
         match result.to_result("") {
             StepResult::Reply(_) | StepResult::Event(_) => {
@@ -155,11 +169,12 @@ impl SagaAnswer {
     }
 }
 
+/// The text of `answer` if that is a fault, so that the caller can decrypt it in place.
 pub(super) fn fault_text(answer: &mut Option<SagaAnswer>) -> Option<&mut String> {
     if let Some(SagaAnswer::Fault(text)) = answer { Some(text) } else { None }
 }
 
-/// The name of the variant of [`SagaAnswer`].
+/// The kind of `result`, named like the variants of [`SagaAnswer`] in JSON.
 pub(super) fn outcome_of(result: &StoredResult) -> &'static str {
     match result.kind() {
         ResultKind::Reply | ResultKind::Event => "reply",
@@ -168,7 +183,9 @@ pub(super) fn outcome_of(result: &StoredResult) -> &'static str {
     }
 }
 
-/// The code of a fault, or of a rejection if this node knows the error type of its `command`.
+/// The code of a `result` that is a fault or a rejection.
+///
+/// A rejection has a code only if this node knows the error type of the `command` that gave the result.
 pub(super) fn code_of(
     catalog: &Catalog,
     command: Option<&str>,

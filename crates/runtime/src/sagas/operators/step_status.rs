@@ -1,4 +1,8 @@
-//! The status of one step and of its compensation.
+//! Builds the status of each step of a saga, including the step's compensation.
+//!
+//! The status combines three sources. The history of the run has the plan and the result of a step. The details of the
+//! run add what only operators need, such as positions and past failures. The saga's current failures and its blocker
+//! say what is wrong at the moment.
 
 use catga_core::{Position, Timestamp};
 use serde::Serialize;
@@ -9,8 +13,9 @@ use crate::command::catalog::Catalog;
 use crate::payload_json_in;
 use crate::sagas::records::event::{ResultKind, StepKind, StoredResult};
 use crate::sagas::records::instance::Instance;
+use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_details::{RunDetails, StepDetails};
-use crate::sagas::records::run_history::{CompensationState, RecordedStep};
+use crate::sagas::records::run_history::{CompensationState, RecordedStep, RunHistory};
 use crate::sagas::{Callee, FailedAttempts, SagaAnswer, SagaName};
 use crate::scheduler::time::Now;
 
@@ -19,15 +24,15 @@ use crate::scheduler::time::Now;
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum StepState {
-    /// It has no result yet.
+    /// The step has no result yet.
     Open,
-    /// It has succeeded.
+    /// The step has succeeded.
     Done,
-    /// Its result is a rejection.
+    /// The result is a rejection.
     Rejected,
-    /// Its result is a fault: it has timed out, or its child has failed.
+    /// The result is a fault, as when the step has timed out or its child has failed.
     Faulted,
-    /// The function has dropped it or has ended.
+    /// The function has dropped the step, or has ended without the step's result.
     Abandoned,
 }
 
@@ -36,80 +41,81 @@ pub enum StepState {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct StepStatus {
-    /// Its name, or that of its command or event.
+    /// The name that the function has given to the step, or else the name of its command or event.
     pub name: String,
-    /// The name of its command or event, even if it has a name of its own.
+    /// The name of the command or event, even if the step has a name of its own.
     pub operation: String,
     /// `call`, `command`, `child`, `timer`, `event`, `compensation`, `keep` or `deadline`.
     pub kind: &'static str,
-    /// Its state.
+    /// The state of the step.
     pub state: StepState,
-    /// When it was planned.
+    /// When the step was planned.
     pub began: Timestamp,
-    /// When it got its result.
+    /// When the step got its result.
     pub ended: Option<Timestamp>,
-    /// When the function dropped it, or ended without its result.
+    /// When the function dropped the step, or ended without the step's result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub abandoned: Option<Timestamp>,
-    /// The version of the event with its plan.
+    /// The version, in the saga's stream, of the event that planned the step.
     pub first_version: u64,
-    /// The version of the event that ended it. Two steps overlap if their ranges of versions do.
+    /// The version of the event that ended the step. Two steps overlap if their ranges of versions do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_version: Option<u64>,
-    /// The position of the effect with its result, or else with its plan.
+    /// The position of the effect that recorded the result, or else of the effect that planned the step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<Position>,
-    /// When it fires or times out; none once it has a result or is abandoned.
+    /// When a timer fires, or another step times out; none once the step has a result or is abandoned.
     pub due: Option<Timestamp>,
     /// The stream of the awaited event, the command and key of the child, or the application that runs the command.
     pub target: Option<String>,
     /// True until another application has said whether it runs the step or its compensation.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unsettled: bool,
-    /// Its command, if it is one and has at most 512 bytes.
+    /// The input, if the step is a command with at most 512 bytes.
     pub input: Option<Value>,
-    /// Its result.
+    /// The result of the step.
     pub result: Option<SagaAnswer>,
-    /// The code of that result, if it is a rejection or a fault.
+    /// The code of the result, if that is a rejection or a fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<&'static str>,
-    /// All failed attempts at it, also once it has finished.
+    /// All failed attempts at the step. They stay here after the step has finished.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failures: Option<FailedAttempts>,
-    /// The saga that it has begun.
+    /// The child saga that the step has begun.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub child: Option<SagaName>,
-    /// The other application that runs it.
+    /// The other application that runs the step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub callee: Option<Callee>,
-    /// The failed attempts at the open step or at its due compensation.
+    /// The number of failed attempts at the step while it is open, or at its compensation while that is due.
     pub attempts: u32,
-    /// The error of the last of them, or else why the step blocks the saga.
+    /// The error of the last of these attempts, or else why the step blocks the saga.
     pub last_error: Option<String>,
-    /// The name of the command that compensates it.
+    /// The name of the command that compensates the step.
     pub compensation: Option<String>,
-    /// The input of that command.
+    /// The input of the compensation.
     pub compensation_input: Option<Value>,
-    /// The state of that command.
+    /// The state of the compensation.
     pub compensation_state: Option<CompensationState>,
-    /// When that command became the next to run.
+    /// When the compensation became the next to run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compensation_began: Option<Timestamp>,
-    /// When it was done or skipped.
+    /// When the compensation was done or skipped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compensation_ended: Option<Timestamp>,
-    /// The code of the rejection or the fault at which it is stuck.
+    /// The code of the rejection or the fault at which the compensation is stuck.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compensation_code: Option<String>,
-    /// All failed attempts at it.
+    /// All failed attempts at the compensation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compensation_failures: Option<FailedAttempts>,
-    /// The other application that runs it.
+    /// The other application that runs the compensation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compensation_callee: Option<Callee>,
 }
 
 impl StepState {
+    /// The state of a step that has ended with `result`.
     pub(crate) fn of(result: &StoredResult) -> Self {
         match result.kind() {
             ResultKind::Reply | ResultKind::Event => Self::Done,
@@ -131,136 +137,190 @@ impl StepState {
 }
 
 impl StepStatus {
-    /// The steps of the current run.
+    /// The statuses of all steps of the current run. Their error texts are not decrypted.
     pub(crate) fn all(
         saga: &Instance,
         details: &RunDetails,
         catalog: &Catalog,
         now: Now,
     ) -> Vec<Self> {
-        let due = saga.history.next_compensation().map(|(step, _)| step);
+        let next_compensation = saga.history.next_compensation().map(|(step, _)| step);
+        let status_of = |step: &RecordedStep, step_details: &StepDetails, number: u32| {
+            let mut status = Self::of(saga, step, step_details, number, catalog, now);
+            if status.state == StepState::Abandoned {
+                // A step that the function has not dropped was abandoned by the end of the function.
+                let dropped = if step.is_abandoned { step_details.last } else { None };
+                (status.last_version, status.abandoned) = dropped.or(details.outcome).unzip();
+            }
+
+            let is_compensated_next = next_compensation == Some(number);
+            if is_compensated_next {
+                status.compensation_began = Some(details.compensating_since);
+            }
+            if is_compensated_next || status.state == StepState::Open {
+                status.add_current_failures(saga, number, now);
+            }
+            status
+        };
+
         let steps = saga.history.steps.iter().zip(&details.steps).zip(0..);
-        steps
-            .map(|((step, own), number)| {
-                let mut status = Self::of(saga, (step, own), number, catalog, now);
-                status.code = step.completion.as_ref().and_then(|completion| {
-                    // The error type of a call is not known, unless the saga has answered with its error.
-                    let answer =
-                        saga.history.answer().filter(|it| it.payload == completion.result.payload);
-                    let passed_on = answer.map(|_| saga.history.began.input.name.as_str());
-                    code_of(catalog, step.plan.command().or(passed_on), &completion.result)
-                });
-                if status.state == StepState::Abandoned {
-                    let last = own.last.filter(|_| step.is_abandoned).or(details.outcome);
-                    (status.last_version, status.abandoned) = last.unzip();
-                }
-                let is_due = due == Some(number);
-                if is_due {
-                    status.compensation_began = Some(details.compensating_since);
-                }
-                if is_due || status.state == StepState::Open {
-                    status.add_current_failures(saga, number, now);
-                }
-                status
-            })
-            .collect()
+        steps.map(|((step, step_details), number)| status_of(step, step_details, number)).collect()
     }
 
-    /// The texts of its errors.
-    pub(super) fn errors(&mut self) -> impl Iterator<Item = &mut String> {
+    /// All error texts in this status, so that the caller can decrypt them in place.
+    pub(super) fn error_texts(&mut self) -> impl Iterator<Item = &mut String> {
         let failures = self.failures.iter_mut().chain(&mut self.compensation_failures);
         let others = self.last_error.iter_mut().chain(fault_text(&mut self.result));
-        failures.map(|it| &mut it.last_error).chain(others)
+        failures.map(|failures| &mut failures.last_error).chain(others)
     }
 
-    /// Adds the failures that no event has yet.
+    /// Adds the latest failed attempts at the open step, or else at its compensation.
+    ///
+    /// The details of the run lack these attempts, since only the next event of the step records them in the stream.
     fn add_current_failures(&mut self, saga: &Instance, number: u32, now: Now) {
-        let Some(current) = saga.failures.get(number).filter(|it| it.attempts > 0) else { return };
-        let failures = match self.state {
-            StepState::Open => &mut self.failures,
-            _ => &mut self.compensation_failures,
+        let Some(current) = saga.failures.get(number).filter(|failures| failures.attempts > 0)
+        else {
+            return;
         };
         let current = FailedAttempts {
             count: current.attempts,
             last_error: current.last_error.clone(),
+            // A blocked saga has no next attempt.
             retried: saga.record.block.is_none().then(|| now.wall_at(current.next_attempt)),
+        };
+
+        let failures = match self.state {
+            StepState::Open => &mut self.failures,
+            _ => &mut self.compensation_failures,
         };
         *failures = Some(current.after(failures.as_ref()));
     }
 
+    /// The status of the step with the index `number`, without the parts that [`all`](Self::all) adds.
     fn of(
         saga: &Instance,
-        (step, own): (&RecordedStep, &StepDetails),
+        step: &RecordedStep,
+        details: &StepDetails,
         number: u32,
         catalog: &Catalog,
         now: Now,
     ) -> Self {
         let history = &saga.history;
         let plan = &step.plan;
+        let completion = step.completion.as_ref();
         let failures = saga.failures.get(number);
+        let last_failure = failures.map(|failures| &failures.last_error);
         let block = saga.record.block.as_ref().filter(|block| block.step == Some(number));
-        let job = step.remote.as_ref().and_then(|it| it.job.as_ref());
+        // Once the function has ended, a blocker at this step is about the step's compensation.
+        let compensation_block = if history.outcome.is_some() { block } else { None };
         let format = match plan.kind() {
             StepKind::Call => catalog.call_format_of(&history.began.input.name),
             _ => plan.command().and_then(|command| catalog.format_of(command)),
         };
-        let is_over = history.outcome.is_some() || step.is_abandoned;
-        let compensation_state = step.compensation.unwrap_or(match &history.outcome {
-            Some(_) if block.is_some() => CompensationState::Stuck,
-            Some(_) if history.needs_compensation(step) => CompensationState::Due,
-            Some(_)
-                if !history.children.contains(&number) && !history.unsettled.contains(&number) =>
-            {
-                CompensationState::NotNeeded
-            }
-            _ => CompensationState::Recorded,
-        });
+
+        let is_given_up = history.outcome.is_some() || step.is_abandoned;
+        let state = match completion {
+            Some(completion) => StepState::of(&completion.result),
+            // A step such as `keep` is done as soon as it is recorded.
+            None if !plan.kind().has_result() => StepState::Done,
+            None if is_given_up => StepState::Abandoned,
+            None => StepState::Open,
+        };
+        let due = if is_given_up || completion.is_some() { None } else { plan.due };
+
         Self {
             name: plan.label().to_owned(),
             operation: plan.operation.clone(),
             kind: plan.kind().as_str(),
-            state: match &step.completion {
-                Some(completion) => StepState::of(&completion.result),
-                None if !plan.kind().has_result() => StepState::Done,
-                None if is_over => StepState::Abandoned,
-                None => StepState::Open,
-            },
+            state,
             began: step.planned_at,
-            ended: step.completion.as_ref().map(|completion| completion.at),
+            ended: completion.map(|completion| completion.at),
             abandoned: None,
-            first_version: own.first_version,
-            last_version: match plan.kind().has_result() {
-                true => own.last.filter(|_| step.completion.is_some()).map(|(version, _)| version),
-                false => Some(own.first_version),
-            },
-            position: own.position,
-            due: plan
-                .due
-                .filter(|_| !is_over && step.completion.is_none())
-                .map(|due| now.wall_at(due)),
-            target: job
-                .map(|it| it.application.clone())
-                .or(Some(plan.target.clone()))
-                .filter(|target| !target.is_empty()),
+            first_version: details.first_version,
+            last_version: version_of_completion(step, details),
+            position: details.position,
+            due: due.map(|due| now.wall_at(due)),
+            target: target_of(step),
             unsettled: step.awaits_callee(),
             input: (!plan.input.is_empty()).then(|| payload_json_in(format, &plan.input)),
-            result: step.completion.as_ref().map(|it| SagaAnswer::of(&it.result, format)),
-            code: None,
-            failures: own.own.failures.clone(),
+            result: completion.map(|completion| SagaAnswer::of(&completion.result, format)),
+            code: code_of_result(history, step, catalog),
+            failures: details.own.failures.clone(),
             child: (plan.kind() == StepKind::Child).then(|| SagaName::of_job(&plan.target)),
-            callee: own.own.callee.clone(),
+            callee: details.own.callee.clone(),
             attempts: failures.map_or(0, |failures| failures.attempts),
-            last_error: failures.map(|it| &it.last_error).or(block.map(|it| &it.reason)).cloned(),
+            last_error: last_failure.or(block.map(|block| &block.reason)).cloned(),
             compensation: plan.compensation.as_ref().map(|command| command.name.clone()),
             compensation_input: plan.compensation.as_ref().map(|command| catalog.json_of(command)),
-            compensation_state: plan.compensation.is_some().then_some(compensation_state),
-            compensation_began: own.compensated.map(|(began, _)| began),
-            compensation_ended: own.compensated.map(|(_, ended)| ended),
-            compensation_code: block
-                .filter(|_| history.outcome.is_some())
+            compensation_state: compensation_state(history, number, compensation_block),
+            compensation_began: details.compensated.map(|(began, _)| began),
+            compensation_ended: details.compensated.map(|(_, ended)| ended),
+            compensation_code: compensation_block
                 .and_then(|block| block.origin.as_ref()?.code.clone()),
-            compensation_failures: own.compensation.failures.clone(),
-            compensation_callee: own.compensation.callee.clone(),
+            compensation_failures: details.compensation.failures.clone(),
+            compensation_callee: details.compensation.callee.clone(),
         }
     }
+}
+
+/// The version of the event with the result of `step`. A step that never has a result ends with its plan.
+fn version_of_completion(step: &RecordedStep, details: &StepDetails) -> Option<u64> {
+    if !step.plan.kind().has_result() {
+        Some(details.first_version)
+    } else if step.completion.is_some() {
+        details.last.map(|(version, _)| version)
+    } else {
+        None
+    }
+}
+
+/// Computes [`StepStatus::target`].
+fn target_of(step: &RecordedStep) -> Option<String> {
+    let remote_job = step.remote.as_ref().and_then(|remote| remote.job.as_ref());
+    let target = remote_job.map_or(&step.plan.target, |job| &job.application);
+    (!target.is_empty()).then(|| target.clone())
+}
+
+/// The code of the rejection or the fault with which `step` has ended.
+fn code_of_result(
+    history: &RunHistory,
+    step: &RecordedStep,
+    catalog: &Catalog,
+) -> Option<&'static str> {
+    let result = &step.completion.as_ref()?.result;
+    // The closure of a `saga.run` has no command, so the type of its error is unknown. But if the saga has answered
+    // with the same error, the error has the type that the saga's command declares.
+    let is_answer_of_saga = history.answer().is_some_and(|answer| answer.payload == result.payload);
+    let saga_command = is_answer_of_saga.then_some(history.began.input.name.as_str());
+    code_of(catalog, step.plan.command().or(saga_command), result)
+}
+
+/// The state of the compensation of the step `number`; none if the step has no compensation.
+///
+/// `block` is the blocker of the saga, if the saga is stuck at this compensation.
+fn compensation_state(
+    history: &RunHistory,
+    number: u32,
+    block: Option<&Blocker>,
+) -> Option<CompensationState> {
+    let step = history.step(number);
+    step.plan.compensation.as_ref()?;
+    // The history has the state once the compensation is done or skipped, or a `keep` has ruled it out.
+    if let Some(state) = step.compensation {
+        return Some(state);
+    }
+
+    // While a child runs, or another application has not answered, it is not known whether the step has an effect.
+    let is_undecided = history.children.contains(&number) || history.unsettled.contains(&number);
+    Some(if history.outcome.is_none() {
+        CompensationState::Recorded
+    } else if block.is_some() {
+        CompensationState::Stuck
+    } else if history.needs_compensation(step) {
+        CompensationState::Due
+    } else if is_undecided {
+        CompensationState::Recorded
+    } else {
+        CompensationState::NotNeeded
+    })
 }

@@ -1,4 +1,7 @@
-//! What the name and the record of a saga say about it, without its events.
+//! Summarizes a saga from its name and its record alone, so that a list of sagas need not read their events.
+//!
+//! The summary of a blocked or failing saga also has the id of its [group](super::groups). That id is a hash of the
+//! command, the state, the code of the error, and the text of the error without the parts that differ between sagas.
 
 use catga_core::Timestamp;
 use serde::Serialize;
@@ -7,29 +10,31 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::base::error_cause::cause;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::stored_texts;
-use crate::command::sends::ids::saga_parts;
+use crate::base::stored_texts::NameInReason;
+use crate::command::sends::ids::{SagaParts, saga_parts};
 use crate::sagas::{FailedAttempts, PREFIX, SagaId, SagaRecord, SagaState};
 
 /// The command, the key and the principal that identify a saga.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct SagaName {
-    /// The name of its command.
+    /// The name of the saga's command.
     pub command: String,
-    /// The key of its caller, or a generated one.
+    /// The key that the caller has given, or a generated one.
     pub key: String,
     /// The caller to whom the key belongs.
     pub principal: Option<String>,
 }
 
 impl SagaName {
-    /// The saga whose events are in `stream`; none for another stream.
+    /// The saga whose events are in `stream`; none if that is not the stream of a saga.
     pub fn of_stream(stream: &str) -> Option<Self> {
         stream.strip_prefix(PREFIX).map(Self::of_job)
     }
 
+    /// Parses a name of the form `COMMAND/KEY[/PRINCIPAL]`.
     pub(crate) fn of_job(job: &str) -> Self {
-        let (command, key, principal) = saga_parts(job);
+        let SagaParts { command, key, principal } = saga_parts(job);
         Self { command, key, principal }
     }
 }
@@ -38,118 +43,145 @@ impl SagaName {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct SagaSummary {
-    /// The name of its command.
+    /// The name of the saga's command.
     pub command: String,
-    /// The key of its caller, or a generated one.
+    /// The key that the caller has given, or a generated one.
     pub key: String,
     /// The caller to whom the key belongs.
     pub principal: Option<String>,
-    /// Its state.
+    /// The state of the saga.
     pub state: SagaState,
-    /// Why it is paused or stuck, or that it is held after a restore.
+    /// Why the saga is paused or stuck. Otherwise, it may say that the saga is held after a restore.
     pub reason: Option<String>,
-    /// When its current run began.
+    /// When the current run began.
     pub began: Timestamp,
-    /// Changes with each event, and with the step that blocks it. For [`SagaHandle::at_version`](crate::sagas::SagaHandle::at_version).
+    /// The value for [`SagaHandle::at_version`](crate::sagas::SagaHandle::at_version). It changes with each event of
+    /// the saga, and when another step blocks the saga.
     pub version: u64,
-    /// Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply to it.
+    /// Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply to the saga.
     pub actions: Vec<&'static str>,
-    /// The code of the rejection or the fault that blocks it, or with which a step keeps failing.
+    /// The code of the rejection or the fault that blocks the saga, or with which a step keeps failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// Since when it is paused or stuck; none if an earlier build has blocked it.
+    /// Since when the saga is paused or stuck. An earlier build has not recorded that time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked: Option<Timestamp>,
-    /// The id of its [group](crate::sagas::SagaGroup), if it is blocked or failing.
+    /// The id of the saga's [group](crate::sagas::SagaGroup), if the saga is blocked or failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// The attempts at the open step that has failed most often, unless the saga is blocked.
+    /// The failed attempts at the open step that has failed most often; none if the saga is blocked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failures: Option<FailedAttempts>,
 }
 
+/// What is wrong with a blocked or failing saga, in a form that similar sagas share.
+pub(super) struct Trouble {
+    /// `paused`, `stuck` or `failing`.
+    pub(super) state: &'static str,
+    /// The text of the error, without the parts that differ between sagas.
+    pub(super) cause: String,
+}
+
 impl SagaSummary {
-    /// Its error texts are decrypted.
+    /// Summarizes the saga `id`, and decrypts its error texts with `texts`.
+    ///
+    /// `is_held` is true if the saga does not run because it comes from a restored backup.
     pub(crate) fn of(id: &SagaId, record: &SagaRecord, is_held: bool, texts: &ErrorTexts) -> Self {
-        let (command, key, principal) = id.parts();
-        let shown = |text: &String| {
+        let SagaParts { command, key, principal } = id.parts();
+        let decrypted = |text: &String| {
             let mut text = text.clone();
             texts.show(&mut text);
             text
         };
-        let origin = record.block.as_ref().and_then(|block| block.origin.as_deref());
-        let failures = record.most_failures().filter(|_| record.block.is_none());
+        let block = record.block.as_ref();
+        let origin = block.and_then(|block| block.origin.as_deref());
+        let failures = if block.is_none() { record.most_failures() } else { None };
+        // The record does not say whether the saga has answered, but only whether its function has ended.
+        let has_answered = record.is_compensating;
+
         let mut summary = Self {
             command,
             key,
             principal,
             state: record.state(),
-            reason: record.block.as_ref().map(|block| shown(&block.reason)),
+            reason: block.map(|block| decrypted(&block.reason)),
             began: Timestamp::from_millis(record.began_ms),
             version: record.version_for_repairs(),
-            actions: actions(record, record.is_compensating),
+            actions: actions(record, has_answered),
             code: match failures {
                 Some(failures) => failures.hints().code.map(|code| code.as_str().to_owned()),
-                None => origin.and_then(|it| it.code.clone()),
+                None => origin.and_then(|origin| origin.code.clone()),
             },
-            blocked: origin.map(|it| Timestamp::from_millis(it.at_ms)),
+            blocked: origin.map(|origin| Timestamp::from_millis(origin.at_ms)),
             cause: None,
-            failures: failures.map(|it| FailedAttempts {
-                count: it.attempts,
-                last_error: shown(&it.last_error),
+            failures: failures.map(|failures| FailedAttempts {
+                count: failures.attempts,
+                last_error: decrypted(&failures.last_error),
                 retried: None,
             }),
         };
-        summary.cause = summary.trouble().map(|(state, cause)| {
-            let code = summary.code.as_deref().unwrap_or_default();
-            let group = [summary.command.as_str(), state, code, &cause].join("\0");
-            format!("{:016x}", xxh3_64(group.as_bytes()))
-        });
+        summary.cause = summary.group_id();
         if is_held {
             summary.reason.get_or_insert_with(|| "held after a restore, until `resume`".to_owned());
         }
         summary
     }
 
-    /// `paused`, `stuck` or `failing`, and the error without the parts that differ between sagas.
-    pub(super) fn trouble(&self) -> Option<(&'static str, String)> {
-        match (self.state, &self.reason, &self.failures) {
-            (SagaState::Paused | SagaState::Stuck, Some(reason), _) => {
-                Some((self.state.as_str(), cause_of_blocker(reason)))
-            }
-            (_, _, Some(failures)) => Some(("failing", cause(&failures.last_error))),
-            _ => None,
+    /// What is wrong with the saga; none unless it is blocked or failing.
+    pub(super) fn trouble(&self) -> Option<Trouble> {
+        if matches!(self.state, SagaState::Paused | SagaState::Stuck)
+            && let Some(reason) = &self.reason
+        {
+            return Some(Trouble { state: self.state.as_str(), cause: cause_of_blocker(reason) });
         }
+        let failures = self.failures.as_ref()?;
+        Some(Trouble { state: "failing", cause: cause(&failures.last_error) })
+    }
+
+    /// A hash that is equal for the sagas of one command that have the same trouble and the same code.
+    fn group_id(&self) -> Option<String> {
+        let Trouble { state, cause } = self.trouble()?;
+        let code = self.code.as_deref().unwrap_or_default();
+        let group = [self.command.as_str(), state, code, &cause].join("\0");
+        Some(format!("{:016x}", xxh3_64(group.as_bytes())))
     }
 }
 
-/// The cause of `reason`, with the name of the compensation or the step at its beginning: one repair must not skip
-/// different ones. The name of a step loses its key and its numbers.
+/// Masks the parts of a blocker's `reason` that differ between sagas, but keeps the name of the compensation or step.
+///
+/// [`cause`] alone would mask that name, and one repair of the group would then skip different steps. The name of a
+/// step still loses its key and its numbers: `pay/ann` becomes `pay/…`.
 fn cause_of_blocker(reason: &str) -> String {
-    let Some(([before, name, after], is_compensation)) = stored_texts::split_name(reason) else {
+    let Some(NameInReason { before, name, after, is_compensation }) =
+        stored_texts::split_name(reason)
+    else {
         return cause(reason);
     };
-    // By its parts, since `charge.v2` and `refund.v2` are no ids.
+
+    // Each part between dots is masked separately. As a whole, `charge.v2` and `refund.v2` would both be taken for ids.
     let without_numbers = |name: &str| String::from_iter(name.split_inclusive('.').map(cause));
-    let name = match name.split_once('/') {
-        _ if is_compensation => name.to_owned(),
-        Some((step, _)) => without_numbers(step) + "/…",
-        None => without_numbers(name),
+    let name = if is_compensation {
+        name.to_owned()
+    } else if let Some((label, _key)) = name.split_once('/') {
+        without_numbers(label) + "/…"
+    } else {
+        without_numbers(name)
     };
     format!("{}`{name}`{}", masked(before), masked(after))
 }
 
-/// As [`cause`], with the blanks at both ends.
+/// As [`cause`], but keeps the blanks at both ends of `text`.
 fn masked(text: &str) -> String {
     text.replacen(text.trim(), &cause(text), 1)
 }
 
+/// The names of the operators' requests that apply to the saga with this `record`.
 pub(super) fn actions(record: &SagaRecord, has_answered: bool) -> Vec<&'static str> {
     let block = record.block.as_ref();
     let actions = [
         ("retry", block.is_some()),
-        ("skip", block.is_some_and(|it| it.step.is_some())),
-        ("accept", block.is_some_and(|it| it.acceptance().is_some())),
+        ("skip", block.is_some_and(|block| block.step.is_some())),
+        ("accept", block.is_some_and(|block| block.acceptance().is_some())),
         ("replace", block.is_some() && record.is_compensating),
         ("cancel", !has_answered),
     ];

@@ -1,7 +1,8 @@
-//! Stores the failures of a saga's steps in records of their own, once several steps fail.
+//! Keeps track of the failed attempts at a saga's steps, and stores them.
 //!
-//! Each effect of a saga rewrites its record. With all failures in it, one failed attempt would record the errors of
-//! all steps again.
+//! The failures of up to [`INLINE_MAX`] steps are stored in the saga's record. If more steps fail, each of them gets a
+//! separate record. The reason is that every effect of a saga rewrites the saga's record: with a hundred failing steps
+//! in it, one more failed attempt would write a hundred errors again.
 
 use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use catga_core::{Fault, StreamName};
@@ -16,88 +17,96 @@ use crate::scheduler::failures::Failures;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::scheduler::time::{Now, Time};
 
-/// The most failures that stay in the saga's record.
+/// The most steps whose failures are stored in the saga's record.
 const INLINE_MAX: usize = 2;
 
-/// The name of one saga can be the beginning of another's, so the prefix has its hash.
-fn prefix(id: &SagaId) -> String {
-    format!("catga.agenda/step-failures/{}/", derived_key(id.job()))
-}
-
-/// The failed attempts of the steps of a saga, indexed so that no effect walks them all. Most sagas have none.
+/// The failed attempts at the steps of one saga. Most sagas have none, and allocate nothing.
 #[derive(Debug, Default)]
-pub(crate) struct StepFailures(Option<Box<Table>>);
+pub(crate) struct StepFailures(Option<Box<FailureIndex>>);
 
+/// The failures of each step, indexed so that no effect has to walk them all.
 #[derive(Debug, Default)]
-struct Table {
+struct FailureIndex {
     by_step: VecMap<u32, Box<Failures>>,
-    /// By the journal time of the next attempt.
+    /// The journal time of the next attempt, and the step.
     by_time: VecSet<(u64, u32)>,
+    /// The number of failed attempts, and the step.
     by_attempts: VecSet<(u64, u32)>,
-    /// The steps that the next effect must write.
+    /// The steps whose failures the next effect must write or delete.
     changed: VecSet<u32>,
 }
 
 impl StepFailures {
+    /// Reads the failures in the saga's `record`, and the separate records if there are any.
     pub(crate) async fn load(
         journal: &dyn Journal,
         id: &SagaId,
         record: &SagaRecord,
     ) -> Result<Self, Fault> {
-        let mut all = Self::default();
+        let mut loaded = Self::default();
         for FailingStep { step, failures } in &record.failures {
-            all.change(*step, |it| it.clone_from(failures));
+            loaded.change(*step, |entry| entry.clone_from(failures));
         }
+
         if record.has_failure_records {
-            let prefix = prefix(id);
+            let prefix = key_prefix(id);
             let mut scan = RecordScan::new(journal, &prefix, "");
             while let Some(ScannedRecord { name, record, .. }) = scan.next::<Failures>().await? {
                 if let Ok(step) = name.parse() {
-                    all.change(step, |it| *it = record);
+                    loaded.change(step, |entry| *entry = record);
                 }
             }
         }
-        all.0.iter_mut().for_each(|table| table.changed.clear());
-        Ok(all)
+
+        // `change` has marked each step for writing, but these failures are stored already.
+        if let Some(index) = &mut loaded.0 {
+            index.changed.clear();
+        }
+        Ok(loaded)
     }
 
     pub(crate) fn get(&self, step: u32) -> Option<&Failures> {
         self.0.as_ref()?.by_step.get(&step).map(Box::as_ref)
     }
 
+    /// The number of failed attempts at `step`.
     pub(crate) fn attempts(&self, step: u32) -> u32 {
-        self.get(step).map_or(0, |it| it.attempts)
+        self.get(step).map_or(0, |failures| failures.attempts)
     }
 
-    /// False during the pause after a failure.
+    /// True if `step` may be attempted: it has not failed, or the delay after its last failure is over.
     pub(crate) fn is_due(&self, step: u32, now: Now) -> bool {
-        self.get(step).is_none_or(|it| now.has_reached(it.next_attempt))
+        self.get(step).is_none_or(|failures| now.has_reached(failures.next_attempt))
     }
 
     /// The time of the first retry that is not due yet.
     pub(crate) fn next_retry(&self, now: Now) -> Option<Time> {
         let by_time = &self.0.as_ref()?.by_time;
-        let (_, step) = by_time.get(by_time.partition_point(|(ms, _)| *ms <= now.journal_ms))?;
+        let due_count = by_time.partition_point(|(ms, _)| *ms <= now.journal_ms);
+        let (_, step) = by_time.get(due_count)?;
         Some(self.get(*step)?.next_attempt)
     }
 
-    /// True if a downtime may bring a retry forward.
+    /// True if a [downtime](crate::scheduler::downtime) may make a retry due earlier.
     pub(super) fn counts_downtimes(&self) -> bool {
-        let mut all = self.0.iter().flat_map(|table| table.by_step.values());
-        all.any(|it| it.next_attempt.set_after.is_some())
+        let Some(index) = &self.0 else { return false };
+        index.by_step.values().any(|failures| failures.next_attempt.set_after.is_some())
     }
 
-    /// Brings the retries forward. That is no change to write, since each load does it.
+    /// Makes the retries due earlier by the time in which no node ran. The new times are not marked for writing, since
+    /// each load computes them again.
     pub(super) fn apply_downtimes(&mut self, downtimes: &Downtimes) {
-        let Some(table) = self.0.as_deref_mut() else { return };
-        table.by_time.clear();
-        for (step, failures) in table.by_step.iter_mut() {
+        let Some(index) = self.0.as_deref_mut() else { return };
+        index.by_time.clear();
+        for (step, failures) in index.by_step.iter_mut() {
             failures.next_attempt = downtimes.apply(failures.next_attempt);
-            table.by_time.insert((failures.next_attempt.ms, *step));
+            index.by_time.insert((failures.next_attempt.ms, *step));
         }
     }
 
+    /// Calls `change` with the failures of `step`, which are empty if it had none, and marks them for writing.
     pub(crate) fn change<T>(&mut self, step: u32, change: impl FnOnce(&mut Failures) -> T) -> T {
+        // The time and the count are keys of the indexes, so the entry is taken out while they may change.
         let mut failures = self.remove(step).unwrap_or_default();
         let result = change(&mut failures);
         self.insert(step, failures);
@@ -105,53 +114,70 @@ impl StepFailures {
     }
 
     fn insert(&mut self, step: u32, failures: Box<Failures>) {
-        let table = self.0.get_or_insert_default();
-        table.by_time.insert((failures.next_attempt.ms, step));
-        table.by_attempts.insert((u64::from(failures.attempts), step));
-        table.by_step.insert(step, failures);
-        table.changed.insert(step);
+        let index = self.0.get_or_insert_default();
+        index.by_time.insert((failures.next_attempt.ms, step));
+        index.by_attempts.insert((u64::from(failures.attempts), step));
+        index.by_step.insert(step, failures);
+        index.changed.insert(step);
     }
 
+    /// Removes the failures of `step`. The next effect removes them from the journal.
     pub(crate) fn remove(&mut self, step: u32) -> Option<Box<Failures>> {
-        let table = self.0.as_mut()?;
-        let failures = table.by_step.remove(&step)?;
-        table.by_time.remove(&(failures.next_attempt.ms, step));
-        table.by_attempts.remove(&(u64::from(failures.attempts), step));
-        table.changed.insert(step);
+        let index = self.0.as_mut()?;
+        let failures = index.by_step.remove(&step)?;
+        index.by_time.remove(&(failures.next_attempt.ms, step));
+        index.by_attempts.remove(&(u64::from(failures.attempts), step));
+        index.changed.insert(step);
         Some(failures)
     }
 
+    /// Removes the failures of all steps. The next effect removes them from the journal.
     pub(crate) fn clear(&mut self) {
-        while let Some(&(_, step)) = self.0.as_ref().and_then(|table| table.by_time.last()) {
+        while let Some(&(_, step)) = self.0.as_ref().and_then(|index| index.by_time.last()) {
             self.remove(step);
         }
     }
 
+    /// True if [`write`](Self::write) has something to write.
     pub(crate) fn has_changes(&self) -> bool {
-        self.0.as_ref().is_some_and(|table| !table.changed.is_empty())
+        self.0.as_ref().is_some_and(|index| !index.changed.is_empty())
     }
 
-    /// Writes the changes. Of separate failures, the saga's `record` gets the most frequent one, for the job counts.
+    /// Puts the changed failures into the saga's `record`, or as separate records into `writes`.
     pub(crate) fn write(&mut self, id: &SagaId, record: &mut SagaRecord, writes: &mut Writes) {
-        let Some(table) = self.0.as_deref_mut().filter(|it| !it.changed.is_empty()) else { return };
-        let is_separate = table.by_step.len() > INLINE_MAX;
+        let Some(index) = self.0.as_deref_mut() else { return };
+        if index.changed.is_empty() {
+            return;
+        }
+
+        let is_separate = index.by_step.len() > INLINE_MAX;
         let was_separate = std::mem::replace(&mut record.has_failure_records, is_separate);
         if is_separate != was_separate {
-            table.changed.extend(table.by_step.keys().copied());
+            // Each failing step gets or loses its separate record, whether its failures have changed or not.
+            index.changed.extend(index.by_step.keys().copied());
         }
-        for step in std::mem::take(&mut table.changed) {
-            let key = || StreamName::from_stored(format!("{}{step}", prefix(id)));
-            match table.by_step.get(&step) {
+        for step in std::mem::take(&mut index.changed) {
+            let key = || StreamName::from_stored(format!("{}{step}", key_prefix(id)));
+            match index.by_step.get(&step) {
                 Some(failures) if is_separate => writes.put(key(), encode(&**failures)),
                 _ if was_separate => writes.delete(key()),
                 _ => {}
             }
         }
-        let inline = table.by_attempts.iter().rev().take(if is_separate { 1 } else { INLINE_MAX });
+
+        // The job counts read only the saga's record, so it always has the step that has failed most often.
+        let inline_count = if is_separate { 1 } else { INLINE_MAX };
         record.failures.clear();
-        for &(_, step) in inline {
-            record.failures.push(FailingStep { step, failures: *table.by_step[&step].clone() });
+        for &(_, step) in index.by_attempts.iter().rev().take(inline_count) {
+            record.failures.push(FailingStep { step, failures: *index.by_step[&step].clone() });
         }
-        sort_by_key(&mut record.failures, |it| it.step);
+        sort_by_key(&mut record.failures, |failing| failing.step);
     }
+}
+
+/// The prefix of the separate records of a saga. The number of the step follows it.
+///
+/// It has a hash of the saga's name, since the name of one saga can be the beginning of another's.
+fn key_prefix(id: &SagaId) -> String {
+    format!("catga.agenda/step-failures/{}/", derived_key(id.job()))
 }

@@ -1,4 +1,4 @@
-//! Stored bytes of the fields that no directory in `tests/golden` has. They are never changed.
+//! Checks that stored bytes keep their meaning, for the fields that no directory in `tests/golden` has.
 
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use crate::command::sends::Cause;
 use crate::sagas::waits::receipts::Receipt;
 use crate::scheduler::failures::Failures;
 
+/// Decodes bytes that a release has stored. Such bytes must never be changed to make a test pass.
 fn read<T: Message + Default>(stored: &[u8]) -> T {
     let value = T::decode(stored).expect("it is decoded");
     assert_eq!(value.encode_to_vec(), stored, "no field is unknown");
@@ -30,7 +31,7 @@ fn fields_of_earlier_releases_keep_their_meaning() {
     assert_eq!((chain.offset, chain.version_in("order/1")), (5, 2));
     let receipt = read::<Receipt>(b"\x0a\x04\x08\x05\x10\x02\x11\x07\0\0\0\0\0\0\0");
     assert_eq!((receipt.event.offset, receipt.event.version, receipt.family), (5, 2, 7));
-    assert_eq!(RunStart::decode(&b"\x59\x07\0\0\0\0\0\0\0"[..]).map(|it| it.series), Ok(7));
+    assert_eq!(RunStart::decode(&b"\x59\x07\0\0\0\0\0\0\0"[..]).map(|start| start.series), Ok(7));
     let origin = read::<Blocker>(b"\x3a\x06\x08\x09\x12\x02no").origin.expect("an origin");
     assert_eq!((origin.at_ms, origin.code.as_deref()), (9, Some("no")));
     let noted = read::<SagaEvent>(b"\xa2\x01\x0d\x08\x02\x12\x02no\x18\x09\x22\x03ann");

@@ -1,3 +1,11 @@
+//! Names a saga in the journal, and writes the records that wake or cancel it.
+//!
+//! The saga that the caller `ann` begins with the command `checkout` and the key `1001` has the name
+//! `catga.saga/checkout/1001/ann`. Its stream and its record both have that name.
+//!
+//! The empty principal is a special case. Its sagas have a name that ends with an empty part, but earlier builds stored
+//! them under the name for no principal. [`SagaId::stored`] finds out which of the two names a saga has.
+
 use std::fmt::Write;
 
 use bytes::Bytes;
@@ -8,11 +16,12 @@ use catga_journal::failpoints::Failpoint;
 
 use crate::command::Commands;
 use crate::command::commit::Writes;
-use crate::command::sends::ids::{saga_parts, saga_stream};
+use crate::command::sends::ids::{SagaParts, saga_parts, saga_stream};
 use crate::command::stored::derived_key;
 use crate::sagas::job::QUEUE;
 use crate::scheduler::time::{Now, Time};
 
+/// The prefix of the streams and the records of sagas.
 pub(crate) const PREFIX: &str = "catga.saga/";
 
 /// The prefix of cancel requests. They are separate records, so that writing one needs no condition.
@@ -23,6 +32,7 @@ pub(crate) const CANCEL_PREFIX: &str = "catga.saga-cancel/";
 pub(crate) struct SagaId(StreamName);
 
 impl SagaId {
+    /// An empty `principal` counts as none. See [`of_empty_principal`](Self::of_empty_principal).
     pub(crate) fn new(command: &str, key: &str, principal: Option<&str>) -> Self {
         Self(saga_stream(command, key, principal))
     }
@@ -40,37 +50,43 @@ impl SagaId {
         Ok(Self::new(command, key, context.owner_of_key()))
     }
 
-    /// True if the call has a key of the empty principal.
+    /// True if the call has an idempotency key, and that key belongs to the principal `""`.
     pub(crate) fn has_empty_principal(context: &Context) -> bool {
         context.key.is_some()
             && context.key_owner.is_none()
             && context.principal.as_deref() == Some("")
     }
 
-    /// The id for the empty principal, which earlier builds did not tell from none.
+    /// The id of a saga of the principal `""`. It differs from the id for no principal.
     pub(crate) fn of_empty_principal(command: &str, key: &str) -> Self {
         Self(StreamName::new(CATEGORY, &(command, key, "")))
     }
 
-    /// The id that earlier builds gave this saga, if that is another one.
+    /// For a saga of the empty principal, the id that earlier builds gave it. None for all other sagas.
     pub(crate) fn former(&self) -> Option<Self> {
-        let (command, key, principal) = self.parts();
+        let SagaParts { command, key, principal } = self.parts();
         (principal?.is_empty()).then(|| Self::new(&command, &key, None))
     }
 
-    /// The id under which the saga is stored, or would be.
+    /// The id under which the saga is stored: the [former](Self::former) one if an earlier build began the saga, and
+    /// otherwise `self`, also if the saga does not exist yet.
     pub(crate) async fn stored(self, journal: &dyn Journal) -> Result<Self, Fault> {
         let Some(former) = self.former() else { return Ok(self) };
-        let first = journal.stream_page(former.stream(), Offset::ZERO, 1).await?.events;
-        let is_own = first.first().is_some_and(|it| it.meta.principal.as_deref() == Some(""));
-        Ok(if is_own { former } else { self })
+
+        // A saga without a principal has the former id too. The principal of the first event tells the two apart.
+        let events = journal.stream_page(former.stream(), Offset::ZERO, 1).await?.events;
+        let is_this_saga =
+            events.first().is_some_and(|first| first.meta.principal.as_deref() == Some(""));
+        Ok(if is_this_saga { former } else { self })
     }
 
+    /// The id of the saga with this [job name](Self::job).
     pub(crate) fn of_job(job: &str) -> Self {
         Self(StreamName::from_stored([PREFIX, job].concat()))
     }
 
-    /// The key for a call without one. It includes the incarnation, since a restored journal repeats message ids.
+    /// Derives a key for a call that has no idempotency key. The key depends on the journal's incarnation, since a
+    /// restored journal repeats message ids.
     pub(crate) fn key_of_call(incarnation: u64, id: MessageId) -> String {
         // `format!` would grow the text several times.
         let mut origin = String::with_capacity(64);
@@ -78,43 +94,50 @@ impl SagaId {
         derived_key(&origin)
     }
 
-    /// The child that the step with this [origin](super::instance::Instance::origin) begins.
+    /// The id of the child that the step with this [origin](super::instance::Instance::origin) begins.
     pub(crate) fn child(&self, command: &str, origin: &str) -> Self {
-        let (_, _, principal) = self.parts();
+        let principal = self.parts().principal;
         Self::new(command, &derived_key(origin), principal.as_deref())
     }
 
+    /// The name of the saga's stream, which is also the key of its record.
     pub(crate) fn stream(&self) -> &StreamName {
         &self.0
     }
 
-    /// The name without the prefix.
+    /// The name of the saga as a job of the scheduler: the id without [`PREFIX`].
     pub(crate) fn job(&self) -> &str {
         &self.0.as_str()[PREFIX.len()..]
     }
 
     /// The command, the key and the principal.
-    pub(crate) fn parts(&self) -> (String, String, Option<String>) {
+    pub(crate) fn parts(&self) -> SagaParts {
         saga_parts(self.job())
     }
 
+    /// The key of the record that requests to cancel the saga.
     pub(crate) fn cancel_key(&self) -> StreamName {
         StreamName::from_stored([CANCEL_PREFIX, self.job()].concat())
     }
 
-    /// Adds a pointer that is due at once. Its key is unique, so that removing one wake-up never removes another.
+    /// Adds a wake-up to `writes`: a pointer that makes the scheduler run the saga at once.
+    ///
+    /// The pointer's key has a random nonce, so that removing one wake-up never removes another.
     pub(crate) fn wake(&self, commands: &Commands, writes: &mut Writes) {
         if Failpoint::WakeUpsMerged.is_active() {
             return writes.put(QUEUE.pointer(Time::default(), 1, self.job()), Bytes::new());
         }
+
+        // The nonce zero is taken by the pointers of the saga's alarms.
         let nonce = commands.node.host.random().max(1);
         writes.put(QUEUE.pointer(Now::of(commands).ready(), nonce, self.job()), Bytes::new());
     }
 
+    /// Adds a cancel request to `writes`, and a wake-up so that the saga reads the request.
     pub(crate) fn cancel(&self, reason: &str, commands: &Commands, writes: &mut Writes) {
         writes.put(self.cancel_key(), Bytes::copy_from_slice(reason.as_bytes()));
         self.wake(commands, writes);
     }
 }
 
-catga_core::format_by!(Display for SagaId, |it, f| f.write_str(it.job()));
+catga_core::format_by!(Display for SagaId, |id, f| f.write_str(id.job()));

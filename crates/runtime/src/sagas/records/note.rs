@@ -1,4 +1,8 @@
-//! What an event of a saga says to operators alone. Replay does not read it, and earlier builds skip it.
+//! The part of a saga's event that is only for operators: earlier failures, and who has requested a repair.
+//!
+//! The failed attempts at a step are deleted when the step ends. A note in the event that ends the step keeps their
+//! number and the last error, so that the status can still show them. A replay reads no notes, and earlier builds skip
+//! them.
 
 use prost::Message;
 
@@ -10,9 +14,10 @@ use crate::scheduler::time::Now;
 /// The most bytes of an error in a note, before it is encrypted.
 const ERROR_BYTES_MAX: usize = 256;
 
+/// What an event tells operators in addition to its change.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Note {
-    /// The failed attempts at the step or at its compensation, since its previous note.
+    /// The number of failed attempts at the step or at its compensation, since the previous note about that step.
     #[prost(uint32, tag = "1")]
     pub(crate) failures: u32,
     #[prost(string, tag = "2")]
@@ -20,13 +25,13 @@ pub(crate) struct Note {
     /// The wall time at which the attempt after the last failure was due.
     #[prost(uint64, tag = "3")]
     pub(crate) retried_ms: u64,
-    /// Some in a repair; empty if it has no name.
+    /// The operator who has requested the change; empty if the request had no name. None if no operator was involved.
     #[prost(string, optional, tag = "4")]
     pub(crate) operator: Option<String>,
 }
 
 impl Note {
-    /// The failures that the next event of `step` removes; none if it has had none.
+    /// A note with the current failures of `step`, for the event that removes them. None if no attempt has failed.
     #[inline]
     pub(crate) fn of_step(
         saga: &Instance,
@@ -39,13 +44,17 @@ impl Note {
 
     #[cold]
     fn of_failures(failures: &Failures, texts: &ErrorTexts, now: Now) -> Option<Box<Self>> {
-        (failures.attempts > 0).then(|| {
-            Box::new(Self {
-                failures: failures.attempts,
-                last_error: texts.abridged(&failures.last_error, ERROR_BYTES_MAX),
-                retried_ms: now.wall_at(failures.next_attempt).min(now.wall).as_millis(),
-                operator: None,
-            })
-        })
+        // A step that was only postponed has an entry without a failed attempt.
+        if failures.attempts == 0 {
+            return None;
+        }
+
+        Some(Box::new(Self {
+            failures: failures.attempts,
+            last_error: texts.abridged(&failures.last_error, ERROR_BYTES_MAX),
+            // The step may end before its retry is due, for example because the function drops it.
+            retried_ms: now.wall_at(failures.next_attempt).min(now.wall).as_millis(),
+            operator: None,
+        }))
     }
 }

@@ -1,55 +1,81 @@
+//! The record of an open saga: when the saga is due, which steps are failing, and what blocks it.
+//!
+//! The [`SagaState`] is not stored, but derived from the record:
+//!
+//! | state | when | next state |
+//! |---|---|---|
+//! | `Running` | a step runs or is due | `Waiting`, `Paused`, or `Compensating` once the run has its outcome |
+//! | `Waiting` | nothing is due | `Running` at an alarm or a wake-up |
+//! | `Paused` | a [`Blocker`] stops the function | `Running` once unblocked, or `Compensating` after a cancel |
+//! | `Compensating` | the run has its outcome | `Stuck`, `Ended`, or `Running` in the next run |
+//! | `Stuck` | a [`Blocker`] stops a compensation | `Compensating` once unblocked |
+//! | `Ended` | the record is deleted | none |
+//!
+//! One effect may pass several states. A saga that replies and has nothing to compensate ends at once.
+
 use catga_core::payload_hash;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use super::event::{Plan, SagaChange};
-
 use crate::base::error_texts::shortened;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::time::{Clock, Time};
 
-/// The record of an open saga. Each of its effects writes it, on condition that it is unchanged.
+/// The record of an open saga. Each effect of the saga writes the record, on condition that no other effect has changed
+/// it since it was read.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct SagaRecord {
-    /// The version of the stream.
+    /// The version of the saga's stream.
     #[prost(uint64, tag = "1")]
     pub(crate) version: u64,
-    /// Its version before the current run.
+    /// The version of the stream before the current run. A load reads the events after this version.
     #[prost(uint64, tag = "2")]
     pub(crate) run_start: u64,
-    /// The times of the saga's own pointers: a ready pointer while it runs, else the next due time of each clock.
+    /// When the scheduler must run the saga; each alarm has a pointer. A running saga has one alarm that is always due.
+    /// Any other saga has the next due time on each clock.
     #[prost(message, repeated, tag = "3")]
     pub(crate) alarms: Vec<Time>,
-    /// The failed attempts, by step, as far as they are [stored here](super::failure_records).
+    /// The failed attempts, sorted by step. With `has_failure_records`, only the step that has failed most often.
     #[prost(message, repeated, tag = "4")]
     pub(crate) failures: Vec<FailingStep>,
+    /// Some while the saga is paused or stuck.
     #[prost(message, optional, tag = "5")]
     pub(crate) block: Option<Blocker>,
+    /// The incarnation of the journal that the saga belongs to. After a restore, the scheduler holds back the sagas of
+    /// an older incarnation until an operator resumes them.
     #[prost(fixed64, tag = "6")]
     pub(crate) incarnation: u64,
-    /// The build that has planned all steps of the run; none if there are several.
+    /// The build that has planned all steps of the run; none if several builds have planned steps. If a replay by this
+    /// build asks for other steps, the function is not deterministic.
     #[prost(fixed64, optional, tag = "7")]
     pub(crate) build: Option<u64>,
-    // Copies from the history, for callers and listings.
+    /// A copy of [`RunStart::digest`](super::event::RunStart::digest). This field and the next three repeat facts of
+    /// the stream, so that callers and listings need not read it.
     #[prost(fixed64, tag = "8")]
     pub(crate) digest: u64,
+    /// The wall time at which the current run began.
     #[prost(uint64, tag = "9")]
     pub(crate) began_ms: u64,
+    /// True once the run has its outcome, even if no step needs a compensation.
     #[prost(bool, tag = "10")]
     pub(crate) is_compensating: bool,
+    /// True if the run has more than half of the steps or of the bytes that a run may have.
     #[prost(bool, tag = "11")]
     pub(crate) is_half_full: bool,
-    /// True if the failures have [records of their own](super::failure_records).
+    /// True if each failing step has a [separate record](super::failure_records).
     #[prost(bool, tag = "14")]
     pub(crate) has_failure_records: bool,
+    /// A copy of [`RunStart::tuple_order`](super::event::RunStart::tuple_order).
     #[prost(fixed64, tag = "15")]
     pub(crate) tuple_order: u64,
-    /// While a new owner retries a blocked saga, the wall time of that block. Zero once the saga advances or waits.
+    /// While a new owner retries a blocked saga, the wall time at which the saga was blocked. If the retry fails, the
+    /// new blocker keeps this time. Zero once the saga records an event or waits.
     #[prost(uint64, tag = "20")]
     pub(crate) retried_block_ms: u64,
 }
 
-/// It is encoded like an entry of a map, as earlier builds read it.
+/// The failed attempts at one step. Encoded like an entry of a map, since earlier builds read the failures as a map.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct FailingStep {
     #[prost(uint32, tag = "1")]
@@ -58,37 +84,43 @@ pub(crate) struct FailingStep {
     pub(crate) failures: Failures,
 }
 
-/// Why a saga is paused or stuck.
+/// Why a saga is paused or stuck, and which repairs an operator can make.
+///
+/// If a replay cannot tell whether a request of the function is a recorded step, `step` is the recorded step. `digest`,
+/// `name` and `asked` then say how the request differs, so that `sagas accept` can adapt the step to the request.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Blocker {
-    /// Up to its first `: `, it has only Catga's own words and names. What follows may quote the program, so it is
-    /// encrypted, and withheld after an erasure.
+    /// The text for operators. Up to the first `: `, it has only Catga's words and names. The rest may quote data of
+    /// the program, so the rest is encrypted, and withheld after an erasure.
     #[prost(string, tag = "1")]
     pub(crate) reason: String,
-    /// True if another release may be able to continue. Each new owner retries such a saga.
+    /// True if the program's code is the cause, so that another release may be able to continue. Each new owner retries
+    /// such a saga.
     #[prost(bool, tag = "2")]
     pub(crate) is_by_code: bool,
     /// The step that an operator may skip.
     #[prost(uint32, optional, tag = "3")]
     pub(crate) step: Option<u32>,
-    /// The digest of the request, if that step has another input.
+    /// The digest of the request, if `step` is recorded with another input.
     #[prost(fixed64, optional, tag = "4")]
     pub(crate) digest: Option<u64>,
-    /// The name of the request, if that step has another name.
+    /// The name of the request, if `step` is recorded with another name.
     #[prost(string, optional, tag = "5")]
     pub(crate) name: Option<String>,
-    /// The kind and the operation of the request, if that step has another command.
+    /// The kind and the operation of the request, if `step` is recorded with another command. If this is set and
+    /// `digest` is not, an operator can skip the step but cannot accept the change.
     #[prost(message, optional, boxed, tag = "6")]
     pub(crate) asked: Option<Box<Plan>>,
     /// None if an earlier build has blocked the saga.
     #[prost(message, optional, boxed, tag = "7")]
     pub(crate) origin: Option<Box<BlockOrigin>>,
-    /// True if the saga has ended the process several times. It is not rehearsed then.
+    /// True if running the saga has crashed the process several times. The rehearsal at a node's start skips such a
+    /// saga.
     #[prost(bool, tag = "15")]
     pub(crate) is_by_crash: bool,
 }
 
-/// When and by what a saga was blocked.
+/// When and by which error a saga was blocked.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct BlockOrigin {
     /// The wall time.
@@ -100,75 +132,92 @@ pub(crate) struct BlockOrigin {
 }
 
 impl Blocker {
-    /// An operator may accept `digest` as the input of `step`.
-    pub(crate) fn by_input(self, step: u32, digest: u64) -> Self {
-        Self { digest: Some(digest), ..self.at(step) }
+    /// A blocker that another release may remove, such as a panic of the function or a missing handler.
+    pub(crate) fn by_code(reason: impl AsRef<str>) -> Self {
+        Self { reason: shortened(reason.as_ref()), is_by_code: true, ..Self::default() }
     }
 
+    /// A blocker for a step or a compensation that has failed. A new owner does not retry the saga.
+    pub(crate) fn by_step(step: u32, reason: &str) -> Self {
+        Self { reason: shortened(reason), step: Some(step), ..Self::default() }
+    }
+
+    /// Lets an operator skip `step`.
     pub(crate) fn at(self, step: u32) -> Self {
         Self { step: Some(step), ..self }
     }
 
+    /// Lets an operator skip `step`, or accept `digest` as its input.
+    pub(crate) fn by_input(self, step: u32, digest: u64) -> Self {
+        Self { digest: Some(digest), ..self.at(step) }
+    }
+
+    /// Adds the code of the rejection or the fault that blocks the saga.
     pub(crate) fn with_code(mut self, code: Option<&str>) -> Self {
         self.origin.get_or_insert_default().code = code.map(str::to_owned);
         self
     }
 
-    /// The event that accepts a changed name or input; none if no such change blocks the saga.
+    /// The change that `sagas accept` records; none if there is no changed name or input to accept.
     pub(crate) fn acceptance(&self) -> Option<SagaChange> {
-        let name = self.name.clone().filter(|_| self.asked.is_none());
-        name.map(SagaChange::RenameAccepted).or(self.digest.map(SagaChange::InputAccepted))
-    }
-
-    pub(crate) fn by_code(reason: impl AsRef<str>) -> Self {
-        Self { reason: shortened(reason.as_ref()), is_by_code: true, ..Self::default() }
-    }
-
-    pub(crate) fn by_step(step: u32, reason: &str) -> Self {
-        Self { reason: shortened(reason), step: Some(step), ..Self::default() }
+        if let Some(name) = &self.name
+            && self.asked.is_none()
+        {
+            return Some(SagaChange::RenameAccepted(name.clone()));
+        }
+        self.digest.map(SagaChange::InputAccepted)
     }
 }
 
 impl SagaRecord {
-    /// What a repair names to apply only to this state. A release can move the blocker to another step without an
-    /// event, so the upper bits have its hash.
+    /// The version that an operator passes with a repair, so that the repair applies only to the state that the
+    /// operator has seen.
+    ///
+    /// Usually that is the version of the stream. But a release can move the blocker to another step without recording
+    /// an event, so for such a blocker the upper bits have a hash of the blocker.
     pub(crate) fn version_for_repairs(&self) -> u64 {
-        let Some(block) = self.block.as_ref().filter(|it| it.is_by_code && it.step.is_some())
-        else {
-            return self.version;
-        };
+        let may_move = |block: &&Blocker| block.is_by_code && block.step.is_some();
+        let Some(block) = self.block.as_ref().filter(may_move) else { return self.version };
+
+        // The text and the time do not affect which repairs are possible.
         let block = Blocker { reason: String::new(), origin: None, ..block.clone() };
-        // Below 2⁵³, where every reader of JSON is exact.
-        self.version ^ (payload_hash(&block.encode_to_vec()) >> 40 << 24)
+        // The hash fills bits 24 to 47. The result stays below 2⁵³, where every reader of JSON is exact.
+        let upper_bits = payload_hash(&block.encode_to_vec()) >> 40 << 24;
+        self.version ^ upper_bits
     }
 
-    /// The wall time since which it is blocked; zero if that is unknown.
+    /// The wall time since which the saga is blocked; zero if it is not blocked, or the time is unknown.
     pub(crate) fn blocked_ms(&self) -> u64 {
-        self.block.as_ref().and_then(|it| it.origin.as_ref()).map_or(0, |it| it.at_ms)
+        let origin = self.block.as_ref().and_then(|block| block.origin.as_ref());
+        origin.map_or(0, |origin| origin.at_ms)
     }
 
+    /// True if the saga has work to do at once, whether a step or a compensation.
     pub(crate) fn is_running(&self) -> bool {
         self.alarms.iter().any(|alarm| alarm.clock() == Clock::Ready)
     }
 
     /// The failures of the step with the most failed attempts.
     pub(crate) fn most_failures(&self) -> Option<&Failures> {
-        let all = self.failures.iter().map(|it| &it.failures);
-        all.filter(|it| it.attempts > 0).max_by_key(|it| it.attempts)
+        let of_each_step = self.failures.iter().map(|failing| &failing.failures);
+        of_each_step
+            .filter(|failures| failures.attempts > 0)
+            .max_by_key(|failures| failures.attempts)
     }
 
-    /// True if it is blocked, or a step is being retried.
+    /// True if the saga is blocked, or a step is being retried.
     pub(crate) fn has_trouble(&self) -> bool {
         self.block.is_some() || self.most_failures().is_some()
     }
 
+    /// Never `Ended`, since a saga that has ended has no record.
     pub(crate) fn state(&self) -> SagaState {
-        match (self.block.is_some(), self.is_compensating) {
-            (true, true) => SagaState::Stuck,
-            (true, false) => SagaState::Paused,
-            (false, true) => SagaState::Compensating,
-            (false, false) if self.is_running() => SagaState::Running,
-            (false, false) => SagaState::Waiting,
+        match &self.block {
+            Some(_) if self.is_compensating => SagaState::Stuck,
+            Some(_) => SagaState::Paused,
+            None if self.is_compensating => SagaState::Compensating,
+            None if self.is_running() => SagaState::Running,
+            None => SagaState::Waiting,
         }
     }
 }
@@ -180,11 +229,11 @@ impl SagaRecord {
 pub enum SagaState {
     /// A step runs or is due.
     Running,
-    /// It waits for a timer, an event, a child or a retry.
+    /// The saga waits for a timer, an event, a child or a retry.
     Waiting,
-    /// Its function is blocked until an operator intervenes or a new release is deployed.
+    /// The function is blocked until an operator intervenes or a new release is deployed.
     Paused,
-    /// Its function has ended, and children or compensations are left.
+    /// The function has ended, and children or compensations are left.
     Compensating,
     /// A compensation is blocked until an operator intervenes.
     Stuck,
@@ -193,7 +242,7 @@ pub enum SagaState {
 }
 
 impl SagaState {
-    /// The state in metrics, logs and JSON.
+    /// The name of the state in metrics, logs and JSON.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Running => "running",

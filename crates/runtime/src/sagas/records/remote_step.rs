@@ -1,50 +1,98 @@
-//! What the history of a saga says about a step or a compensation that another application runs.
+//! What the history of a saga says about a step or a compensation that another application, the callee, runs.
+//!
+//! A call without an answer may have run or not. So such a step is **unsettled** until the callee or an operator says
+//! which is true, even if the function has dropped the step. The saga does not end before that.
+//!
+//! | state | event | next state |
+//! |---|---|---|
+//! | (not bound) | `Called` | unsettled |
+//! | unsettled | `Settled` | settled, as run or as never to run |
+//! | settled, and abandoned without a result | `Planned`, when a new release awaits the step again | unsettled |
+//!
+//! A compensation has the same two events. If the callee rejects it or it is withdrawn, the next attempt has another
+//! `Called` and another key.
+//!
+//! [`lost`] finds the steps whose effects a callee has lost in a restore.
+
+mod lost;
 
 use catga_core::sorted::VecMap;
-use catga_core::{Fault, Offset, Position, Timestamp};
-use catga_journal::{Filter, Journal};
+use catga_core::{Offset, Position, Timestamp};
 use prost::Message;
-use serde::Serialize;
 
-use super::event::{SETTLED, SagaChange, SagaEvent};
-use crate::base::race::yield_now;
+pub use self::lost::LostStep;
+pub(crate) use self::lost::lost_steps;
 use crate::calls::RemoteJob;
 use crate::command::sends::GotEvents;
-use crate::sagas::{PREFIX, SagaId};
 
-/// The most steps that [`lost_steps`] lists.
-const LOST_MAX: usize = 10_000;
-
-/// Says that a job will never run, or has run.
+/// The content of a `Settled` event: a remote step or compensation has run, or will never run.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Settlement {
-    /// True if it has had an effect, or may have had one.
+    /// True if the command has had an effect, or may have had one.
     #[prost(bool, tag = "1")]
     pub(crate) has_run: bool,
+    /// True if this settles the compensation, and not the step.
     #[prost(bool, tag = "2")]
     pub(crate) is_compensation: bool,
-    /// The callee, and the position of its answer; empty if it has not run.
+    /// The name of the callee. This field and the next three are set only if the callee has answered that the command
+    /// has run.
     #[prost(string, tag = "3")]
     application: String,
+    /// The incarnation of the callee's journal.
     #[prost(fixed64, tag = "4")]
     incarnation: u64,
+    /// The offset of the answer in the callee's journal.
     #[prost(uint64, tag = "5")]
     offset: u64,
-    /// True if its handler takes no `Tx`.
+    /// True if the callee's handler takes no `Tx`.
     #[prost(bool, tag = "6")]
     is_external: bool,
-    /// The events that its saga has got.
+    /// If the command has begun a saga in the callee, the events that this called saga has received.
     #[prost(message, optional, boxed, tag = "8")]
     pub(crate) got: Option<Box<GotEvents>>,
 }
 
-/// What the settled steps of a run mean for the events of later ones.
+impl Settlement {
+    pub(crate) fn new(has_run: bool, is_compensation: bool) -> Self {
+        Self { has_run, is_compensation, ..Self::default() }
+    }
+
+    /// The name of the callee, and the position of the answer in its journal. None unless the callee has answered that
+    /// the command has run.
+    pub(crate) fn answer(&self) -> Option<(&str, Position)> {
+        let position =
+            Position { incarnation: self.incarnation, partition: 0, offset: Offset(self.offset) };
+        (self.offset > 0).then_some((&self.application, position))
+    }
+
+    /// Adds the events that the called saga has received.
+    pub(crate) fn with(self, got: GotEvents) -> Self {
+        Self { got: (!got.is_empty()).then(|| Box::new(got)), ..self }
+    }
+
+    /// Adds the callee of `job` and the position of its answer, unless the command has not run.
+    pub(crate) fn answered_by(self, job: &RemoteJob, at: Position, is_external: bool) -> Self {
+        if !self.has_run {
+            return self;
+        }
+        Self {
+            application: job.application.clone(),
+            incarnation: at.incarnation,
+            offset: at.offset.0,
+            is_external,
+            ..self
+        }
+    }
+}
+
+/// The sum of a run's settlements. It determines which events the sagas that later steps begin will get.
 #[derive(Debug, Default)]
 pub(crate) struct SettledSteps {
-    /// The lowest offset of an answer, for each callee.
+    /// For each callee, the lowest offset among its answers.
     pub(crate) first_answers: VecMap<String, u64>,
+    /// The events that the called sagas have received.
     pub(crate) got: GotEvents,
-    /// The wall time at which the last of them was settled that has got events.
+    /// The wall time of the last settlement that has added to `got`.
     pub(crate) got_ms: u64,
 }
 
@@ -54,6 +102,7 @@ impl SettledSteps {
             self.got.add(got);
             self.got_ms = at.as_millis();
         }
+
         if settlement.offset > 0 {
             let first =
                 self.first_answers.entry(settlement.application.clone()).or_insert(u64::MAX);
@@ -62,125 +111,43 @@ impl SettledSteps {
     }
 }
 
-impl Settlement {
-    pub(crate) fn new(has_run: bool, is_compensation: bool) -> Self {
-        Self { has_run, is_compensation, ..Self::default() }
-    }
-
-    /// The callee, and the position of its answer.
-    pub(crate) fn answer(&self) -> Option<(&str, Position)> {
-        let incarnation = self.incarnation;
-        let offset = Offset(self.offset);
-        (self.offset > 0)
-            .then_some((&self.application, Position { incarnation, partition: 0, offset }))
-    }
-
-    pub(crate) fn with(self, got: GotEvents) -> Self {
-        Self { got: (!got.is_empty()).then(|| Box::new(got)), ..self }
-    }
-
-    pub(crate) fn answered_by(self, job: &RemoteJob, at: Position, is_external: bool) -> Self {
-        match self.has_run {
-            true => Self {
-                application: job.application.clone(),
-                incarnation: at.incarnation,
-                offset: at.offset.0,
-                is_external,
-                ..self
-            },
-            false => self,
-        }
-    }
-}
-
+/// The calls to other applications for one step and for its compensation, which the fields call `undo`.
 #[derive(Debug, Default)]
 pub(crate) struct RemoteStep {
-    /// None if only its compensation is remote.
+    /// The call for the step; none if only the compensation is remote.
     pub(crate) job: Option<RemoteJob>,
+    /// True while it is not known whether the callee has run the step, or will.
     pub(crate) is_unsettled: bool,
+    /// True if the step is settled as having had an effect, or possibly one.
     pub(crate) has_run: bool,
-    /// True if the callee has said that the handler of the step, or of its compensation, takes no `Tx`.
+    /// True if the callee has said that the handler of the step takes no `Tx`.
     pub(crate) is_external: bool,
-    pub(crate) is_undo_external: bool,
-    /// The job of the compensation, until it is settled.
-    pub(crate) undo: Option<RemoteJob>,
-    /// The number of settled jobs of the compensation.
-    pub(crate) undo_rounds: u32,
-    /// True if an operator has replaced the compensation since `undo` began.
-    pub(crate) is_undo_replaced: bool,
+    /// True if the callee has said that the handler of the compensation takes no `Tx`.
+    pub(crate) is_compensation_external: bool,
+    /// The call for the compensation, until it is settled.
+    pub(crate) compensation: Option<RemoteJob>,
+    /// The number of settled calls for the compensation. The key of the next call depends on it.
+    pub(crate) compensation_rounds: u32,
+    /// True if an operator has replaced the compensation since its call began, so that the call must be withdrawn.
+    pub(crate) is_compensation_replaced: bool,
 }
 
 impl RemoteStep {
     pub(crate) fn settle(&mut self, settlement: &Settlement) {
         if settlement.is_compensation {
-            (self.undo, self.is_undo_replaced) = (None, false);
-            self.undo_rounds += 1;
-            self.is_undo_external = settlement.is_external;
+            self.compensation = None;
+            self.is_compensation_replaced = false;
+            self.compensation_rounds += 1;
+            self.is_compensation_external = settlement.is_external;
         } else {
-            (self.is_unsettled, self.has_run) = (false, settlement.has_run);
+            self.is_unsettled = false;
+            self.has_run = settlement.has_run;
             self.is_external = settlement.is_external;
         }
     }
 
-    /// True if the compensations of its saga wait for it.
+    /// True if the saga's compensations must wait for this step, because it is unsettled and not detached.
     pub(crate) fn holds_up(&self) -> bool {
         self.is_unsettled && self.job.as_ref().is_some_and(|job| !job.is_detached)
     }
-}
-
-/// A step or a compensation that has run in another application, which no longer has its effect.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct LostStep {
-    /// The command of the saga.
-    pub command: String,
-    /// Its key.
-    pub key: String,
-    /// The caller to whom the key belongs.
-    pub principal: Option<String>,
-    /// The index of the step within its run.
-    pub step: u32,
-    /// True if it is the compensation of that step.
-    pub is_compensation: bool,
-    /// When the saga got the answer.
-    pub at: Timestamp,
-}
-
-/// The steps that `application` has answered after the offset `common`, before it had `incarnation`.
-pub(crate) async fn lost_steps(
-    journal: &dyn Journal,
-    application: &str,
-    (incarnation, common): (u64, u64),
-) -> Result<Vec<LostStep>, Fault> {
-    let mut lost = Vec::new();
-    let mut after = Offset::ZERO;
-    let end = journal.applied().get();
-    while after < end && lost.len() < LOST_MAX {
-        let page = journal.page(after, &Filter::Names(&[SETTLED]), 1000).await?;
-        for recorded in &page.events {
-            let event = SagaEvent::of(recorded)?;
-            if let (Some(SagaChange::Settled(it)), Some(job)) =
-                (event.change, recorded.meta.stream.as_str().strip_prefix(PREFIX))
-                && it.application == application
-                && it.incarnation != incarnation
-                && it.offset > common
-            {
-                let (command, key, principal) = SagaId::of_job(job).parts();
-                let at = Timestamp::from_millis(event.at_ms);
-                lost.push(LostStep {
-                    command,
-                    key,
-                    principal,
-                    step: event.step,
-                    is_compensation: it.is_compensation,
-                    at,
-                });
-            }
-        }
-        after = page.upto;
-        yield_now().await;
-    }
-    lost.truncate(LOST_MAX);
-    Ok(lost)
 }

@@ -1,4 +1,7 @@
-//! Folds what only the status shows of a run, so that a worker's history does not pay for it.
+//! Folds the details of a run that only the status for operators shows: repairs, past failures, times and positions.
+//!
+//! The [history](super::run_history) is folded from the same events. It leaves these details out, so that a worker
+//! spends neither time nor memory on them.
 
 use catga_core::{EventMeta, Position, Timestamp};
 use serde::Serialize;
@@ -10,11 +13,11 @@ use super::note::Note;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct SagaRepair {
-    /// When it was recorded.
+    /// When the repair was recorded.
     pub at: Timestamp,
     /// `retry`, `skip`, `accept`, `replace` or `settle`.
     pub action: &'static str,
-    /// The index of its step; none for `retry`.
+    /// The index of the repaired step; none for `retry`.
     pub step: Option<u32>,
     /// The name from [`SagaHandle::by`](crate::sagas::SagaHandle::by).
     pub operator: Option<String>,
@@ -25,21 +28,23 @@ pub struct SagaRepair {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct FailedAttempts {
-    /// Their number.
+    /// The number of failed attempts.
     pub count: u32,
-    /// The error of the last one. Once the step has finished, it has at most 256 bytes.
+    /// The error of the last failed attempt. Once the step has finished, the text has at most 256 bytes.
     pub last_error: String,
-    /// When the attempt after the last failure was due, or is.
+    /// The due time of the attempt after the last failure. It is in the future while the step waits for that retry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retried: Option<Timestamp>,
 }
 
 impl FailedAttempts {
-    /// Adds these attempts to the `earlier` ones.
+    /// Adds the count of the `earlier` attempts to these, which keep their error and their time.
     pub(crate) fn after(self, earlier: Option<&Self>) -> Self {
-        Self { count: self.count.saturating_add(earlier.map_or(0, |it| it.count)), ..self }
+        let earlier_count = earlier.map_or(0, |earlier| earlier.count);
+        Self { count: self.count.saturating_add(earlier_count), ..self }
     }
 
+    /// The failed attempts that `note` reports, if any.
     pub(crate) fn of(note: &Note) -> Option<Self> {
         (note.failures > 0).then(|| Self {
             count: note.failures,
@@ -53,9 +58,10 @@ impl FailedAttempts {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Callee {
-    /// Its name.
+    /// The name of the application.
     pub application: String,
-    /// The position of the effect in its journal, once it has answered that it has one.
+    /// The position of the command's effect in that application's journal. None until the application has answered that
+    /// the command has run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<Position>,
 }
@@ -66,64 +72,79 @@ impl Callee {
     }
 }
 
+/// What the status shows of a run in addition to its history.
 #[derive(Debug, Default)]
 pub(crate) struct RunDetails {
-    /// The effect that began the run.
+    /// The position of the effect that began the run.
     pub(crate) position: Option<Position>,
     /// The version and the time of the event with which the function ended.
     pub(crate) outcome: Option<(u64, Timestamp)>,
-    /// Since when the next compensation may run.
+    /// Since when the next compensation may run: the time at which the function, a child or a compensation last ended.
     pub(crate) compensating_since: Timestamp,
     pub(crate) repairs: Vec<SagaRepair>,
+    /// The steps, indexed by their numbers.
     pub(crate) steps: Vec<StepDetails>,
 }
 
+/// What the status shows of a step in addition to its history.
 #[derive(Debug, Default)]
 pub(crate) struct StepDetails {
+    /// The version of the event with the step's first plan.
     pub(crate) first_version: u64,
-    /// The version and the time of its result, or of the event that abandoned it.
+    /// The version and the time of the event that completed or abandoned the step.
     pub(crate) last: Option<(u64, Timestamp)>,
-    /// The effect with its result, or else with its plan.
+    /// The position of the effect with the step's result, or with its plan while it has no result.
     pub(crate) position: Option<Position>,
-    pub(crate) own: Attempts,
-    pub(crate) compensation: Attempts,
-    /// When its compensation began and ended.
+    /// The attempts at the step itself.
+    pub(crate) own: AttemptDetails,
+    /// The attempts at the step's compensation.
+    pub(crate) compensation: AttemptDetails,
+    /// When the compensation began and when it ended.
     pub(crate) compensated: Option<(Timestamp, Timestamp)>,
 }
 
+/// How the attempts at a step or at a compensation have failed, and where they have run.
 #[derive(Debug, Default)]
-pub(crate) struct Attempts {
+pub(crate) struct AttemptDetails {
     pub(crate) failures: Option<FailedAttempts>,
+    /// None if the attempts have run in this application.
     pub(crate) callee: Option<Callee>,
 }
 
 impl RunDetails {
+    /// Applies the next event of the run. An event that does not fit is ignored, since the history reports it.
     pub(crate) fn apply(&mut self, event: &SagaEvent, meta: &EventMeta) {
         let Some(change) = &event.change else { return };
         let at = Timestamp::from_millis(event.at_ms);
-        let number = event.step as usize;
+
         self.add_repair(event, change, at);
         match change {
             SagaChange::Began(_) => self.position = Some(meta.position),
             SagaChange::Answered(_) | SagaChange::Continued(_) => {
-                (self.outcome, self.compensating_since) = (Some((meta.version, at)), at);
+                self.outcome = Some((meta.version, at));
+                self.compensating_since = at;
             }
-            SagaChange::Planned(_) if number == self.steps.len() => self.steps.push(StepDetails {
-                first_version: meta.version,
-                position: Some(meta.position),
-                ..StepDetails::default()
-            }),
+            SagaChange::Planned(_) if event.step as usize == self.steps.len() => {
+                self.steps.push(StepDetails {
+                    first_version: meta.version,
+                    position: Some(meta.position),
+                    ..StepDetails::default()
+                });
+            }
             _ => {}
         }
-        let Some(step) = self.steps.get_mut(number) else { return };
+
+        let Some(step) = self.steps.get_mut(event.step as usize) else { return };
+        // After the outcome, attempts are those at the compensation. Only a remote step can still be settled then.
         let attempts = match change {
-            SagaChange::Settled(it) if !it.is_compensation => &mut step.own,
+            SagaChange::Settled(settlement) if !settlement.is_compensation => &mut step.own,
             _ if self.outcome.is_some() => &mut step.compensation,
             _ => &mut step.own,
         };
         if let Some(failures) = event.note.as_deref().and_then(FailedAttempts::of) {
             attempts.failures = Some(failures.after(attempts.failures.as_ref()));
         }
+
         match change {
             SagaChange::Called(job) => attempts.callee = Some(Callee::new(&job.application, None)),
             SagaChange::Settled(settlement) => {
@@ -132,28 +153,34 @@ impl RunDetails {
                 }
             }
             SagaChange::Completed(_) => {
-                (step.last, step.position) = (Some((meta.version, at)), Some(meta.position));
+                step.last = Some((meta.version, at));
+                step.position = Some(meta.position);
             }
             SagaChange::Abandoned(()) => step.last = Some((meta.version, at)),
             SagaChange::ChildEnded(_) => self.compensating_since = at,
             SagaChange::Compensated(()) | SagaChange::CompensationSkipped(()) => {
-                step.compensated = Some((std::mem::replace(&mut self.compensating_since, at), at));
+                // Compensations run one at a time, so the end of this one is the start of the next.
+                step.compensated = Some((self.compensating_since, at));
+                self.compensating_since = at;
             }
             _ => {}
         }
     }
 
+    /// Adds `event` to the repairs if an operator has requested it.
     fn add_repair(&mut self, event: &SagaEvent, change: &SagaChange, at: Timestamp) {
         let operator = event.note.as_ref().and_then(|note| note.operator.as_ref());
         let action = match change {
             SagaChange::Retried(()) => "retry",
             SagaChange::CompensationSkipped(()) | SagaChange::StepSkipped(()) => "skip",
+            // Skipping a step that keeps failing completes it with a fault.
             SagaChange::Completed(_) if operator.is_some() => "skip",
             SagaChange::InputAccepted(_) | SagaChange::RenameAccepted(_) => "accept",
             SagaChange::CompensationReplaced(_) => "replace",
             SagaChange::Settled(_) if operator.is_some() => "settle",
             _ => return,
         };
+
         self.repairs.push(SagaRepair {
             at,
             action,

@@ -1,4 +1,7 @@
-//! The recorded result of a step, or the answer of a saga.
+//! The stored form of the result of a step, and of the answer of a saga.
+//!
+//! A [`StoredResult`] converts from and to the [`StepResult`] that the saga's function sees. The conversions here leave
+//! the payload as it is. [`upcast`](super::upcast) brings a reply of a past version into the current schema.
 
 use bytes::Bytes;
 use catga_core::saga::StepResult;
@@ -11,6 +14,7 @@ use prost::{Enumeration, Message};
 use super::event::EventCursor;
 use crate::base::stored_texts::cancel_reason;
 
+/// Which variant of [`StepResult`] a stored result is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(crate) enum ResultKind {
     Reply = 0,
@@ -19,22 +23,25 @@ pub(crate) enum ResultKind {
     Event = 3,
 }
 
+/// The result of a step or the answer of a saga, as an event of the saga has it.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct StoredResult {
     #[prost(enumeration = "ResultKind", tag = "1")]
     pub(crate) kind: i32,
-    /// The encoded result, or the message of a fault.
+    /// The encoded reply, rejection or event, or the message of a fault.
     #[prost(bytes = "bytes", tag = "2")]
     pub(crate) payload: Bytes,
     /// The code of a fault or a rejection, or the name of an event.
     #[prost(string, tag = "3")]
     name: String,
-    /// The version of the event, or of the command that replied; zero if it is not recorded.
+    /// The version of the event, or of the command that replied; zero if no version is recorded.
     #[prost(uint32, tag = "4")]
     schema: u32,
+    /// For an event, where it is in the journal and in its stream.
     #[prost(message, optional, tag = "5")]
     pub(crate) event: Option<EventCursor>,
-    /// The lowest command version with this reply schema; zero if the schema has never changed.
+    /// For a reply, the lowest version of the command whose reply has this schema; zero if the schema has never
+    /// changed. A release with a lower version cannot read the reply.
     #[prost(uint32, tag = "6")]
     pub(super) schema_since: u32,
 }
@@ -44,13 +51,16 @@ impl StoredResult {
         StepResult::Fault(Fault::new(code, message)).into()
     }
 
-    /// For a reply, sets the command's version and the version `since` which its reply schema is unchanged.
+    /// For a reply, records the `version` of the command, and `since` which version the reply has had this schema.
+    /// Other results stay unchanged.
     pub(super) fn set_version(&mut self, version: u32, since: u32) {
         if self.kind() == ResultKind::Reply {
-            (self.schema, self.schema_since) = (version, since);
+            self.schema = version;
+            self.schema_since = since;
         }
     }
 
+    /// The version of the event, or of the command that replied, if it is recorded.
     pub(crate) fn version(&self) -> Option<u32> {
         (self.schema > 0).then_some(self.schema)
     }
@@ -63,74 +73,76 @@ impl StoredResult {
         self.kind() == ResultKind::Fault && self.name == FaultCode::StepTimedOut.as_str()
     }
 
-    /// A result that is a rejection.
+    /// Reads the result as a rejection. The caller must have checked its kind.
     pub(crate) fn rejection(&self) -> EncodedRejection {
         let code = (!self.name.is_empty()).then(|| self.name.as_str().into());
         EncodedRejection { payload: self.payload.clone(), code }
     }
 
-    /// A result that is a fault, as operators read it.
+    /// Reads the result as a fault. The caller must have checked its kind.
+    ///
+    /// The message is complete, including a reason for a cancel that only operators may see.
     pub(crate) fn whole_fault(&self) -> Fault {
         let code = FaultCode::parse(&self.name).unwrap_or(FaultCode::SagaFailed);
         Fault::new(code, String::from_utf8_lossy(&self.payload))
     }
 
-    /// The result as the function or the caller receives it. `stream` is used only for an event.
+    /// The result as the function or the caller receives it. For an event, `stream` is the awaited stream, which the
+    /// result does not store. Other results ignore `stream`.
     pub(crate) fn to_result(&self, stream: &str) -> StepResult {
-        let payload = self.payload.clone();
         match self.kind() {
-            ResultKind::Reply => StepResult::Reply(payload),
+            ResultKind::Reply => StepResult::Reply(self.payload.clone()),
             ResultKind::Rejection => StepResult::Rejection(self.rejection()),
-            ResultKind::Fault => {
-                let fault = self.whole_fault();
-                StepResult::Fault(match fault.code() {
-                    code @ FaultCode::SagaCancelled => {
-                        Fault::new(code, cancel_reason::public_part(fault.message()))
-                    }
-                    _ => fault,
-                })
-            }
-            ResultKind::Event => {
-                let EventCursor { offset, version } = self.event.unwrap_or_default();
-                let position = Position { offset: Offset(offset), ..Position::default() };
-                let meta = EventMeta::new(
-                    position,
-                    StreamName::from_stored(stream),
-                    version,
-                    Timestamp::default(),
-                );
-                let name = self.name.as_str().into();
-                let schema = self.schema;
-                StepResult::Event(Box::new(RecordedEvent {
-                    name,
-                    schema,
-                    payload,
-                    tags: [].into(),
-                    meta,
-                }))
-            }
+            ResultKind::Fault => StepResult::Fault(self.public_fault()),
+            ResultKind::Event => StepResult::Event(Box::new(self.to_event(stream))),
+        }
+    }
+
+    /// The fault without the part of a cancel's reason that only operators may see.
+    fn public_fault(&self) -> Fault {
+        let fault = self.whole_fault();
+        if fault.code() != FaultCode::SagaCancelled {
+            return fault;
+        }
+        Fault::new(FaultCode::SagaCancelled, cancel_reason::public_part(fault.message()))
+    }
+
+    /// Rebuilds the event that a wait has received. Of its metadata, only the offset and the version are stored.
+    fn to_event(&self, stream: &str) -> RecordedEvent {
+        let EventCursor { offset, version } = self.event.unwrap_or_default();
+        let position = Position { offset: Offset(offset), ..Position::default() };
+        let stream = StreamName::from_stored(stream);
+        let meta = EventMeta::new(position, stream, version, Timestamp::default());
+
+        RecordedEvent {
+            name: self.name.as_str().into(),
+            schema: self.schema,
+            payload: self.payload.clone(),
+            tags: [].into(),
+            meta,
         }
     }
 }
 
 impl From<StepResult> for StoredResult {
     fn from(result: StepResult) -> Self {
-        let of = |kind: ResultKind, payload| Self { kind: kind.into(), payload, ..Self::default() };
+        let of_kind =
+            |kind: ResultKind, payload| Self { kind: kind.into(), payload, ..Self::default() };
         match result {
-            StepResult::Reply(reply) => of(ResultKind::Reply, reply),
+            StepResult::Reply(reply) => of_kind(ResultKind::Reply, reply),
             StepResult::Rejection(error) => Self {
                 name: error.code.as_deref().unwrap_or_default().to_owned(),
-                ..of(ResultKind::Rejection, error.payload)
+                ..of_kind(ResultKind::Rejection, error.payload)
             },
             StepResult::Fault(fault) => Self {
                 name: fault.code().as_str().to_owned(),
-                ..of(ResultKind::Fault, fault.message().to_owned().into())
+                ..of_kind(ResultKind::Fault, fault.message().to_owned().into())
             },
             StepResult::Event(event) => Self {
                 name: event.name.to_string(),
                 schema: event.schema,
                 event: Some(EventCursor::of(&event.meta)),
-                ..of(ResultKind::Event, event.payload)
+                ..of_kind(ResultKind::Event, event.payload)
             },
         }
     }

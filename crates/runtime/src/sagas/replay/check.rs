@@ -1,59 +1,92 @@
 //! Replays one saga without running a step, to tell whether this build can go on with it.
+//!
+//! A node does this for the open sagas when it starts. So an operator learns at once that a release has removed a
+//! handler or renamed a step, and not only when the saga wakes up a week later.
 
 use std::sync::Arc;
 
 use catga_core::saga::Action;
 
 use super::function::Function;
+use crate::Finding;
 use crate::command::catalog::Catalog;
 use crate::sagas::records::event::StepKind;
 use crate::sagas::records::instance::Instance;
-use crate::sagas::records::run_history::RunOutcome;
+use crate::sagas::records::run_history::{RunHistory, RunOutcome};
 use crate::sagas::records::upcast::{current_result, result_in_doubt};
 
-/// Returns the reason for which `saga` would pause. Suspected renames of steps and ids go to `warnings`, and those of
-/// fields to `doubt`.
+/// Fails with the reason for which `saga` would be blocked under this build.
+///
+/// Some changes are only suspected, and block nothing. Suspected renames of steps and ids are put into `warnings`, and
+/// suspected renames of fields are passed to `report_field`.
 pub(crate) fn check(
     catalog: &Arc<Catalog>,
     saga: &Instance,
     build: Option<u64>,
     warnings: &mut Vec<String>,
-    doubt: &mut dyn FnMut(crate::Finding),
+    report_field: &mut dyn FnMut(Finding),
 ) -> Result<(), String> {
     let history = &saga.history;
-    let may_run = history.steps.iter().filter(|step| match history.outcome {
+    check_recorded_compensations(catalog, history)?;
+
+    // A function that has ended is never replayed again.
+    match &history.outcome {
+        Some(RunOutcome::Answered(_)) => return Ok(()),
+        Some(RunOutcome::Continued(input)) => return catalog.entry_and_payload(input).map(drop),
+        None => {}
+    }
+
+    let mut function = Function::start(catalog, saga, build).map_err(|block| block.reason)?;
+    function.claims = Some(Vec::new());
+    function.replay(history).map_err(|block| block.reason)?;
+
+    for claim in function.claims.iter().flatten() {
+        if let Some(finding) = result_in_doubt(history, claim.step, &claim.request) {
+            report_field(finding);
+        }
+    }
+    *warnings = function.suspected_renames(history);
+
+    check_next_steps(catalog, &function, history)
+}
+
+/// Fails if this build could not run a recorded compensation that may still be needed.
+fn check_recorded_compensations(catalog: &Catalog, history: &RunHistory) -> Result<(), String> {
+    let may_be_compensated = history.steps.iter().filter(|step| match history.outcome {
         Some(_) => history.needs_compensation(step),
         None => step.compensation.is_none(),
     });
-    for command in may_run.filter_map(|step| step.plan.compensation.as_ref()) {
+    for command in may_be_compensated.filter_map(|step| step.plan.compensation.as_ref()) {
         catalog.check_compensation(command)?;
     }
-    match &history.outcome {
-        Some(RunOutcome::Answered(_)) => return Ok(()),
-        Some(RunOutcome::Continued(input)) => return catalog.entry_of(input).map(drop),
-        None => {}
-    }
-    let mut function = Function::start(catalog, saga, build).map_err(|block| block.reason)?;
-    function.claimed = Some(Vec::new());
-    function.replay(history).map_err(|block| block.reason)?;
-    let claimed = function.claimed.iter().flatten();
-    claimed.filter_map(|(step, request)| result_in_doubt(history, *step, request)).for_each(doubt);
-    *warnings = function.suspected_renames(history);
+    Ok(())
+}
+
+/// Fails if this build could not go on with the open steps and the new requests of the replayed `function`.
+fn check_next_steps(
+    catalog: &Catalog,
+    function: &Function,
+    history: &RunHistory,
+) -> Result<(), String> {
+    // The replay has not read the deferred results, since it delivers only those of completed steps.
     for step in function.open.keys().map(|number| history.step(*number)) {
         if let Some(deferred) = &step.deferred {
             current_result(catalog, &step.plan, deferred)?;
         }
     }
-    let open = function
-        .open
-        .iter()
-        .filter(|(step, _)| history.step(**step).plan.kind() != StepKind::Child);
-    for request in function.new.values().chain(open.map(|(_, (_, request))| request)) {
+
+    // An open child has begun already. Its parent only waits for the answer, and needs no handler for it.
+    let is_child = |number: u32| history.step(number).plan.kind() == StepKind::Child;
+    let open = function.open.iter().filter(|(number, _)| !is_child(**number));
+    let open_requests = open.map(|(_, open)| &open.request);
+    for request in function.new.values().chain(open_requests) {
         if let Action::Command(command) = &request.action {
             catalog.get(&command.name)?;
         }
     }
-    let mut compensations =
-        function.new.values().filter_map(|request| request.compensation.as_ref());
-    compensations.try_for_each(|command| catalog.check_compensation(&command.into()))
+
+    for command in function.new.values().filter_map(|request| request.compensation.as_ref()) {
+        catalog.check_compensation(&command.into())?;
+    }
+    Ok(())
 }

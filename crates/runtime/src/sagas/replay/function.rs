@@ -1,10 +1,31 @@
-//! Replays the function of a saga: recorded results go in, and the requests that have no step yet come out.
+//! The running function of a saga, and the loop that feeds it the recorded results.
+//!
+//! A replay polls the function, matches its requests to recorded steps, and delivers the earliest recorded result that
+//! it has asked for. That repeats until the function ends or no such result is left. The machine then plans the new
+//! requests. It keeps the [`Function`], so the next replay goes on from there with the next result.
+//!
+//! The [parent module](super) explains the words. The children of this module extend [`Function`]:
+//! - [`matching`] decides which recorded step each request claims.
+//! - [`trials`] runs extra replays with made-up results.
+//!
+//! These pause a saga after a release has changed its function:
+//! - [`mismatches`] finds requests that plainly conflict with a recorded step.
+//! - [`renames`] finds steps that were renamed or replaced.
+//! - [`shifts`] finds steps that have swapped their names.
+//! - [`renamed_ids`] finds a changed name in `saga.id`.
+//!
+//! These only warn:
+//! - [`suspicions`] reports changes that may be renames.
+//! - [`drops`] reports events that the function has received and then dropped.
 
 mod drops;
+mod matching;
+mod mismatches;
 mod renamed_ids;
 mod renames;
 mod shifts;
 mod suspicions;
+mod trials;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -12,14 +33,15 @@ use std::sync::Arc;
 
 use catga_core::StreamName;
 use catga_core::saga::{Action, Driver, RequestId, SagaInfo, StepRequest, StepResult};
-use catga_core::sorted::{VecMap, VecSet, sort};
+use catga_core::sorted::{VecMap, VecSet};
 use catga_journal::failpoints::Failpoint;
 
 use self::drops::DropTrials;
+use self::matching::UndecidedRequest;
 use self::shifts::ChangedInputs;
 use super::id_names::IdNames;
-use super::stand_ins::{Batch, Place, StandIns, batch_of};
-use super::unclaimed::{Likeness, UnclaimedSteps, has_same_kind};
+use super::stand_ins::StandIns;
+use super::unclaimed::UnclaimedSteps;
 use crate::command::catalog::{Catalog, Handler, SagaHandler};
 use crate::command::sends::CurrentJob;
 use crate::sagas::records::instance::Instance;
@@ -27,50 +49,83 @@ use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::records::upcast::current_result;
 
+/// The request by which the function has asked for a step that has no result yet.
+pub(crate) struct OpenRequest {
+    pub(crate) id: RequestId,
+    pub(crate) request: Box<StepRequest>,
+}
+
 /// The running function of a saga, with the recorded step of each of its requests.
 pub(crate) struct Function {
+    /// Polls the function's future.
     pub(crate) driver: Driver,
+    /// The name of the saga.
+    stream: StreamName,
+    /// The job within which the function's calls run; none before the first attempt at a call.
+    pub(crate) job: Option<CurrentJob>,
+    /// The names that the function has passed to `saga.id`.
+    pub(crate) ids: IdNames,
+
+    // The requests of the function.
+    /// The number of the step of each request that has a plan.
     pub(crate) numbers: VecMap<RequestId, u32>,
-    /// The planned steps that the function holds and that have no result.
-    pub(crate) open: VecMap<u32, (RequestId, Box<StepRequest>)>,
+    /// The planned steps that the function holds and that have no result yet, by number.
+    pub(crate) open: VecMap<u32, OpenRequest>,
     /// The requests that have no plan yet.
     pub(crate) new: BTreeMap<RequestId, Box<StepRequest>>,
-    /// The open steps that were planned before this function started, until the machine has checked them.
+    /// The open steps that were planned before this function started. The machine takes them, and checks whether their
+    /// plans still fit.
     pub(crate) resumed: Vec<u32>,
-    /// The steps that the function has dropped, until the machine has recorded that.
+    /// The open steps that the function has dropped. The machine takes them, and records that they are abandoned.
     pub(crate) dropped: Vec<u32>,
-    /// The steps whose results are not delivered to the function yet, in the order of the results.
-    undelivered: BinaryHeap<Reverse<(u32, RequestId, u32)>>,
-    /// The request of each recorded step, if a rehearsal wants them.
-    pub(super) claimed: Option<Vec<(u32, StepRequest)>>,
-    pub(crate) ids: IdNames,
-    /// The job of its calls, from the first attempt on.
-    pub(crate) job: Option<CurrentJob>,
+    /// The recorded results that the function has asked for and has not got yet, the earliest on top.
+    undelivered: BinaryHeap<Reverse<UndeliveredResult>>,
+    /// The step names that the function has used, to reject a second step of the same name.
+    names: BTreeSet<String>,
+
+    // The matching of requests to recorded steps.
     unclaimed: UnclaimedSteps,
     stand_ins: StandIns,
-    changed: ChangedInputs,
-    /// The new requests without a result for which a recorded step may stand in, until the end of the replay.
-    unsettled: Vec<(RequestId, Place)>,
-    /// True if a request may have the result of another step.
+    changed_inputs: ChangedInputs,
+    /// The requests in `new` that may still claim a recorded step at the end of the replay.
+    undecided: Vec<UndecidedRequest>,
+    /// True if a request may have been matched to the wrong step, and so may have got the result of another step.
     is_in_doubt: bool,
-    /// A step that the function has asked for with a list in another order.
-    reordered: Option<u32>,
-    /// The recorded steps that a trial has shown the function to ask for later.
+    /// True if this build has planned all steps of the run, so that a replay must ask for all of them again.
+    is_same_build: bool,
+    /// The unclaimed steps that the function will still ask for, as a trial has shown. They were not renamed.
     asked_later: VecSet<u32>,
     /// The highest order among the results that the function has got.
     latest_result: Option<u32>,
-    /// The same, before the function asked for the first of the new requests.
+    /// What `latest_result` was when the function made the first of the requests in `new`.
     result_before_new: Option<u32>,
-    /// The step whose result a trial does not get.
+
+    // Rehearsals, trials and warnings.
+    /// Each claim so far. None unless a rehearsal wants them, since that copies the requests.
+    pub(super) claims: Option<Vec<Claim>>,
+    /// The first step that the function has asked for with a list in another order than the recorded one.
+    reordered: Option<u32>,
+    /// In a trial, a step whose recorded result the function does not get.
     withheld: Option<u32>,
     drop_trials: DropTrials,
-    stream: StreamName,
-    names: BTreeSet<String>,
-    /// True if this build planned all steps, so a replay must request all of them again.
-    is_same_build: bool,
+}
+
+/// A recorded result that waits for its delivery. The derived order is that of the recorded results.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct UndeliveredResult {
+    order: u32,
+    request: RequestId,
+    step: u32,
+}
+
+/// A recorded step, and the request that has claimed it.
+pub(super) struct Claim {
+    pub(super) step: u32,
+    pub(super) request: StepRequest,
 }
 
 impl Function {
+    /// Creates the function for the current run of `saga`, without polling it. `build` is the id of this build.
     pub(crate) fn start(
         catalog: &Arc<Catalog>,
         saga: &Instance,
@@ -95,64 +150,55 @@ impl Function {
                 began.input.name
             )));
         };
+
         let context = began.context.to_context();
         let run = if Failpoint::OneIdForTwoRuns.is_active() { 0 } else { began.run };
         let info = SagaInfo { stream: stream.clone(), run, began: history.began_at, context };
         let input = entry.schemas.payload_of(&began.input).map_err(Blocker::by_code)?;
+
         Ok(Self {
             driver: start(input, info).with_id_salt(began.id_salt),
+            stream: stream.clone(),
+            job: None,
+            ids: IdNames::of(history),
             numbers: VecMap::new(),
             open: VecMap::new(),
             new: BTreeMap::new(),
             resumed: Vec::new(),
             dropped: Vec::new(),
             undelivered: BinaryHeap::new(),
-            claimed: None,
-            ids: IdNames::of(history),
-            job: None,
+            names: BTreeSet::new(),
             unclaimed: UnclaimedSteps::of(catalog, history),
             stand_ins: StandIns::new(build),
-            changed: ChangedInputs::default(),
-            unsettled: Vec::new(),
+            changed_inputs: ChangedInputs::default(),
+            undecided: Vec::new(),
             is_in_doubt: false,
-            reordered: None,
+            is_same_build: false,
             asked_later: VecSet::new(),
             latest_result: None,
             result_before_new: None,
+            claims: None,
+            reordered: None,
             withheld: None,
             drop_trials: DropTrials::default(),
-            stream: stream.clone(),
-            names: BTreeSet::new(),
-            is_same_build: false,
         })
     }
 
-    /// Another instance of this function, from its beginning.
-    fn trial(&self, history: &RunHistory) -> Result<Self, Blocker> {
-        Self::new(self.catalog(), &self.stream, history, self.stand_ins.build())
-    }
-
-    fn catalog(&self) -> &Arc<Catalog> {
-        &self.unclaimed.catalog
-    }
-
-    /// Delivers the recorded results that the function requests, one at a time and in order. Returns its answer, if it
-    /// finishes. [`new`](Self::new) holds its unplanned requests, even after an error.
+    /// Runs the function as far as the recorded results take it. Returns its answer if it has returned one.
+    ///
+    /// Fails if the function breaks a rule, or does not fit the recorded steps. Afterwards, the field `new`
+    /// has the requests without a plan, even after a failure.
     pub(crate) fn replay(&mut self, history: &RunHistory) -> Result<Option<StepResult>, Blocker> {
         let answer = self.deliver_results(history);
         let has_ended = answer.as_ref().is_ok_and(|answer| self.has_ended(answer.as_ref()));
-        let settled = self.settle(history, has_ended);
+        // This comes before any failure is returned. The machine records the new compensations of a saga that pauses,
+        // so `new` must not have those that are recorded already.
+        let decided = self.match_undecided(history, has_ended);
         let answer = answer?;
-        settled?;
-        let unproven = self.stand_ins.unproven(history).next();
-        if let Some(timer) = unproven {
-            if !has_ended && !self.ends_after_timers(history) {
-                self.is_in_doubt = true;
-                return Err(self.stand_ins.doubt(timer, history));
-            }
-            self.stand_ins.prove_timers();
-        }
-        if !self.changed.is_empty() {
+        decided?;
+
+        self.check_timers(history, has_ended).inspect_err(|_| self.is_in_doubt = true)?;
+        if !self.changed_inputs.is_empty() {
             self.check_shifts(history).inspect_err(|_| self.is_in_doubt = true)?;
         }
         self.check_unclaimed(history)?;
@@ -160,60 +206,83 @@ impl Function {
         Ok(answer)
     }
 
+    /// Delivers the recorded results that the function asks for, and returns its answer if it returns one.
+    ///
+    /// The results are delivered one at a time and in their recorded order, with a poll after each. So a `select` has
+    /// the same winner in every replay.
     fn deliver_results(&mut self, history: &RunHistory) -> Result<Option<StepResult>, Blocker> {
         loop {
             let end = self.driver.poll().cloned().transpose();
-            for id in self.driver.take_dropped() {
-                self.new.remove(&id);
-                let number = self.numbers.get(&id);
-                self.dropped.extend(number.filter(|number| self.open.remove(*number).is_some()));
-            }
-            self.ids.ask(self.driver.take_ids());
+            self.note_dropped();
+            self.ids.note_asked(self.driver.take_ids());
             let matched = self.match_requests(history);
+
+            // The function has panicked or broken a rule. Its last requests were still matched, since they may include
+            // compensations.
             let answer = end.map_err(Blocker::by_code)?;
+            // A request conflicts with the recorded steps.
             matched?;
-            let (Some(Reverse((_, id, number))), None) = (self.undelivered.pop(), &answer) else {
+            if answer.is_some() {
                 return Ok(answer);
-            };
-            let step = history.step(number);
-            let completion = step.completion.as_ref().expect("an undelivered step has a result");
-            let result = current_result(self.catalog(), &step.plan, &completion.result)
-                .map_err(Blocker::by_code)?;
-            self.driver.deliver(id, result, completion.at);
-            self.stand_ins.delivered(number);
-            self.latest_result = self.latest_result.max(Some(completion.order));
-            if self.new.is_empty() {
-                self.result_before_new = self.latest_result;
+            }
+            // Without another result, the function waits for open steps or for new requests.
+            let Some(Reverse(next)) = self.undelivered.pop() else { return Ok(None) };
+
+            self.deliver(next, history)?;
+        }
+    }
+
+    /// Forgets the requests whose futures the function has dropped, and adds the open ones to `dropped`.
+    fn note_dropped(&mut self) {
+        for id in self.driver.take_dropped() {
+            self.new.remove(&id);
+            if let Some(number) = self.numbers.get(&id)
+                && self.open.remove(number).is_some()
+            {
+                self.dropped.push(*number);
             }
         }
     }
 
+    fn deliver(&mut self, next: UndeliveredResult, history: &RunHistory) -> Result<(), Blocker> {
+        let step = history.step(next.step);
+        let completion = step.completion.as_ref().expect("an undelivered step has a result");
+        let result = current_result(self.catalog(), &step.plan, &completion.result)
+            .map_err(Blocker::by_code)?;
+        self.driver.deliver(next.request, result, completion.at);
+
+        self.stand_ins.note_delivered(next.step);
+        self.latest_result = self.latest_result.max(Some(completion.order));
+        if self.new.is_empty() {
+            self.result_before_new = self.latest_result;
+        }
+        Ok(())
+    }
+
+    /// Fails if a recorded timer stands in for a request with another time, and nothing proves that the release has
+    /// changed that timer rather than added one. The proof is that the function ends without asking for the recorded
+    /// time, either now or in a trial.
+    fn check_timers(&mut self, history: &RunHistory, has_ended: bool) -> Result<(), Blocker> {
+        let Some(timer) = self.stand_ins.unproven_timers(history).next() else { return Ok(()) };
+        if !has_ended && !self.ends_after_timers(history) {
+            return Err(self.stand_ins.blocker_of_timer(timer, history));
+        }
+        self.stand_ins.mark_timers_proven();
+        Ok(())
+    }
+
+    /// True if the function has returned an `answer`, or has called `saga.again`.
     fn has_ended(&self, answer: Option<&StepResult>) -> bool {
-        answer.is_some() || self.new.values().any(|it| matches!(it.action, Action::Again(_)))
+        answer.is_some()
+            || self.new.values().any(|request| matches!(request.action, Action::Again(_)))
     }
 
-    /// Fires the unproven timers in another replay. True if the function then ends without asking for their times.
-    fn ends_after_timers(&self, history: &RunHistory) -> bool {
-        let Ok(mut trial) = self.trial(history) else {
-            return false;
-        };
-        while let Ok(answer) = trial.deliver_results(history) {
-            if trial.has_ended(answer.as_ref()) {
-                return true;
-            }
-            let timer = trial.stand_ins.unproven(history).find_map(|it| trial.open.remove(&it));
-            let Some((id, _)) = timer else { break };
-            trial.driver.deliver(id, StepResult::Reply(Default::default()), history.began_at);
-        }
-        false
-    }
-
-    /// True if the function has asked for each recorded step.
+    /// True if the function has claimed each recorded step, and no claim is in doubt.
     pub(crate) fn has_claimed_all(&self) -> bool {
         self.unclaimed.first().is_none() && !self.is_in_doubt
     }
 
-    /// Connects a request with the step `number`.
+    /// Connects a request with the step `number`, which the request has claimed or which was just planned for it.
     pub(crate) fn bind(
         &mut self,
         id: RequestId,
@@ -223,176 +292,35 @@ impl Function {
     ) {
         self.numbers.insert(id, number);
         if history.step(number).plan.kind().has_result() {
-            self.open.insert(number, (id, request));
+            self.open.insert(number, OpenRequest { id, request });
             self.queue_result(number, history);
         }
     }
 
-    /// Queues the result of an open step for the next replay, if the history has one.
+    /// If the history has a result for the open step `number`, closes the step and queues the result for delivery.
     pub(crate) fn queue_result(&mut self, number: u32, history: &RunHistory) {
         if let Some(completion) = &history.step(number).completion
             && self.withheld != Some(number)
-            && let Some((id, _)) = self.open.remove(&number)
+            && let Some(OpenRequest { id: request, .. }) = self.open.remove(&number)
         {
-            self.undelivered.push(Reverse((completion.order, id, number)));
+            let result = UndeliveredResult { order: completion.order, request, step: number };
+            self.undelivered.push(Reverse(result));
         }
     }
 
-    /// True if the function awaits the step now.
+    /// Polls the function to find out whether it awaits the open step `number` now. It may merely hold the step's
+    /// future, as after that future has lost a `select`.
     pub(crate) fn probe(&mut self, number: u32) -> bool {
-        self.open.get(&number).is_some_and(|(id, _)| self.driver.probe(*id))
+        self.open.get(&number).is_some_and(|open| self.driver.probe(open.id))
     }
 
-    /// False if the function is known to hold the step without awaiting it.
+    /// Like [`probe`](Self::probe), but without a poll. So it can still be true for a step that the function has
+    /// stopped awaiting since the step was last woken.
     pub(crate) fn awaits(&self, number: u32) -> bool {
-        self.open.get(&number).is_some_and(|(id, _)| self.driver.is_awaited(*id))
+        self.open.get(&number).is_some_and(|open| self.driver.is_awaited(open.id))
     }
 
-    /// Matches all requests, and returns the first failure.
-    fn match_requests(&mut self, history: &RunHistory) -> Result<(), Blocker> {
-        let mut others = Vec::new();
-        let mut matched = Ok(());
-        let requests: Vec<_> = self.driver.take_boxed_requests().collect();
-        let events = requests.iter().filter(|(_, it)| matches!(it.action, Action::Event(_)));
-        let found = events.map(|(_, it)| self.unclaimed.find(history, it));
-        let mut waits: Vec<_> = found.map(|it| Some(batch_of(it?.0, history))).collect();
-        sort(&mut waits);
-        for (id, request) in requests {
-            if let Some(name) =
-                request.name.as_ref().filter(|name| !self.names.insert((*name).clone()))
-            {
-                matched = matched.and(Err(Blocker::by_code(format!(
-                    "two steps are called `{name}`; give each its own name, as in `saga.run(&(\"{name}\", id_of_item), …)`"
-                ))));
-                continue;
-            }
-            let same = match self.same_step(&request, &waits, history) {
-                Ok(same) => same,
-                Err(block) => {
-                    (matched, self.is_in_doubt) = (matched.and(Err(block)), true);
-                    continue;
-                }
-            };
-            // A `keep` is recorded only if the compensations that it covers are.
-            let is_unsettled = matches!(request.action, Action::Keep(_))
-                && !(self.unsettled.is_empty() && others.is_empty());
-            match same.filter(|_| !is_unsettled) {
-                Some(number) => {
-                    self.stand_ins.claimed(number, history);
-                    matched = matched.and(self.claim(id, request, number, history));
-                }
-                None => others.push((id, request, self.stand_ins.place)),
-            }
-        }
-        for (id, request, place) in others {
-            let stand_in = match &request.action {
-                Action::Command(_) => {
-                    let found = self.unclaimed.find(history, &request).map(|it| it.0);
-                    self.reordered = self.reordered.or(found);
-                    found
-                }
-                Action::Timer(_) if request.name.is_none() => {
-                    self.stand_ins.time_for(&request, place, &self.unclaimed, history)
-                }
-                Action::Compensation(_) | Action::Deadline(_) | Action::Keep(_) => {
-                    let may_be_recorded = self.unclaimed.all_similar(&request).next().is_some();
-                    self.unsettled.extend(may_be_recorded.then_some((id, place)));
-                    None
-                }
-                _ => None,
-            };
-            match stand_in {
-                Some(number) => {
-                    self.stand_ins.add(number, &request, history);
-                    matched = matched.and(self.claim(id, request, number, history));
-                }
-                None => _ = self.new.insert(id, request),
-            }
-        }
-        matched
-    }
-
-    /// The recorded step with the name or the input of `request`. Fails if the request may be another step.
-    fn same_step(
-        &self,
-        request: &StepRequest,
-        waits: &[Option<Batch>],
-        history: &RunHistory,
-    ) -> Result<Option<u32>, Blocker> {
-        let same = if matches!(request.action, Action::Timer(_)) && request.name.is_none() {
-            self.stand_ins.same_timer(request, waits, &self.unclaimed, history)?
-        } else {
-            let found = self.unclaimed.find(history, request);
-            found.filter(|(_, likeness)| *likeness == Likeness::Same).map(|(number, _)| number)
-        };
-        same.map_or(Ok(()), |number| renames::check_message(request, number, history))?;
-        self.stand_ins.check(request, same.is_some(), (&self.unclaimed, history))?;
-        Ok(same)
-    }
-
-    /// Matches the [unsettled](Self::unsettled) requests, and returns the first failure. A request in doubt is dropped,
-    /// so that it is not recorded before the pause.
-    fn settle(&mut self, history: &RunHistory, has_ended: bool) -> Result<(), Blocker> {
-        let mut settled = Ok(());
-        for (id, place) in std::mem::take(&mut self.unsettled) {
-            let Some(request) = self.new.remove(&id) else { continue };
-            let found = self.unclaimed.find(history, &request);
-            let stand_in = match (found, &request.action) {
-                (Some((number, _)), _) => Ok(Some(number)),
-                (None, Action::Keep(_)) => Ok(None),
-                (None, _) => {
-                    self.stand_ins.settle((&request, place), has_ended, &self.unclaimed, history)
-                }
-            };
-            match stand_in {
-                Ok(Some(number)) => {
-                    if !matches!(request.action, Action::Keep(_)) {
-                        self.stand_ins.add(number, &request, history);
-                    }
-                    settled = settled.and(self.claim(id, request, number, history));
-                }
-                Ok(None) => _ = self.new.insert(id, request),
-                Err(block) => settled = settled.and(Err(block)),
-            }
-        }
-        settled
-    }
-
-    fn claim(
-        &mut self,
-        id: RequestId,
-        request: Box<StepRequest>,
-        number: u32,
-        history: &RunHistory,
-    ) -> Result<(), Blocker> {
-        let plan = &history.step(number).plan;
-        if !has_same_kind(&request, plan) {
-            let label = plan.label();
-            let recorded = &plan.operation;
-            let asked = request.operation;
-            return Err(Blocker::by_code(format!(
-                "step `{label}` is recorded as `{recorded}`, and the function asks for `{asked}`; give it another name"
-            )));
-        }
-        if matches!(request.action, Action::Call) {
-            self.changed.note_call(&request, number, plan);
-        } else if plan.digest != request.digest {
-            self.changed.note(&request, number, self.unclaimed.digests(number));
-        }
-        self.unclaimed.remove(number, plan);
-        if let Some(claimed) = &mut self.claimed {
-            claimed.push((number, (*request).clone()));
-        }
-        let is_kept = |id| {
-            self.numbers.get(id).is_some_and(|step| history.step(*step).compensation.is_some())
-        };
-        if matches!(&request.action, Action::Keep(kept) if !kept.iter().all(is_kept)) {
-            // A release has added steps before it.
-            self.new.insert(id, request);
-            return Ok(());
-        }
-        self.bind(id, request, number, history);
-        self.resumed.extend(self.open.contains_key(&number).then_some(number));
-        Ok(())
+    fn catalog(&self) -> &Arc<Catalog> {
+        &self.unclaimed.catalog
     }
 }

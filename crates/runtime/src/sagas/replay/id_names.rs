@@ -1,4 +1,8 @@
-//! The names in `saga.id(…)`. Plans record their hashes, so that a rehearsal finds a name that a release has changed.
+//! Tracks the names that a saga's function passes to `saga.id(…)`.
+//!
+//! An id depends on its name. If a release changes `saga.id("charge")` to `saga.id("payment")`, an external system gets
+//! another key, and cannot recognize a repeated call. So each plan records hashes of the names that were new since the
+//! previous plan, and a later replay or rehearsal can notice that a name was replaced.
 
 use catga_core::sorted::VecMap;
 use catga_core::{StreamName, payload_hash};
@@ -6,46 +10,60 @@ use catga_core::{StreamName, payload_hash};
 use crate::sagas::records::instance::STEPS_MAX;
 use crate::sagas::records::run_history::RunHistory;
 
-/// The ids of one run.
+/// The names of the ids of one run.
 #[derive(Debug)]
 pub(crate) struct IdNames {
-    /// The hashes of the known names, and whether the function has asked for each since it started.
+    /// For the hash of each recorded or new name, whether the function has asked for that name since it started.
     is_asked: VecMap<u32, bool>,
-    /// The names that are not recorded in a plan yet.
-    new: Vec<(u32, StreamName)>,
+    /// The names that no plan has recorded yet.
+    new: Vec<NewName>,
+}
+
+#[derive(Debug)]
+struct NewName {
+    hash: u32,
+    /// The driver passes the name as the key of a stream name. See [`key_of`].
+    name: StreamName,
 }
 
 impl IdNames {
+    /// The names that the plans of `history` have recorded. The function has not asked for any of them yet.
     pub(crate) fn of(history: &RunHistory) -> Self {
         let recorded = history.steps.iter().flat_map(|step| &step.plan.ids);
         Self { is_asked: recorded.map(|hash| (*hash, false)).collect(), new: Vec::new() }
     }
 
-    /// Notes what [`Driver::take_ids`](catga_core::saga::Driver::take_ids) has returned.
-    pub(super) fn ask(&mut self, names: Vec<StreamName>) {
+    /// Notes that the function has asked for `names`, which come from
+    /// [`Driver::take_ids`](catga_core::saga::Driver::take_ids). At most [`STEPS_MAX`] names are tracked.
+    pub(super) fn note_asked(&mut self, names: Vec<StreamName>) {
         for name in names {
             let hash = payload_hash(key_of(&name).as_bytes()) as u32;
             if let Some(is_asked) = self.is_asked.get_mut(&hash) {
                 *is_asked = true;
             } else if self.is_asked.len() < STEPS_MAX {
                 self.is_asked.insert(hash, true);
-                self.new.push((hash, name));
+                self.new.push(NewName { hash, name });
             }
         }
     }
 
-    /// Takes the hashes for the next plan.
+    /// Takes the hashes of the new names, to record them in the next plan.
     pub(crate) fn take_new(&mut self) -> Vec<u32> {
-        self.new.drain(..).map(|(hash, _)| hash).collect()
+        self.new.drain(..).map(|new| new.hash).collect()
     }
 
-    /// A new name, if the function has not asked for all of the `recorded` ones.
+    /// A name that may have replaced one of the `recorded` names: the first new name, provided that the function has
+    /// not asked for all of `recorded`.
     pub(super) fn in_place_of(&self, recorded: &[u32]) -> Option<&str> {
-        let lacks_one = recorded.iter().any(|hash| self.is_asked.get(hash) == Some(&false));
-        self.new.first().filter(|_| lacks_one).map(|(_, name)| key_of(name))
+        let is_one_missing = recorded.iter().any(|hash| self.is_asked.get(hash) == Some(&false));
+        if !is_one_missing {
+            return None;
+        }
+        self.new.first().map(|new| key_of(&new.name))
     }
 }
 
+/// The part of a stream name after its category, which is the name of the id.
 fn key_of(name: &StreamName) -> &str {
     name.as_str().split_once('/').map_or("", |(_, key)| key)
 }

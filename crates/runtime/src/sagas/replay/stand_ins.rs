@@ -1,8 +1,11 @@
 //! Decides whether a recorded step without a name stands in for a request that has another input.
 //!
-//! A release may have changed a timer, a deadline or a compensation, or it may have added one. The request is the
-//! recorded step only if the function asks for it in that step's place, and then goes on past the place without asking
-//! for the recorded input. In doubt the saga pauses.
+//! Suppose a saga has recorded a sleep of one hour, and the function asks for a sleep of two hours. The release may
+//! have changed that timer, and then the recorded one should stand in. Or the release has added a timer, and the
+//! function will still ask for the one hour. The same question arises for a deadline and for a `saga.compensate`.
+//!
+//! A stand-in is **proven** if the function has made the request in the recorded step's place, and then goes past that
+//! place or ends, without asking for the recorded input. In doubt the saga pauses.
 
 use std::time::Duration;
 
@@ -23,31 +26,42 @@ const INPUT_CHARS_MAX: usize = 130;
 const ADVICE: &str =
     "run `sagas accept` to keep the recorded step, or `sagas skip` to run it as a separate step";
 
-/// The most steps between a timer and the wait for an event that it limits.
+/// How many steps before and after a timer are searched for a wait to which the timer is the timeout.
 const RACE_STEPS_MAX: u32 = 8;
 
-/// The steps that were planned together: the step whose result they followed, and their time.
-pub(super) type Batch = (Option<u32>, Timestamp);
+/// Identifies the steps that were planned together, such as the branches of one `select`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct PlanBatch {
+    /// The step upon whose result they were planned.
+    pub(super) after: Option<u32>,
+    pub(super) planned_at: Timestamp,
+}
 
-pub(super) fn batch_of(number: u32, history: &RunHistory) -> Batch {
-    (history.step(number).after, history.step(number).planned_at)
+impl PlanBatch {
+    /// The batch of the step `number`.
+    pub(super) fn of(number: u32, history: &RunHistory) -> Self {
+        let step = history.step(number);
+        Self { after: step.after, planned_at: step.planned_at }
+    }
 }
 
 /// How far a replay has come among the recorded steps.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Place {
-    /// The step whose result the function got last.
-    after: Option<u32>,
-    /// The last of the steps with a result that the function has asked for.
-    furthest: Option<u32>,
+pub(super) struct ReplayProgress {
+    /// The step whose result the function has got last.
+    last_delivered: Option<u32>,
+    /// The highest step that the function has claimed, among the kinds of step that have a result.
+    highest_claimed: Option<u32>,
 }
 
-impl Place {
-    /// True if the function has asked for a step that was recorded after `number`, and not in parallel with it.
+impl ReplayProgress {
+    /// True if the function has claimed a step that was recorded after the step `number`, and not in parallel with it.
     pub(super) fn has_passed(self, number: u32, history: &RunHistory) -> bool {
         let step = history.step(number);
-        self.furthest.filter(|furthest| *furthest > number).is_some_and(|furthest| {
-            !step.plan.kind().has_result() || history.step(furthest).after != step.after
+        self.highest_claimed.is_some_and(|highest| {
+            // A step without a result is done at once, so no later step runs in parallel with it.
+            highest > number
+                && (!step.plan.kind().has_result() || history.step(highest).after != step.after)
         })
     }
 }
@@ -55,227 +69,280 @@ impl Place {
 /// The recorded steps that one replay has given to requests with another input.
 #[derive(Debug, Default)]
 pub(super) struct StandIns {
+    /// The id of this build, if it has one.
     build: Option<u64>,
-    pub(crate) place: Place,
-    /// The timers that the function has not passed, with the digests of their requests.
+    pub(super) progress: ReplayProgress,
+    /// The timers that stand in and that the function has not passed yet, each with the digest of its request.
     timers: VecMap<u32, u64>,
-    /// The other steps, by their recorded digests. Each has the blocker for a later request with its input.
-    others: VecMap<u64, VecMap<u32, Blocker>>,
+    /// The commands and compensations that stand in, by recorded digest and then by number. Each has the blocker to
+    /// return if a later request has the recorded input.
+    commands: VecMap<u64, VecMap<u32, Blocker>>,
 }
 
 impl StandIns {
-    pub(crate) fn new(build: Option<u64>) -> Self {
+    pub(super) fn new(build: Option<u64>) -> Self {
         Self { build, ..Self::default() }
     }
 
-    pub(crate) const fn build(&self) -> Option<u64> {
+    /// The id of this build, if it has one.
+    pub(super) const fn build(&self) -> Option<u64> {
         self.build
     }
 
-    pub(super) const fn delivered(&mut self, number: u32) {
-        self.place.after = Some(number);
+    /// Notes that the function has got the result of the step `number`.
+    pub(super) const fn note_delivered(&mut self, number: u32) {
+        self.progress.last_delivered = Some(number);
     }
 
-    /// Notes that the function has asked for the step `number` by its name or its input.
-    pub(super) fn claimed(&mut self, number: u32, history: &RunHistory) {
+    /// Notes that the function has claimed the step `number`. That proves the timers which it has thereby passed.
+    pub(super) fn note_claimed(&mut self, number: u32, history: &RunHistory) {
         if history.step(number).plan.kind().has_result() {
-            self.place.furthest = self.place.furthest.max(Some(number));
-            let place = self.place;
-            self.timers.retain(|timer, _| !place.has_passed(*timer, history));
+            self.progress.highest_claimed = self.progress.highest_claimed.max(Some(number));
+            let progress = self.progress;
+            self.timers.retain(|timer, _| !progress.has_passed(*timer, history));
         }
     }
 
     /// Notes that the step `number` stands in for `request`.
-    pub(crate) fn add(&mut self, number: u32, request: &StepRequest, history: &RunHistory) {
+    pub(super) fn add(&mut self, number: u32, request: &StepRequest, history: &RunHistory) {
         let plan = &history.step(number).plan;
         match plan.kind() {
             StepKind::Timer if self.is_trusted(number, history) => {}
             StepKind::Timer => _ = self.timers.insert(number, request.digest),
             StepKind::Deadline => {}
             _ => {
-                let with_digest = self.others.entry(plan.digest).or_default();
+                let with_digest = self.commands.entry(plan.digest).or_default();
                 with_digest.insert(number, changed_input(number, plan, request));
-                self.claimed(number, history);
+                self.note_claimed(number, history);
             }
         }
     }
 
-    /// Fails if `request` is a step that an earlier request has taken. `is_recorded` is true if another recorded step
-    /// has its input too.
-    pub(crate) fn check(
+    /// Fails if `request` has the recorded input of a step that already stands in for an earlier request. That earlier
+    /// request was then probably an added step, and has taken the step that belongs to this one.
+    ///
+    /// `has_exact_step` is true if an unclaimed step matches `request` too. That removes the doubt about a command, and
+    /// about a timer whose plan is from before builds were recorded.
+    pub(super) fn check_not_taken(
         &self,
         request: &StepRequest,
-        is_recorded: bool,
-        (unclaimed, history): (&UnclaimedSteps, &RunHistory),
+        has_exact_step: bool,
+        unclaimed: &UnclaimedSteps,
+        history: &RunHistory,
     ) -> Result<(), Blocker> {
-        let is_asked = |plan: &Plan| has_same_input(request, plan);
-        for (number, asked) in self.timers.iter().filter(|_| request.name.is_none()) {
-            let plan = &history.step(*number).plan;
-            if is_asked(plan) && (plan.build.is_some() || !is_recorded) {
-                return Err(changed_time(*number, plan, *asked));
+        if request.name.is_none() {
+            for (number, asked_digest) in &self.timers {
+                let plan = &history.step(*number).plan;
+                if has_same_input(request, plan) && (plan.build.is_some() || !has_exact_step) {
+                    return Err(changed_time(*number, plan, *asked_digest));
+                }
             }
         }
-        let others = self.others.get(&request.digest).filter(|_| !is_recorded);
-        for (number, blocker) in others.unwrap_or(&VecMap::new()) {
-            if is_asked(&history.step(*number).plan)
-                && unclaimed.likeness(history, *number, request) == Likeness::Same
-            {
-                return Err(blocker.clone());
+
+        if !has_exact_step && let Some(with_digest) = self.commands.get(&request.digest) {
+            for (number, blocker) in with_digest {
+                if has_same_input(request, &history.step(*number).plan)
+                    && unclaimed.likeness(history, *number, request) == Likeness::Same
+                {
+                    return Err(blocker.clone());
+                }
             }
         }
         Ok(())
     }
 
-    /// The recorded timer with the time of `request`, which has no name. `waits` has the recorded batches of the events
-    /// that the function asks for together with it, sorted.
+    /// The unclaimed timer with the time of `request`, which is a timer without a name.
     ///
-    /// Two timers may have the same time. If one is a timeout for an event and the other is not, taking the wrong one
-    /// would decide that race a second time.
-    pub(super) fn same_timer(
+    /// Two timers may have the same time, while only one of them is the timeout of a wait for an event. Taking the
+    /// wrong one would decide the race between event and timeout a second time. So this fails if the recorded timer was
+    /// planned with a wait and the request comes without one, or the other way round.
+    ///
+    /// `waits` is sorted, and has an entry for each wait that the function asks for together with `request`: the batch
+    /// of its recorded step, or none for a new wait.
+    pub(super) fn find_same_timer(
         &self,
         request: &StepRequest,
-        waits: &[Option<Batch>],
+        waits: &[Option<PlanBatch>],
         unclaimed: &UnclaimedSteps,
         history: &RunHistory,
     ) -> Result<Option<u32>, Blocker> {
-        let batch = |number: u32| batch_of(number, history);
-        let is_with_waits = |timer: u32| waits.binary_search(&Some(batch(timer))).is_ok();
-        let has_unasked_wait = |timer: u32| {
-            let near = timer.saturating_sub(RACE_STEPS_MAX)..=timer.saturating_add(RACE_STEPS_MAX);
-            near.filter(|it| (*it as usize) < history.steps.len()).any(|it| {
-                history.step(it).plan.kind() == StepKind::Event
-                    && batch(it) == batch(timer)
-                    && unclaimed.contains(it, history)
-            })
-        };
-        for timer in unclaimed.all_same(request) {
+        let is_with_waits =
+            |timer: u32| waits.binary_search(&Some(PlanBatch::of(timer, history))).is_ok();
+        let has_recorded_wait = matches!(waits.last(), Some(Some(_)));
+
+        for timer in unclaimed.with_input(request) {
             let step = history.step(timer);
-            let (recorded, asked) = match waits {
-                _ if step.plan.name.is_some() || self.needs_no_proof(timer, history) => {
-                    return Ok(Some(timer));
-                }
-                [] if has_unasked_wait(timer) => ("with", "without"),
-                [.., Some(_)]
-                    if !is_with_waits(timer) && unclaimed.all_same(request).any(is_with_waits) =>
-                {
-                    ("without", "with")
-                }
-                _ => return Ok(Some(timer)),
-            };
-            if !step.is_skipped {
-                let reason = format!(
-                    "`{}` is recorded {recorded} a wait for an event, but the function now requests that time {asked} \
-                     the wait; run `sagas accept` if it is the same timer, or `sagas skip` if it is another one",
-                    step.plan.operation
-                );
-                return Err(Blocker::by_code(reason).by_input(timer, request.digest));
+            if step.plan.name.is_some() || self.needs_no_proof(timer, history) {
+                return Ok(Some(timer));
             }
+
+            // The timer was the timeout of a wait, and the request is not.
+            let has_lost_wait = waits.is_empty() && has_unclaimed_wait(timer, unclaimed, history);
+            // The request is the timeout of a recorded wait, but another timer of this time was planned with that wait.
+            let has_gained_wait = has_recorded_wait
+                && !is_with_waits(timer)
+                && unclaimed.with_input(request).any(is_with_waits);
+            if !has_lost_wait && !has_gained_wait {
+                return Ok(Some(timer));
+            }
+
+            // An operator has said that this is another timer, so the search goes on.
+            if step.is_skipped {
+                continue;
+            }
+            let recorded = if has_lost_wait { "with" } else { "without" };
+            let asked = if has_lost_wait { "without" } else { "with" };
+            let reason = format!(
+                "`{}` is recorded {recorded} a wait for an event, but the function now requests that time {asked} \
+                 the wait; run `sagas accept` if it is the same timer, or `sagas skip` if it is another one",
+                step.plan.operation
+            );
+            return Err(Blocker::by_code(reason).by_input(timer, request.digest));
         }
         Ok(None)
     }
 
-    /// The recorded timer or deadline that may be the one that the function has asked for at `place`.
-    pub(super) fn time_for(
+    /// The first unclaimed timer or deadline that may stand in for `request`, which has another time.
+    ///
+    /// `asked_at` is the progress at which the function made the request. A step that the function had passed by then
+    /// is in another place, and qualifies only if it needs no proof.
+    pub(super) fn find_for_time(
         &self,
         request: &StepRequest,
-        place: Place,
+        asked_at: ReplayProgress,
         unclaimed: &UnclaimedSteps,
         history: &RunHistory,
     ) -> Option<u32> {
-        unclaimed.all_similar(request).find(|number| {
-            self.needs_no_proof(*number, history) || !place.has_passed(*number, history)
+        unclaimed.unnamed_with_operation(request).find(|number| {
+            self.needs_no_proof(*number, history) || !asked_at.has_passed(*number, history)
         })
     }
 
-    /// The recorded step that stands in for a deadline or a compensation, which the function has asked for at `place`.
-    /// Called at the end of a replay, when each request with a recorded input has its step.
-    pub(crate) fn settle(
+    /// The unclaimed step that stands in for a deadline or a compensation, which the function has requested at the
+    /// progress `asked_at`. Fails if a step may stand in, but is not proven to.
+    ///
+    /// This is called at the end of a replay, when each request with a recorded input has claimed its step. `has_ended`
+    /// is true if the function has ended.
+    pub(super) fn find_at_end(
         &self,
-        (request, place): (&StepRequest, Place),
+        request: &StepRequest,
+        asked_at: ReplayProgress,
         has_ended: bool,
         unclaimed: &UnclaimedSteps,
         history: &RunHistory,
     ) -> Result<Option<u32>, Blocker> {
         let is_deadline = matches!(request.action, Action::Deadline(_));
-        let is_in_place = |number: &u32| is_deadline || history.step(*number).after == place.after;
-        // The request follows a newer step, and the recorded compensation follows a step that is not asked for.
+        // A compensation is in the request's place if both follow the result of the same step.
+        let is_in_place =
+            |number: &u32| is_deadline || history.step(*number).after == asked_at.last_delivered;
+        // The recorded compensation follows a step that the function no longer asks for, and the request follows a
+        // newer step. So the two revert different steps.
         let is_of_another_step = |number: &u32| {
-            place.after > Some(*number)
+            asked_at.last_delivered > Some(*number)
                 && history.step(*number).after.is_some_and(|step| unclaimed.contains(step, history))
         };
-        let similar = || unclaimed.all_similar(request);
-        let found = match is_deadline {
-            true => self.time_for(request, place, unclaimed, history),
-            false => {
-                similar().find(is_in_place).or_else(|| similar().find(|it| !is_of_another_step(it)))
-            }
+
+        let found = if is_deadline {
+            self.find_for_time(request, asked_at, unclaimed, history)
+        } else {
+            let candidates = || unclaimed.unnamed_with_operation(request);
+            let in_place = candidates().find(is_in_place);
+            in_place.or_else(|| candidates().find(|number| !is_of_another_step(number)))
         };
         let Some(number) = found else { return Ok(None) };
+
         let plan = &history.step(number).plan;
-        let is_proven =
-            has_ended || self.place.has_passed(number, history) || self.is_trusted(number, history);
-        match plan.build.is_none() || (is_in_place(&number) && is_proven) {
-            true => Ok(Some(number)),
-            false => Err(changed_input(number, plan, request)),
+        // Such a step needs no proof, for the reason given at `needs_no_proof`.
+        let is_of_earlier_build = plan.build.is_none();
+        let is_proven = has_ended
+            || self.progress.has_passed(number, history)
+            || self.is_trusted(number, history);
+        if is_of_earlier_build || (is_in_place(&number) && is_proven) {
+            Ok(Some(number))
+        } else {
+            Err(changed_input(number, plan, request))
         }
     }
 
-    /// The timers that the function has not passed, and that must not fire for it without a proof.
-    pub(super) fn unproven<'a>(&'a self, history: &'a RunHistory) -> impl Iterator<Item = u32> {
+    /// The timers that stand in, and that still need a proof before they may fire for their requests.
+    pub(super) fn unproven_timers<'a>(
+        &'a self,
+        history: &'a RunHistory,
+    ) -> impl Iterator<Item = u32> {
         self.timers.keys().copied().filter(|number| !self.needs_no_proof(*number, history))
     }
 
-    /// Why the [unproven](Self::unproven) timer `number` pauses the saga.
-    pub(super) fn doubt(&self, number: u32, history: &RunHistory) -> Blocker {
+    /// The blocker with which the [unproven timer](Self::unproven_timers) `number` pauses the saga.
+    pub(super) fn blocker_of_timer(&self, number: u32, history: &RunHistory) -> Blocker {
         changed_time(number, &history.step(number).plan, self.timers[&number])
     }
 
-    /// Notes that the function ends without asking for the recorded times.
-    pub(super) fn prove_timers(&mut self) {
+    /// Notes that the function ends without asking for the recorded times, which proves all timers that stand in.
+    pub(super) fn mark_timers_proven(&mut self) {
         self.timers.clear();
     }
 
-    /// True if no release can have added the request: this build has planned the step, or an operator has accepted it.
+    /// True if a request with another input cannot be an added step: this very build has planned the step `number`, or
+    /// an operator has accepted a change of its input.
     fn is_trusted(&self, number: u32, history: &RunHistory) -> bool {
         let step = history.step(number);
         step.is_input_accepted || (self.build.is_some() && step.plan.build == self.build)
     }
 
-    /// Earlier builds took any similar step, so their sagas may have gone on with such a step for a long time.
+    /// True if the step `number` may stand in without a proof: it is trusted, or its plan names no build.
+    ///
+    /// The builds that wrote such plans let any step with the same operation stand in. Their sagas may have gone on
+    /// with a stand-in for a long time, and must not pause because of it.
     fn needs_no_proof(&self, number: u32, history: &RunHistory) -> bool {
         history.step(number).plan.build.is_none() || self.is_trusted(number, history)
     }
 }
 
-/// Pauses a saga whose function asks for the step `number` with another input, or for another step of that kind.
+/// True if `timer` was planned together with a wait for an event that the function has not claimed.
+fn has_unclaimed_wait(timer: u32, unclaimed: &UnclaimedSteps, history: &RunHistory) -> bool {
+    let batch = PlanBatch::of(timer, history);
+    let near = timer.saturating_sub(RACE_STEPS_MAX)..=timer.saturating_add(RACE_STEPS_MAX);
+    near.filter(|number| (*number as usize) < history.steps.len()).any(|number| {
+        history.step(number).plan.kind() == StepKind::Event
+            && PlanBatch::of(number, history) == batch
+            && unclaimed.contains(number, history)
+    })
+}
+
+/// The blocker for a `request` that may be the step `number` with a changed input, or an added step of the same
+/// operation.
 pub(super) fn changed_input(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
     let (Action::Command(asked) | Action::Compensation(asked)) = &request.action else {
         return changed_time(number, plan, request.digest);
     };
-    let recorded = plan.kept_input().map_or(&[][..], |(_, input)| input);
-    let inputs = contrast(plan, (input_text(recorded), input_text(&asked.payload)));
-    // The inputs are the program's data, so they come last.
+
+    let recorded = plan.stored_input().map_or(&[][..], |(_, input)| input);
+    let inputs = contrast(plan, &input_text(recorded), &input_text(&asked.payload));
+    // The inputs are the program's data. They come after `QUOTE`, in the part of the reason that is encrypted.
     let reason = format!("`{}` has another input; {ADVICE}{QUOTE}{inputs}", plan.operation);
     Blocker::by_code(reason).by_input(number, request.digest)
 }
 
-/// The digest of a timer or a deadline is its time in milliseconds.
+/// Like [`changed_input`], for a timer or a deadline. `digest` is the requested time in milliseconds.
 fn changed_time(number: u32, plan: &Plan, digest: u64) -> Blocker {
-    let text = |ms| match plan.operation.as_str() {
+    let time_text = |ms| match plan.operation.as_str() {
         "sleep-until" => Timestamp::from_millis(ms).to_string(),
         _ => format!("{:?}", Duration::from_millis(ms)),
     };
-    let reason = format!("{}; {ADVICE}", contrast(plan, (text(plan.digest), text(digest))));
+    let reason =
+        format!("{}; {ADVICE}", contrast(plan, &time_text(plan.digest), &time_text(digest)));
     Blocker::by_code(reason).by_input(number, digest)
 }
 
-fn contrast(plan: &Plan, (recorded, asked): (String, String)) -> String {
+/// The sentence that sets the `recorded` input of a step against the `asked` one.
+fn contrast(plan: &Plan, recorded: &str, asked: &str) -> String {
     format!(
         "`{}` is recorded with {recorded}, but the function now requests it with {asked}",
         plan.operation
     )
 }
 
+/// The beginning of `input` as JSON. An empty input is one that was too large for its plan.
 fn input_text(input: &[u8]) -> String {
     if input.is_empty() {
         return "a large input".to_owned();

@@ -1,4 +1,7 @@
-//! Matches a request to its recorded step by name or input, never by number.
+//! Indexes the recorded steps that a saga's function has not asked for yet, and finds the step of a request.
+//!
+//! A request is matched by its name, or else by its operation and the digest of its input. It is never matched by the
+//! number of the step. So a release may add, remove and reorder steps, and the other steps still get their results.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
@@ -14,92 +17,146 @@ use crate::sagas::records::event::{Plan, StepKind};
 use crate::sagas::records::run_history::{RecordedStep, RunHistory};
 use crate::sagas::records::upcast::{current_digests, current_order, may_be_same};
 
-/// The hash of the kind and the operation of a step. All commands and children have the kind `Command`.
-type Operation = u64;
-
-/// Steps by their operation, digest and rank.
-type Index = BTreeSet<(Operation, u64, u32)>;
-
-/// Added to the number of a step with a name, so that it comes after those without one.
+/// The bit that marks a step with a name in [`IndexKey::rank`].
 const NAMED: u32 = 1 << 31;
 
-/// How a request compares with a recorded step that has its digest.
+/// The hash of the kind and the operation of a step. All commands and children have the kind `Command` here, so that
+/// a release may give a command another kind of handler.
+type Operation = u64;
+
+/// The order of the elements in a command, computed on first use. The inner value is none if the order is not known.
+type LazyOrder = OnceLock<Option<PayloadOrder>>;
+
+/// A step in an index. The derived order puts the steps with the same operation and digest side by side.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct IndexKey {
+    operation: Operation,
+    digest: u64,
+    /// The number of the step, plus [`NAMED`] if the step has a name. So steps without a name come first.
+    rank: u32,
+}
+
+impl IndexKey {
+    /// The key of the step `number` in [`UnclaimedSteps::by_input`].
+    fn of_input(operation: Operation, digest: u64, number: u32, plan: &Plan) -> Self {
+        let rank = if plan.name.is_some() { number | NAMED } else { number };
+        Self { operation, digest, rank }
+    }
+
+    /// The key of the step `number` in [`UnclaimedSteps::unnamed`].
+    const fn of_unnamed(operation: Operation, number: u32) -> Self {
+        Self { operation, digest: 0, rank: number }
+    }
+
+    const fn number(&self) -> u32 {
+        self.rank & !NAMED
+    }
+}
+
+/// How a request compares with a recorded step that has the same digest. A digest ignores the order of elements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Likeness {
+    /// No difference is known.
     Same,
-    /// Only the order of a list differs, which is random if the function collects the list from a `HashSet`.
+    /// Only the order of a list differs. That order is random if the function collects the list from a `HashSet`.
     Reordered,
+    /// The order within a tuple differs, as between `("ann", "bob")` and `("bob", "ann")`. That is another input.
     Other,
 }
 
-/// The recorded steps that the function has not asked for since it started.
+/// The recorded steps that the function has not claimed since it started.
 pub(super) struct UnclaimedSteps {
-    pub(crate) catalog: Arc<Catalog>,
+    pub(super) catalog: Arc<Catalog>,
+    /// The steps that have a name.
     by_name: HashMap<String, u32>,
-    /// The steps of each operation and digest, those without a name first.
-    by_input: Index,
-    /// The steps of each operation that have no name and are not skipped, all with the digest 0.
-    unnamed: Index,
-    /// The digests of each step, with its input in the current schema.
+    /// All unclaimed steps, with one key for each of their `digests`.
+    by_input: BTreeSet<IndexKey>,
+    /// The steps that have no name and are not skipped, by operation alone: each key has the digest zero.
+    unnamed: BTreeSet<IndexKey>,
+    /// For each step, claimed or not, the digests that its input may have in the current schema.
     digests: Vec<Vec<u64>>,
-    /// The order within the input of each step. It is decoded only for a request with other bytes.
-    orders: Vec<OnceLock<Option<PayloadOrder>>>,
+    /// For each step, the order of the elements in its input. The input is decoded for that only if a request has the
+    /// same digest and other bytes.
+    orders: Vec<LazyOrder>,
 }
 
 impl UnclaimedSteps {
-    pub(crate) fn of(catalog: &Arc<Catalog>, history: &RunHistory) -> Self {
-        let (by_name, by_input, unnamed, digests, orders) = Default::default();
-        let mut all =
-            Self { catalog: catalog.clone(), by_name, by_input, unnamed, digests, orders };
+    /// All steps of `history`.
+    pub(super) fn of(catalog: &Arc<Catalog>, history: &RunHistory) -> Self {
+        let mut all = Self {
+            catalog: catalog.clone(),
+            by_name: HashMap::default(),
+            by_input: BTreeSet::new(),
+            unnamed: BTreeSet::new(),
+            digests: Vec::new(),
+            orders: Vec::new(),
+        };
+
         for (step, number) in history.steps.iter().zip(0..) {
             let plan = &step.plan;
-            let operation = operation_of_plan(&step.plan);
+            let operation = operation_of_plan(plan);
             let digests = current_digests(catalog, step);
-            let key = |digest: &u64| (operation, *digest, rank(number, plan));
-            all.by_input.extend(digests.iter().map(key));
+            for digest in &digests {
+                all.by_input.insert(IndexKey::of_input(operation, *digest, number, plan));
+            }
             all.digests.push(digests);
             all.orders.push(OnceLock::new());
+
             match &plan.name {
-                Some(name) => {
-                    // An accepted rename gives an earlier step the name of a later one that has no result.
-                    let earlier = all.by_name.get(name).map(|it| history.step(*it));
-                    let is_kept = earlier.is_some_and(|it| it.has_succeeded() && !it.is_skipped);
-                    if !is_kept || step.completion.is_some() {
-                        all.by_name.insert(name.clone(), number);
-                    }
-                }
-                None => all.unnamed.extend((!step.is_skipped).then_some((operation, 0, number))),
+                Some(name) => all.index_name(name, number, history),
+                None if step.is_skipped => {}
+                None => _ = all.unnamed.insert(IndexKey::of_unnamed(operation, number)),
             }
         }
         all
     }
 
-    /// The step with the name of `request`, else one with its input, else one whose lists have another order. So a
-    /// release may add or remove a name.
-    pub(crate) fn find(
+    /// Lets `name` find the step `number`, unless an earlier step has a better right to that name.
+    ///
+    /// Two steps can share a name: by accepting a rename, an operator may give a step that has succeeded the name of a
+    /// later step without a result. The earlier step then keeps the name, so that the function gets its result.
+    fn index_name(&mut self, name: &str, number: u32, history: &RunHistory) {
+        let earlier = self.by_name.get(name).map(|earlier| history.step(*earlier));
+        let has_earlier_success =
+            earlier.is_some_and(|step| step.has_succeeded() && !step.is_skipped);
+        if !has_earlier_success || history.step(number).completion.is_some() {
+            self.by_name.insert(name.to_owned(), number);
+        }
+    }
+
+    /// Finds the step with the name of `request`, else one with its input, else one whose lists have another order.
+    ///
+    /// Since the input matches too, a release may give a step a name or remove its name. The likeness is never `Other`.
+    pub(super) fn find(
         &self,
         history: &RunHistory,
         request: &StepRequest,
     ) -> Option<(u32, Likeness)> {
-        if let Some(number) = request.name.as_ref().and_then(|name| self.by_name.get(name))
-            && !(history.step(*number).is_skipped
-                && has_other_message(request, history.step(*number)))
-        {
-            return Some((*number, Likeness::Same));
+        if let Some(number) = request.name.as_ref().and_then(|name| self.by_name.get(name)) {
+            let step = history.step(*number);
+            // By skipping the step, an operator has said that a request with another message is a separate step.
+            let is_separate = step.is_skipped && has_other_message(request, step);
+            if !is_separate {
+                return Some((*number, Likeness::Same));
+            }
         }
+
         let kind = kind_of(request)?;
-        let digest = request.digest;
-        let asked = OnceLock::new();
-        let last = if request.name.is_none() { u32::MAX } else { NAMED - 1 };
+        // A request with a name must not take a step with another name, even if the input is the same.
+        let last_rank = if request.name.is_none() { u32::MAX } else { NAMED - 1 };
         let with_digest =
-            |name: &str| steps_in(&self.by_input, operation(kind, name), digest, last);
+            |name: &str| steps_in(&self.by_input, operation(kind, name), request.digest, last_rank);
+
+        // The wait may be recorded under a former name of its event.
         if let Action::Event(matcher) = &request.action {
             let first = matcher.names.iter().filter_map(|name| with_digest(name).next()).min();
             return first.map(|number| (number, Likeness::Same));
         }
+
+        let request_order = OnceLock::new();
         let mut reordered = None;
         for number in with_digest(request.operation) {
-            match self.compare(history, number, (request, &asked)) {
+            match self.compare(history, number, request, &request_order) {
                 Likeness::Same => return Some((number, Likeness::Same)),
                 Likeness::Reordered if !history.step(number).is_skipped => {
                     reordered.get_or_insert((number, Likeness::Reordered));
@@ -110,34 +167,38 @@ impl UnclaimedSteps {
         reordered
     }
 
-    /// Compares `request` with the step `number`, which has its operation and its digest.
+    /// Compares `request` with the step `number`. The two must have the same operation and the same digest.
     pub(super) fn likeness(
         &self,
         history: &RunHistory,
         number: u32,
         request: &StepRequest,
     ) -> Likeness {
-        self.compare(history, number, (request, &OnceLock::new()))
+        self.compare(history, number, request, &OnceLock::new())
     }
 
+    /// Like [`likeness`](Self::likeness). `request_order` caches the order in `request` between several comparisons.
     fn compare(
         &self,
         history: &RunHistory,
         number: u32,
-        (request, asked): (&StepRequest, &OnceLock<Option<PayloadOrder>>),
+        request: &StepRequest,
+        request_order: &LazyOrder,
     ) -> Likeness {
         let step = history.step(number);
         let (Action::Command(command) | Action::Compensation(command)) = &request.action else {
             return Likeness::Same;
         };
-        let has_same_bytes = step.plan.kept_input().is_some_and(|(_, it)| *it == command.payload);
+        let has_same_bytes =
+            step.plan.stored_input().is_some_and(|(_, payload)| *payload == command.payload);
         if has_same_bytes || step.is_input_accepted {
             return Likeness::Same;
         }
+
         let catalog = &*self.catalog;
         let recorded = self.orders[number as usize]
             .get_or_init(|| current_order(catalog, &step.plan, request.digest));
-        let asked = asked
+        let asked = request_order
             .get_or_init(|| (catalog.get(&command.name).ok()?.schemas.order)(&command.payload));
         match recorded.zip(*asked) {
             Some((recorded, asked)) if tuples_differ(recorded.tuples, asked.tuples) => {
@@ -149,82 +210,99 @@ impl UnclaimedSteps {
     }
 
     /// The steps with the operation and the digest of `request`, those without a name first.
-    pub(super) fn all_same(&self, request: &StepRequest) -> impl Iterator<Item = u32> {
+    pub(super) fn with_input(&self, request: &StepRequest) -> impl Iterator<Item = u32> {
         let digest = request.digest;
         operation_of(request)
             .into_iter()
-            .flat_map(move |it| steps_in(&self.by_input, it, digest, u32::MAX))
+            .flat_map(move |operation| steps_in(&self.by_input, operation, digest, u32::MAX))
     }
 
-    /// The steps without a name that have the operation of `request`.
-    pub(super) fn all_similar(&self, request: &StepRequest) -> impl Iterator<Item = u32> {
-        operation_of(request).into_iter().flat_map(|it| steps_in(&self.unnamed, it, 0, u32::MAX))
+    /// The steps with the operation of `request` and any input, which have no name and are not skipped.
+    pub(super) fn unnamed_with_operation(
+        &self,
+        request: &StepRequest,
+    ) -> impl Iterator<Item = u32> {
+        operation_of(request)
+            .into_iter()
+            .flat_map(|operation| steps_in(&self.unnamed, operation, 0, u32::MAX))
     }
 
-    /// A named step with the operation and the compensation of `request`, which may have been renamed.
+    /// The first named step with the operation of `request` that may have had an effect, and is not skipped.
+    pub(super) fn named_with_operation(
+        &self,
+        request: &StepRequest,
+        history: &RunHistory,
+    ) -> Option<u32> {
+        let is_match = |number: &u32| {
+            let step = history.step(*number);
+            let kind = step.plan.kind();
+            let may_have_effect =
+                kind.is_external() || kind == StepKind::Child || step.completion.is_some();
+            !step.is_skipped
+                && Some(operation_of_plan(&step.plan)) == operation_of(request)
+                && may_have_effect
+        };
+        self.by_name.values().copied().filter(is_match).min()
+    }
+
+    /// A named step with the operation and the compensation of `request`. A release may have renamed that step.
     pub(super) fn with_compensation(
         &self,
         request: &StepRequest,
         history: &RunHistory,
     ) -> Option<u32> {
         let compensation = request.compensation.as_ref()?;
+        let is_same = |other: &StoredCommand| may_be_same(&self.catalog, other, compensation);
         let found = self.by_name.iter().filter(|(_, number)| {
             let step = history.step(**number);
-            let is_same = |other: &StoredCommand| may_be_same(&self.catalog, other, compensation);
             !step.is_skipped
                 && step.plan.operation == request.operation
                 && step.plan.compensation.as_ref().is_some_and(is_same)
         });
+        // The lowest name, so that the result does not depend on the order of the hash map.
         found.min().map(|(_, number)| *number)
     }
 
-    /// The first named step with the operation of `request` that may have had an effect.
-    pub(super) fn named_like(&self, request: &StepRequest, history: &RunHistory) -> Option<u32> {
-        let is_like = |number: &u32| {
-            let step = history.step(*number);
-            !step.is_skipped
-                && Some(operation_of_plan(&step.plan)) == operation_of(request)
-                && (step.plan.kind().is_external()
-                    || step.plan.kind() == StepKind::Child
-                    || step.completion.is_some())
-        };
-        self.by_name.values().copied().filter(is_like).min()
-    }
-
-    /// True if the function has not asked for the step.
-    pub(crate) fn contains(&self, number: u32, history: &RunHistory) -> bool {
+    /// True if the step `number` is unclaimed. False for a step that was planned after the function started.
+    pub(super) fn contains(&self, number: u32, history: &RunHistory) -> bool {
         let plan = &history.step(number).plan;
-        self.digests.get(number as usize).into_iter().flatten().any(|digest| {
-            self.by_input.contains(&(operation_of_plan(plan), *digest, rank(number, plan)))
+        let Some(digests) = self.digests.get(number as usize) else { return false };
+        digests.iter().any(|digest| {
+            let key = IndexKey::of_input(operation_of_plan(plan), *digest, number, plan);
+            self.by_input.contains(&key)
         })
     }
 
-    /// The possible digests of the step's input in the current schema.
+    /// The digests that the input of the step `number` may have in the current schema.
     pub(super) fn digests(&self, number: u32) -> &[u64] {
         &self.digests[number as usize]
     }
 
-    pub(crate) fn all(&self) -> VecSet<u32> {
-        self.by_input.iter().map(|found| found.2 & !NAMED).collect()
+    /// The numbers of all unclaimed steps.
+    pub(super) fn all(&self) -> VecSet<u32> {
+        self.by_input.iter().map(IndexKey::number).collect()
     }
 
-    pub(crate) fn first(&self) -> Option<u32> {
-        self.by_input.iter().map(|found| found.2 & !NAMED).min()
+    /// The lowest number of an unclaimed step.
+    pub(super) fn first(&self) -> Option<u32> {
+        self.by_input.iter().map(IndexKey::number).min()
     }
 
-    pub(crate) fn remove(&mut self, number: u32, plan: &Plan) {
+    /// Removes the step `number`, which a request has claimed.
+    pub(super) fn remove(&mut self, number: u32, plan: &Plan) {
         let operation = operation_of_plan(plan);
         for digest in &self.digests[number as usize] {
-            self.by_input.remove(&(operation, *digest, rank(number, plan)));
+            self.by_input.remove(&IndexKey::of_input(operation, *digest, number, plan));
         }
-        self.unnamed.remove(&(operation, 0, number));
+        self.unnamed.remove(&IndexKey::of_unnamed(operation, number));
         if let Some(name) = &plan.name {
             self.by_name.remove(name);
         }
     }
 }
 
-/// The kind of the step, with `Command` for every command; none for `again`.
+/// The kind of the step that `request` asks for; none for `saga.again`, which is no step. Every command has the kind
+/// `Command` here, since a request does not say which kind of handler its command has.
 pub(crate) fn kind_of(request: &StepRequest) -> Option<StepKind> {
     Some(match request.action {
         Action::Call => StepKind::Call,
@@ -238,10 +316,12 @@ pub(crate) fn kind_of(request: &StepRequest) -> Option<StepKind> {
     })
 }
 
+/// True if `request` and `plan` are the same kind of step. All commands and children count as one kind.
 pub(super) fn has_same_kind(request: &StepRequest, plan: &Plan) -> bool {
     kind_of(request) == Some(kind_of_plan(plan))
 }
 
+/// True if `request` and `plan` have the same kind, operation and digest. Their names may differ.
 pub(super) fn has_same_input(request: &StepRequest, plan: &Plan) -> bool {
     has_same_kind(request, plan)
         && plan.operation == request.operation
@@ -254,12 +334,18 @@ pub(super) fn has_other_message(request: &StepRequest, step: &RecordedStep) -> b
     match &request.action {
         Action::Command(_) => plan.command().is_some_and(|name| name != request.operation),
         Action::Event(matcher) if plan.kind() == StepKind::Event => {
-            // The digest is that of the stream, or of one that an operator has accepted in its place.
-            matcher.names.iter().all(|name| *name != plan.operation)
+            let is_other_event = matcher.names.iter().all(|name| *name != plan.operation);
+            // The plan's digest is the hash of its stream, or of a stream that an operator has accepted in its place.
+            // So either of the two streams matches.
+            is_other_event
                 || (plan.digest != request.digest && plan.target != matcher.stream.as_str())
         }
         _ => false,
     }
+}
+
+fn kind_of_plan(plan: &Plan) -> StepKind {
+    if plan.command().is_some() { StepKind::Command } else { plan.kind() }
 }
 
 fn operation_of(request: &StepRequest) -> Option<Operation> {
@@ -274,14 +360,15 @@ fn operation(kind: StepKind, name: &str) -> Operation {
     payload_hash(name.as_bytes()) ^ kind as u64
 }
 
-fn kind_of_plan(plan: &Plan) -> StepKind {
-    if plan.command().is_some() { StepKind::Command } else { plan.kind() }
-}
-
-fn rank(number: u32, plan: &Plan) -> u32 {
-    if plan.name.is_some() { number | NAMED } else { number }
-}
-
-fn steps_in(all: &Index, of: Operation, digest: u64, last: u32) -> impl Iterator<Item = u32> {
-    all.range((of, digest, 0)..=(of, digest, last)).map(|found| found.2 & !NAMED)
+/// The numbers of the steps in `index` that have this operation and digest, in the order of their ranks up to
+/// `last_rank`.
+fn steps_in(
+    index: &BTreeSet<IndexKey>,
+    operation: Operation,
+    digest: u64,
+    last_rank: u32,
+) -> impl Iterator<Item = u32> {
+    let first = IndexKey { operation, digest, rank: 0 };
+    let last = IndexKey { operation, digest, rank: last_rank };
+    index.range(first..=last).map(IndexKey::number)
 }

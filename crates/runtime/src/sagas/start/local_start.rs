@@ -1,6 +1,8 @@
-//! Passes a new saga from its caller to its worker, and the answer back, if both are on one node.
+//! Passes a new saga from its caller to its worker in memory, and the answer back, if both are on one node.
 //!
-//! This only saves work: without it, the worker loads the saga and the caller watches its record.
+//! The caller has already run the function to plan the first steps. It **offers** that state before it commits the
+//! first effect, and the worker that the effect starts takes the offer. This only saves work: without an offer, the
+//! worker loads and replays the saga, and the caller watches the saga's record.
 
 use std::collections::BTreeMap;
 
@@ -13,30 +15,38 @@ use crate::sagas::SagaId;
 use crate::sagas::machine::Machine;
 use crate::sagas::records::event::StoredResult;
 
-/// The answer of a saga, and the offset of its effect.
-pub(crate) type AnswerWithOffset = (StoredResult, Offset);
+/// The answer of a saga, and an offset at which the journal has that answer.
+pub(crate) struct AnswerWithOffset {
+    pub(crate) answer: StoredResult,
+    pub(crate) offset: Offset,
+}
 
-/// The new sagas that wait for their workers. None unless this node owns the sagas.
+/// The offered sagas that no worker has taken yet. The table exists only while this node owns the sagas.
 #[derive(Default)]
 pub(crate) struct LocalStarts(Mutex<Option<OfferTable>>);
 
 struct OfferTable {
+    /// The offers, by the name of the saga.
     by_job: BTreeMap<String, LocalStart>,
+    /// The most offers at a time.
     limit: usize,
 }
 
-/// A saga in its state after the first effect.
+/// The worker's end of an offer.
 pub(crate) struct LocalStart {
-    /// The id of that effect.
+    /// The id of the effect that begins the saga.
     call: MessageId,
+    /// The saga in its state after that effect.
     pub(crate) machine: Box<Machine>,
+    /// Passes the answer to the caller.
     pub(crate) answer: oneshot::Sender<AnswerWithOffset>,
 }
 
-/// The caller's end of a local start. Dropping it withdraws the saga, unless a worker has taken it.
+/// The caller's end of an offer. Dropping it removes the offer, unless a worker has taken it. The saga runs either way.
 pub(super) struct Offer<'a> {
     starts: &'a LocalStarts,
     id: &'a SagaId,
+    /// Tells this offer from that of a later call for the same saga.
     call: MessageId,
     answer: oneshot::Receiver<AnswerWithOffset>,
 }
@@ -47,14 +57,17 @@ impl LocalStarts {
         *self.0.lock() = Some(OfferTable { by_job: BTreeMap::new(), limit });
     }
 
-    /// Accepts no more offers, and drops those that wait. Their callers then watch the records of their sagas.
+    /// Accepts no more offers, and drops the untaken ones. Their callers then watch the records of their sagas.
     pub(crate) fn close(&self) {
-        // The functions of the sagas are dropped outside of the lock.
+        // Dropping a saga's function runs the program's code, so it happens outside of the lock.
         let offered = self.0.lock().take();
         drop(offered);
     }
 
-    /// Offers a saga before the effect `call` begins it. That effect must have a ready pointer, which starts a worker.
+    /// Offers a saga that the effect `call` is about to begin. That effect must write a ready pointer, so that a worker
+    /// starts and takes the offer.
+    ///
+    /// Returns none if this node does not own the sagas, if the table is full, or if the saga is already offered.
     pub(super) fn offer<'a>(
         &'a self,
         id: &'a SagaId,
@@ -63,6 +76,7 @@ impl LocalStarts {
     ) -> Option<Offer<'a>> {
         let (sender, answer) = oneshot::channel();
         let start = LocalStart { call, machine, answer: sender };
+
         let mut offered = self.0.lock();
         let OfferTable { by_job, limit } = offered.as_mut()?;
         if by_job.len() >= *limit || by_job.contains_key(id.job()) {
@@ -72,7 +86,10 @@ impl LocalStarts {
         Some(Offer { starts: self, id, call, answer })
     }
 
-    /// Takes the offer of a saga. Returns it only if its effect is the saga's latest committed effect.
+    /// Takes the offer of a saga, for the saga's worker.
+    ///
+    /// The offered state is valid only if the offer's effect is the latest committed effect of the saga. Otherwise, as
+    /// when another call has begun the saga first, the offer is dropped and this returns none.
     pub(crate) async fn take(
         &self,
         id: &SagaId,
@@ -87,12 +104,17 @@ impl LocalStarts {
         Ok(Some(start))
     }
 
-    /// Removes the offer of any call, or only that of `call`. The caller drops its function outside of the lock.
-    fn remove(&self, id: &SagaId, call: Option<MessageId>) -> Option<LocalStart> {
+    /// Removes the offer of the saga `id`. With `only_of_call`, an offer of another call is left in place.
+    ///
+    /// The offer is returned, so that the saga's function is dropped outside of the lock.
+    fn remove(&self, id: &SagaId, only_of_call: Option<MessageId>) -> Option<LocalStart> {
         let mut offered = self.0.lock();
         let by_job = &mut offered.as_mut()?.by_job;
-        let found = by_job.get(id.job())?.call;
-        call.is_none_or(|call| call == found).then(|| by_job.remove(id.job()))?
+        let offering_call = by_job.get(id.job())?.call;
+        if only_of_call.is_some_and(|call| call != offering_call) {
+            return None;
+        }
+        by_job.remove(id.job())
     }
 }
 

@@ -1,4 +1,8 @@
-//! The saga that the job of another application has begun.
+//! Waits for a saga that another application has begun here, and cancels the saga if that application withdraws it.
+//!
+//! Suppose a step of a shop's saga calls `ShipOrder` in the warehouse, where that command is a saga too. Such a step or
+//! send is a **job** of the shop. The shop repeats its request until the warehouse's saga has ended, and each request
+//! joins that saga through [`SagaOfJob`].
 
 use std::time::Duration;
 
@@ -16,13 +20,25 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::Scheduler;
 
+/// The saga that runs one job of another application. The saga need not exist.
 pub(crate) struct SagaOfJob<'a> {
     scheduler: &'a Scheduler,
     command: &'a str,
     id: SagaId,
 }
 
+/// What [`SagaOfJob::join`] has found.
+pub(crate) struct JoinedSaga {
+    /// The answer of the saga, or the fault `saga-running`.
+    pub(crate) result: StepResult,
+    /// The offset of the saga's last effect.
+    pub(crate) offset: Offset,
+    /// The events that the saga has received.
+    pub(crate) got: GotEvents,
+}
+
 impl<'a> SagaOfJob<'a> {
+    /// The saga of the job that calls `command` with `key`.
     pub(crate) fn new(scheduler: &'a Scheduler, command: &'a str, key: &str) -> Self {
         Self { scheduler, command, id: SagaId::new(command, key, Some(OWNER)) }
     }
@@ -31,18 +47,23 @@ impl<'a> SagaOfJob<'a> {
         self.id.stream()
     }
 
-    /// Waits for the end of the saga, and returns its answer and the events that it has got; at `until` that is the fault `saga-running`. None if this
-    /// node knows no such saga.
+    /// Waits for the end of the saga. With `must_cancel`, first requests that the saga is cancelled.
+    ///
+    /// If the saga is still open at `until`, or when the node drains, the fault `saga-running` takes the place of the
+    /// answer. Returns none if this node knows no such saga.
     pub(crate) async fn join(
         &self,
         schemas: &CommandSchemas,
         mut must_cancel: bool,
         until: Duration,
-    ) -> Result<Option<(StepResult, Offset, GotEvents)>, Fault> {
+    ) -> Result<Option<JoinedSaga>, Fault> {
         let commands = &self.scheduler.commands;
         let journal = self.scheduler.journal();
+
+        // The watch begins before the first read, so that no change is missed. The record exists until the saga ends.
         let watch = journal.watch_records(self.stream().as_str());
         while let Some((offset, record)) = read::<SagaRecord>(journal, self.stream()).await? {
+            // The cancel is requested once, and only if no earlier request has recorded one.
             if std::mem::take(&mut must_cancel)
                 && journal.record(&self.id.cancel_key()).await?.is_none()
             {
@@ -50,34 +71,39 @@ impl<'a> SagaOfJob<'a> {
                 self.id.cancel(cancel_reason::BY_CALLER, commands, &mut writes);
                 commands.request_writes(writes).await?;
             }
+
             let changed = unless(self.scheduler.draining(), watch.changed());
-            if !commands.node.deadlines.by(until, changed).await.is_ok_and(|it| it.is_some()) {
+            let has_changed =
+                matches!(commands.node.deadlines.by(until, changed).await, Ok(Some(_)));
+            if !has_changed {
+                // The time is up, or the node drains. The caller asks again.
                 let message = format!("saga {} of the callee is", self.id);
                 let message = with_saga_state(&message, record.state().as_str());
-                return Ok(Some((
-                    StepResult::Fault(Fault::new(FaultCode::SagaRunning, message)),
-                    offset,
-                    GotEvents::default(),
-                )));
+                let running = StepResult::Fault(Fault::new(FaultCode::SagaRunning, message));
+                return Ok(Some(JoinedSaga { result: running, offset, got: GotEvents::default() }));
             }
         }
-        // A saga that has begun since the last read is found by the next request.
+
+        // If the saga is open here, it has begun since the last read. The caller's next request finds it.
         let Some(saga) = Instance::load(journal, &self.id).await?.filter(Instance::has_ended)
         else {
             return Ok(None);
         };
         let answer =
             saga.history.answer().ok_or_else(|| unreadable(self.stream(), "it has no answer"))?;
-        let result =
-            match answer.to_result("") {
-                StepResult::Reply(reply) => {
-                    let reply = schemas.reply_of(self.command, answer.version(), &reply);
-                    StepResult::Reply(reply.map_err(|why| {
-                        unreadable(self.stream(), why).with_outcome(Outcome::Unknown)
-                    })?)
-                }
-                other => other,
-            };
-        Ok(Some((result, saga.loaded_upto, saga.got_events(journal).await?)))
+        let result = match answer.to_result("") {
+            // An earlier release may have recorded the reply, so it is upcast to the current schema.
+            StepResult::Reply(reply) => {
+                let in_doubt = |why| unreadable(self.stream(), why).with_outcome(Outcome::Unknown);
+                let reply = schemas.reply_of(self.command, answer.version(), &reply);
+                StepResult::Reply(reply.map_err(in_doubt)?)
+            }
+            other => other,
+        };
+        Ok(Some(JoinedSaga {
+            result,
+            offset: saga.loaded_upto,
+            got: saga.got_events(journal).await?,
+        }))
     }
 }

@@ -1,4 +1,7 @@
-//! The command and the answer of a saga, which a client fetches at its location.
+//! Holds the input and the answer of a saga as they are stored, and decodes them as the types of a command.
+//!
+//! For example, an HTTP client that does not wait for its saga gets a URL at which it can fetch the answer later. To
+//! serve that URL, the server reads a [`RecordedCall`], and sends the recorded command again to join the saga.
 
 use bytes::Bytes;
 use catga_core::{Answer, Fault, FaultCode, Format, Request};
@@ -8,12 +11,15 @@ use crate::command::stored::StoredCommand;
 use crate::sagas::records::event::StoredResult;
 use crate::sagas::records::upcast::decode_answer;
 
-/// For `catga-http`. It is a format: shards of different releases exchange it.
+/// The stored input and answer of a saga, for `catga-http`.
+///
+/// Its encoding must stay compatible, since shards that run different releases exchange it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RecordedCall {
-    /// None once it is forgotten.
+    /// The input of the current run; none once retention has removed it.
     #[prost(message, optional, tag = "1")]
     pub(crate) input: Option<StoredCommand>,
+    /// None until the saga has answered.
     #[prost(message, optional, tag = "2")]
     pub(crate) answer: Option<StoredResult>,
 }
@@ -24,18 +30,21 @@ impl RecordedCall {
         self.answer.is_some()
     }
 
-    /// As [`SagaStatus::answer_of`](crate::sagas::SagaStatus::answer_of).
+    /// The answer as the caller of the command `C` gets it; none until there is one.
     pub fn answer_of<C: Request>(&self) -> Option<Answer<C::Reply, C::Error>> {
         self.answer.as_ref().map(decode_answer::<C>)
     }
 
+    /// The input of the current run as the command `C`.
+    ///
     /// # Errors
-    /// As for [`SagaStatus::input_of`](crate::sagas::SagaStatus::input_of).
+    /// `unreadable` if the input does not decode as `C`, and `forgotten` if retention has removed it.
     pub fn input_of<C: Request>(&self) -> Result<C, Fault> {
         let input = self.current_input(C::NAME, &CommandSchemas::of::<C>())?;
         C::Format::decode_stored(&input).map_err(|error| unreadable_input(C::NAME, &error))
     }
 
+    /// The payload of the input, upcast to the current schema of the command `name`.
     fn current_input(&self, name: &str, schemas: &CommandSchemas) -> Result<Bytes, Fault> {
         let Some(input) = self.input.clone() else {
             let message = format!("the input of saga `{name}` is forgotten (`limits.ended_sagas`)");

@@ -1,7 +1,9 @@
-//! Waits for a saga that a transaction of the program's own database has sent.
+//! Waits for the start of a saga that a transaction of the program's own database has sent.
 //!
-//! A customer may cancel an order right after its commit. The saga is then still a row of that database, or the send
-//! that the inbox has made of the row. `not-found` would tell the program that there is nothing to cancel.
+//! Such a saga begins in three stages: the transaction inserts a row, an inbox turns the row into a send, and the send
+//! begins the saga. Suppose a customer cancels an order right after its commit, when the saga is still a row or a send.
+//! `not-found` would tell the program that there is nothing to cancel, and the saga would then run. So the cancel
+//! waits until the saga has begun.
 
 use std::time::Duration;
 
@@ -9,23 +11,26 @@ use catga_broker::Unavailable;
 use catga_core::{Fault, FaultCode};
 use catga_host::{Backoff, timeout};
 
+use crate::command::sends::ids::SagaParts;
 use crate::sagas::{SagaId, SagaRuntime};
 
-/// The waits between two searches. The first ones are about a poll of the inbox.
+/// The pauses between two searches. The first pauses are about as long as the inbox waits between its polls.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
-/// Waits until no row and no send can begin the saga `id` any more. Returns false at once if no row could.
+/// Waits until no row and no send is left that would begin the saga `id`, and then returns true. The caller should look
+/// for the saga again. Returns false at once if a row cannot begin such a saga at all.
 ///
 /// # Errors
-/// A retryable fault if one still can after `limits.deadline`, or the database cannot be asked.
+/// A retryable fault if a row or a send is still there after `limits.deadline`, or if the database is unavailable.
 pub(crate) async fn wait_for_sent_row(sagas: &SagaRuntime, id: &SagaId) -> Result<bool, Fault> {
     let scheduler = &*sagas.scheduler;
-    let (command, key, principal) = id.parts();
+    let SagaParts { command, key, principal } = id.parts();
     let tables = &scheduler.commands.command_tables;
-    // The key of a row belongs to the program, even if the row has a principal.
+    // The key of a row belongs to the program, even if the row has a principal. So no row begins a principal's saga.
     if principal.is_some() || !tables.may_send(&command) {
         return Ok(false);
     }
+
     let host = &*scheduler.node.host;
     let cannot_tell = |error: Unavailable| {
         let message = format!("cannot tell whether a transaction has sent saga {id}: {error}");
@@ -33,7 +38,7 @@ pub(crate) async fn wait_for_sent_row(sagas: &SagaRuntime, id: &SagaId) -> Resul
     };
     let wait = async {
         let mut repeated = 0;
-        // In this order, since the inbox records the send before it removes the row.
+        // The inbox records the send before it removes the row. Looking for the send first could miss both.
         while tables.has_row(&command, &key).await.map_err(cannot_tell)?
             || sagas.sends.will_begin(&command, &key).await?
         {
@@ -42,6 +47,7 @@ pub(crate) async fn wait_for_sent_row(sagas: &SagaRuntime, id: &SagaId) -> Resul
         }
         Ok::<bool, Fault>(true)
     };
+
     timeout(host, scheduler.node.limits.deadline, wait).await.unwrap_or_else(|_| {
         let message = format!(
             "a transaction may have sent saga {id}, and the inbox has not begun it yet; try again"

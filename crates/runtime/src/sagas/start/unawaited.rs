@@ -1,4 +1,7 @@
-//! Reports a saga that a send has begun and that fails, since no caller gets its answer.
+//! Reports the failure of a saga that a send has begun.
+//!
+//! No caller gets the answer of such a saga, so its failure would go unnoticed. For example, a handler sends
+//! `ChargeInvoice`, whose saga answers with a fault. The worker then logs a warning and raises a finding.
 
 use catga_core::{Fault, FaultCode, Offset};
 
@@ -7,6 +10,7 @@ use crate::base::context::NodeContext;
 use crate::base::stored_texts::cancel_reason;
 use crate::command::admission::job_keys;
 use crate::command::catalog::Catalog;
+use crate::command::sends::ids::SagaParts;
 use crate::command::sends::report_forbidden;
 use crate::sagas::records::event::{ResultKind, SagaChange, SagaEvent, StepKind};
 use crate::sagas::records::id::SagaId;
@@ -15,17 +19,23 @@ use crate::sagas::records::run_history::RunHistory;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::unawaited";
 
-/// A failure of a saga. Other cancels and rejections are decisions of an operator or the program.
+/// The ways in which a saga can fail.
+///
+/// Other cancels and rejections are no failures, since an operator or the program has decided on them.
 pub(crate) enum Failed {
+    /// The saga has answered with a fault other than `saga-cancelled`.
     ByFault,
+    /// The saga has answered with a rejection of the kind *forbidden*.
     Forbidden,
-    /// It was failing when its deadline passed.
+    /// The saga was **failing** when its deadline passed: it was retrying a step, or was paused.
     UntilDeadline,
-    /// Its deadline has cancelled these children. That is a failure only if one of them was failing.
+    /// The deadline passed while the saga waited for these children. That is a failure only if one of the children was
+    /// failing, which takes further reads to find out.
     IfChildren(Vec<SagaId>),
 }
 
 impl Failed {
+    /// How the saga with this `history` has failed; none if it has not answered, or if its answer is no failure.
     pub(crate) fn of(history: &RunHistory, catalog: &Catalog) -> Option<Self> {
         let answer = history.answer()?;
         match answer.kind() {
@@ -52,7 +62,8 @@ impl Failed {
 /// Reports the `failed` saga `id` if a send has begun it.
 pub(crate) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> Result<(), Fault> {
     let page = node.journal.stream_page(id.stream(), Offset::ZERO, 1).await?;
-    // Only a send records `events_from` in the first event. Every loaded saga and every later run has it.
+    // Only a send records `events_from` in the first event. That event must be read, since the field is also set in
+    // every loaded saga and in every later run.
     if let Some(first) = page.events.first()
         && let Some(SagaChange::Began(began)) = SagaEvent::of(first)?.change
         && (began.events_from.is_some() || is_sent_by_application(id))
@@ -71,9 +82,10 @@ pub(crate) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
                 "in a child until its deadline"
             }
         };
+
         let message =
             format!("saga {id}, which a send has begun, has failed {how}; see `sagas show`");
-        // The finding names only the last saga of each command.
+        // Each failure is also logged, since the finding names only the last saga of each command.
         let correlation_id = began.context.correlation.as_deref();
         tracing::warn!(target: LOG_TARGET, correlation_id, "{message}");
         let finding =
@@ -83,12 +95,13 @@ pub(crate) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
     Ok(())
 }
 
+/// True if another application has begun the saga `id`, and does not wait for its end.
 fn is_sent_by_application(id: &SagaId) -> bool {
-    let (_, key, owner) = id.parts();
+    let SagaParts { key, principal: owner, .. } = id.parts();
     owner.as_deref() == Some(job_keys::OWNER) && key.contains(job_keys::SENT)
 }
 
-/// True if one of the `sagas` or of their descendants was failing when it was cancelled.
+/// True if one of the `sagas`, or one of their descendants, was failing when it was cancelled.
 async fn was_any_failing(node: &NodeContext, mut sagas: Vec<SagaId>) -> Result<bool, Fault> {
     while let Some(id) = sagas.pop() {
         if let Some(saga) = Instance::load(&*node.journal, &id).await? {
@@ -101,12 +114,17 @@ async fn was_any_failing(node: &NodeContext, mut sagas: Vec<SagaId>) -> Result<b
     Ok(false)
 }
 
+/// True if the answer of a cancelled saga says that the saga was retrying a step, or was paused.
 fn was_failing(history: &RunHistory) -> bool {
-    let fault = history.answer().filter(|it| it.kind() == ResultKind::Fault);
-    fault.is_some_and(|it| cancel_reason::was_failing(it.whole_fault().message()))
+    history.answer().is_some_and(|answer| {
+        answer.kind() == ResultKind::Fault
+            && cancel_reason::was_failing(answer.whole_fault().message())
+    })
 }
 
+/// The children for which the saga was still waiting when it answered.
 fn open_children(history: &RunHistory) -> impl Iterator<Item = SagaId> {
-    let steps = history.steps.iter().filter(|it| it.plan.kind() == StepKind::Child && it.is_open());
-    steps.map(|it| SagaId::of_job(&it.plan.target))
+    let steps = history.steps.iter();
+    let open = steps.filter(|step| step.plan.kind() == StepKind::Child && step.is_open());
+    open.map(|step| SagaId::of_job(&step.plan.target))
 }

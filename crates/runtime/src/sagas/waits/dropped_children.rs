@@ -1,6 +1,11 @@
-//! Reports an event that a child does not get because an earlier child, whose answer nobody has, has got it.
+//! Warns when a child saga misses an event, because an earlier child received the event and was then dropped.
 //!
-//! The event cannot be given back: the earlier child may still use it while the later one begins.
+//! Suppose a parent loops, and begins a child with a timeout in each round. The first child receives `Paid`, and times
+//! out before it can act on the payment. The second child inherits the [cursors](super::cursors) of its family, so it
+//! never gets that `Paid`.
+//!
+//! The event cannot be given to the second child, since the first may still be using it when the second begins. So
+//! the node only raises the finding `saga-event-dropped`.
 
 use std::collections::BTreeSet;
 
@@ -18,22 +23,24 @@ use crate::sagas::{CompensationState, PREFIX, SagaId, SagaRuntime};
 use crate::scheduler::Scheduler;
 use crate::scheduler::listing::RecordScan;
 
-/// The events of a parent that are searched for the end of a step. A limit keeps the cost of many parallel children
-/// from growing with their square.
+/// The most events of a parent that are searched for the end of a child's step. Without a limit, the cost of many
+/// parallel children would grow with the square of their number.
 const SEARCHED_MAX: usize = 64;
 
-/// The dropped children with one event that each later child checks. Only one later child checks the others.
+/// If many children have received the same event, each later child checks at most this many of them. Only one later
+/// child checks them all, in a **long check**.
 const RECHECKED_MAX: usize = 2;
 
-/// The most [`LongChecks`]. With more, all are dropped, which may repeat each of them once.
+/// The most long checks that are remembered. At the limit all are dropped, so each of them may be repeated once.
 const LONG_CHECKS_MAX: usize = 4096;
 
-/// The events whose check has gone beyond [`RECHECKED_MAX`] children, by the prefix of their records.
+/// The events for which a [long check](RECHECKED_MAX) has begun. Each entry is the hash of the prefix of the event's
+/// cursor records.
 #[derive(Debug, Default)]
 pub(crate) struct LongChecks(Mutex<BTreeSet<u64>>);
 
 impl LongChecks {
-    /// False if another child has begun this check.
+    /// Notes that the long check of the records below `prefix` begins. Returns false if another child has begun it.
     fn begin(&self, prefix: &str) -> bool {
         let mut begun = self.0.lock();
         if begun.len() == LONG_CHECKS_MAX {
@@ -43,38 +50,61 @@ impl LongChecks {
     }
 }
 
-/// Checks the `event` after which the wait `plan` of the child `saga` begins. It may be stored under any of `names`.
+/// A saga that an event has reached: it has received the event, or it is an ancestor of the saga that has.
+struct Holder {
+    saga: Instance,
+    /// The step that waits for the event, or for the child that holds the event.
+    wait: u32,
+}
+
+/// Warns if the child `saga` skips `event`, although every saga that has received the event was dropped and has not
+/// used it.
+///
+/// `event` is the inherited cursor after which the wait `plan` begins. It may be stored under any of the event `names`.
 pub(crate) async fn check_inherited(
     sagas: &SagaRuntime,
     saga: &Instance,
-    (plan, names): (&Plan, &[&str]),
+    plan: &Plan,
+    names: &[&str],
     event: EventCursor,
 ) -> Result<(), Fault> {
     let scheduler = &*sagas.scheduler;
     let node = &scheduler.node;
-    let mut dropped_by = None;
     let journal = &*node.journal;
+
+    let mut dropped_by = None;
     for name in names {
+        // Each saga of the family that has received the event has a record below this prefix.
         let prefix = saga.prefix_of_event(&plan.cursor_name(name), event);
         let mut scan = RecordScan::new(journal, &prefix, "");
         let mut checked = 0;
         while let Some(found) = scan.next::<EventCursor>().await? {
             if checked == RECHECKED_MAX && !sagas.long_checks.begin(&prefix) {
+                // Another child has begun the long check, and reports the result.
                 return Ok(());
             }
             checked += 1;
-            // A child stores the cursor in the effect that has the result of its wait.
+
+            // The key of the record has only a hash of the receiver's name. But a child writes the record in the effect
+            // that has the result of its wait, so the stream of that result names the receiver.
             let before = Offset(found.offset.0.saturating_sub(1));
             let page = journal.page(before, &Filter::Names(&[COMPLETED]), 1).await?;
-            let result = page.events.first().filter(|it| it.meta.position.offset == found.offset);
-            match result.and_then(|it| it.meta.stream.as_str().strip_prefix(PREFIX)) {
-                Some(job) if is_lost(scheduler, saga, job, (&plan.target, event)).await? => {
-                    dropped_by = Some(SagaId::of_job(job));
-                }
-                _ => return Ok(()),
+            let result =
+                page.events.first().filter(|result| result.meta.position.offset == found.offset);
+            let receiver =
+                result.and_then(|result| result.meta.stream.as_str().strip_prefix(PREFIX));
+
+            if let Some(receiver) = receiver
+                && is_lost(scheduler, saga, receiver, &plan.target, event).await?
+            {
+                dropped_by = Some(SagaId::of_job(receiver));
+            } else {
+                // One saga may have used the event, so skipping it is no mistake.
+                return Ok(());
             }
         }
     }
+
     if let Some(other) = dropped_by {
         let message = format!(
             "saga {} does not get the event `{}` of {}, since saga {other} has got it for a child that was abandoned, \
@@ -87,59 +117,79 @@ pub(crate) async fn check_inherited(
     Ok(())
 }
 
-/// True if the child `job` or a descendant has got an event of which only its answer is left.
+/// True if the child `job`, or one of its descendants, has received an event and has used it for nothing but its
+/// answer. If the parent drops that answer, the event is lost.
 pub(crate) async fn answer_holds_event(scheduler: &Scheduler, job: &str) -> Result<bool, Fault> {
     let mut next = Some(SagaId::of_job(job));
     while let Some(id) = next.take() {
-        let Some(saga) = Instance::load(scheduler.journal(), &id).await? else {
-            break;
-        };
-        // Each check may be a replay, so only the last wait gets one.
+        let Some(saga) = Instance::load(scheduler.journal(), &id).await? else { break };
+
+        // `is_used` may replay the function, so only the last successful wait is checked.
         let mut steps = saga.history.steps.iter();
-        let last = steps.rposition(|it| it.plan.kind().is_wait() && it.has_succeeded());
-        if let Some(last) = last.filter(|last| !is_used(scheduler, &saga, *last as u32)) {
-            let plan = &saga.history.steps[last].plan;
+        let last_wait = steps.rposition(|step| step.plan.kind().is_wait() && step.has_succeeded());
+        if let Some(wait) = last_wait
+            && !is_used(scheduler, &saga, wait as u32)
+        {
+            let plan = &saga.history.steps[wait].plan;
             if plan.kind() == StepKind::Event {
                 return Ok(true);
             }
+            // The unused result is the answer of a child, which may in turn hold an event.
             next = Some(SagaId::of_job(&plan.target));
         }
     }
     Ok(false)
 }
 
-/// Follows `event` from the saga `job`, which has got it, towards the ancestors of `heir`. True if it ends unused in
-/// a saga that was dropped.
+/// True if the `event` of `stream`, which the saga `receiver` has received, ends unused in a saga that was dropped.
+///
+/// A child may pass an event on to its parent in its answer. So this walks up from `receiver` to the first saga that
+/// was dropped, and checks that no saga on the way has used the event. `heir` is the later child that skips the event.
 async fn is_lost(
     scheduler: &Scheduler,
     heir: &Instance,
-    job: &str,
-    (stream, event): (&str, EventCursor),
+    receiver: &str,
+    stream: &str,
+    event: EventCursor,
 ) -> Result<bool, Fault> {
     let journal = scheduler.journal();
-    let own = [Some(heir.id.job()), heir.history.began.parent.as_deref(), Some(heir.family())];
-    let mut path = Vec::<(Instance, u32)>::new();
-    let mut next = Some(job.to_owned());
-    while let Some(job) = next.take().filter(|job| !own.contains(&Some(job.as_str()))) {
+    let heirs_line =
+        [Some(heir.id.job()), heir.history.began.parent.as_deref(), Some(heir.family())];
+
+    let mut holders = Vec::<Holder>::new();
+    let mut next = Some(receiver.to_owned());
+    while let Some(job) = next.take() {
+        // An event that has reached the heir, its parent or the root is not lost with a child.
+        if heirs_line.contains(&Some(job.as_str())) {
+            break;
+        }
         let Some(saga) = Instance::load(journal, &SagaId::of_job(&job)).await? else { break };
-        let step = saga.history.steps.iter().position(|step| match path.last() {
-            Some((child, _)) => step.plan.target == child.id.job(),
+
+        let wait = saga.history.steps.iter().position(|step| match holders.last() {
+            Some(child) => step.plan.target == child.saga.id.job(),
             None => {
+                let completion = step.completion.as_ref();
                 step.plan.target == stream
-                    && step.completion.as_ref().is_some_and(|it| it.result.event == Some(event))
+                    && completion.is_some_and(|completion| completion.result.event == Some(event))
             }
         });
-        let Some(step) = step else { break };
-        let is_dropped = is_cancelled(journal, &saga).await? || is_unheard(journal, &saga).await?;
+        // The step is forgotten, or belongs to an earlier run. The event cannot be followed any further.
+        let Some(wait) = wait else { break };
+
+        let is_dropped =
+            is_cancelled(journal, &saga).await? || is_given_up_by_parent(journal, &saga).await?;
         next.clone_from(&saga.history.began.parent);
-        path.push((saga, step as u32));
+        holders.push(Holder { saga, wait: wait as u32 });
         if is_dropped {
-            return Ok(!path.iter().any(|(saga, step)| is_used(scheduler, saga, *step)));
+            let was_used =
+                holders.iter().any(|holder| is_used(scheduler, &holder.saga, holder.wait));
+            return Ok(!was_used);
         }
     }
     Ok(false)
 }
 
+/// True if `saga` has answered `saga-cancelled`, or has not answered yet and has a request to cancel.
 async fn is_cancelled(journal: &dyn Journal, saga: &Instance) -> Result<bool, Fault> {
     Ok(match saga.history.answer() {
         Some(answer) => {
@@ -150,26 +200,35 @@ async fn is_cancelled(journal: &dyn Journal, saga: &Instance) -> Result<bool, Fa
     })
 }
 
-/// True if the parent has stopped waiting for `child`, which may have answered before it could be cancelled.
-async fn is_unheard(journal: &dyn Journal, child: &Instance) -> Result<bool, Fault> {
+/// True if the parent has stopped waiting for `child` without getting its answer.
+///
+/// [`is_cancelled`] does not cover this case, since the child may have answered before the parent could cancel it.
+async fn is_given_up_by_parent(journal: &dyn Journal, child: &Instance) -> Result<bool, Fault> {
     let began = &child.history.began;
     let Some((parent, start)) = began.parent.as_ref().zip(began.events_from) else {
         return Ok(false);
     };
+
+    // The parent has planned the child's step in the effect that began the child, so the search begins there.
     let parent = SagaId::of_job(parent);
     let before = start.saturating_sub(1);
-    let mut step = None;
     let page = journal.stream_page(parent.stream(), Offset(before), SEARCHED_MAX).await?;
+
+    let mut step_of_child = None;
     for event in page.events.iter().take(SEARCHED_MAX) {
         let event = SagaEvent::of(event)?;
-        let is_own = step == Some(event.step);
+        let is_about_child = step_of_child == Some(event.step);
         match event.change {
             Some(SagaChange::Planned(plan)) if plan.target == child.id.job() => {
-                step = Some(event.step);
+                step_of_child = Some(event.step);
             }
-            Some(SagaChange::Completed(result)) if is_own => return Ok(result.is_timeout()),
-            Some(SagaChange::Abandoned(())) if is_own => return Ok(true),
-            Some(SagaChange::Answered(_) | SagaChange::Continued(_)) if step.is_some() => {
+            // Any result but a timeout is the answer of the child.
+            Some(SagaChange::Completed(result)) if is_about_child => {
+                return Ok(result.is_timeout());
+            }
+            Some(SagaChange::Abandoned(())) if is_about_child => return Ok(true),
+            // The parent's function has ended while the step was still open.
+            Some(SagaChange::Answered(_) | SagaChange::Continued(_)) if step_of_child.is_some() => {
                 return Ok(true);
             }
             _ => {}
@@ -178,26 +237,31 @@ async fn is_unheard(journal: &dyn Journal, child: &Instance) -> Result<bool, Fau
     Ok(false)
 }
 
-/// True if the result of `wait` may be dropped, or has led to a call or a command whose effect stays.
+/// True if the result of the step `wait` has led to a call or a command whose effect stays.
+///
+/// Also true for a named wait for an event. By the name, the program says that it may drop the event on purpose.
 fn is_used(scheduler: &Scheduler, saga: &Instance, wait: u32) -> bool {
     let history = &saga.history;
     let plan = &history.step(wait).plan;
     if plan.kind() == StepKind::Event && plan.name.is_some() {
         return true;
     }
+
     let has_replied = history.answer().is_some_and(StoredResult::is_success);
-    let stays = |number: &u32| {
+    let has_lasting_effect = |number: &u32| {
         let step = history.step(*number);
-        // A cancel lets a running attempt finish.
+        // A running attempt counts as a success, since a cancel lets it finish.
         let is_running = step.is_open()
             && history.outcome.is_none()
             && step.plan.kind() != StepKind::Child
             && saga.failures.get(*number).is_none();
         let is_kept = step.compensation == Some(CompensationState::NotNeeded);
-        step.plan.has_effect()
-            && (step.has_succeeded() || is_running)
-            && (step.plan.compensation.is_none() || is_kept || has_replied)
+        let is_never_compensated = step.plan.compensation.is_none() || is_kept || has_replied;
+        step.plan.has_effect() && (step.has_succeeded() || is_running) && is_never_compensated
     };
-    let steps: Vec<_> = (wait + 1..history.steps.len() as u32).filter(stays).collect();
-    !steps.is_empty() && Function::needs_result(scheduler, saga, wait, &steps)
+    let later_steps = wait + 1..history.steps.len() as u32;
+    let lasting_steps: Vec<_> = later_steps.filter(has_lasting_effect).collect();
+
+    // A later step need not depend on the wait, as in a `join`. A replay without the wait's result decides that.
+    !lasting_steps.is_empty() && Function::needs_result(scheduler, saga, wait, &lasting_steps)
 }

@@ -1,23 +1,42 @@
-//! Notes the waits whose events a function may have dropped, as in a `join` that loses a `select`.
+//! Tracks the waits whose events the function of a saga may have dropped.
 //!
-//! Such an event cannot be delivered again, since the dropped future may have used it. A wait is in doubt if another
-//! step has outlasted it, and the function has dropped a step afterwards. That holds for each wait in a future that has
-//! lost, and spares most sagas the trial which decides. A child that has replied counts as a wait, by its command and input.
+//! Suppose a `join` waits for `Paid` and `Packed`. It receives `Paid`, and then loses a `select` to a timer, so the
+//! function drops the `join`. `Paid` cannot be delivered again, since the dropped future may have used it. The node can
+//! only warn.
+//!
+//! Whether an event was really dropped is decided by a trial replay, in `Function::report_dropped`. This file spares
+//! most sagas that replay, by selecting the waits that are **in doubt**. A wait is in doubt if both of these hold, as
+//! they do for each wait in a future that has lost a `select`:
+//!
+//! - Another step has **outlasted** the wait: that step was open when the event arrived, and ended upon a later result.
+//! - The function has dropped a step upon a later result.
+//!
+//! A child saga that has replied counts as a wait too. Its command and input take the place of the event and stream.
 
 use catga_core::payload_hash;
 use catga_core::sorted::VecMap;
 
 use crate::sagas::records::event::Plan;
 
-/// A part of the fold of a run. Times are the orders of results.
+/// The state from which the waits in doubt are computed. The history of a run updates it as it folds its events.
+///
+/// Time is measured in results. The **order** of a result is its index among all results of the run.
 #[derive(Debug, Default)]
 pub(crate) struct DroppedEvents {
-    /// For each type and stream, the wait that has got the last event and its time, until another wait begins.
-    latest: VecMap<u64, (u32, u32)>,
-    /// The times of the events that no step is known to have outlasted, ascending.
+    /// The wait that has received the last event, by [`key_of`]. A new wait with the same key removes the entry.
+    latest: VecMap<u64, CompletedWait>,
+    /// The orders of the events whose waits no step has outlasted so far, ascending.
     not_outlasted: Vec<u32>,
-    /// The result upon which the function has last dropped a step.
+    /// The order of the result upon which the function has last dropped a step.
     last_drop: Option<u32>,
+}
+
+/// A wait that has received its event.
+#[derive(Clone, Copy, Debug)]
+struct CompletedWait {
+    step: u32,
+    /// The order of the wait's result.
+    order: u32,
 }
 
 impl DroppedEvents {
@@ -26,46 +45,53 @@ impl DroppedEvents {
         self.latest.remove(&key_of(wait));
     }
 
-    /// Notes that the wait `number` has got an event.
-    pub(crate) fn got(&mut self, number: u32, wait: &Plan, at: u32) {
-        self.latest.insert(key_of(wait), (number, at));
-        self.not_outlasted.push(at);
+    /// Notes that the `wait` of `step` has received an event, as the result with this `order`.
+    pub(crate) fn got(&mut self, step: u32, wait: &Plan, order: u32) {
+        self.latest.insert(key_of(wait), CompletedWait { step, order });
+        self.not_outlasted.push(order);
     }
 
-    /// True if the end of a step may put a wait in doubt.
+    /// True if the end of a step may put a wait in doubt. Otherwise the caller need not call [`ended`](Self::ended).
     pub(crate) fn awaits_ends(&self) -> bool {
         !self.not_outlasted.is_empty()
     }
 
-    /// Notes that a step which began upon the result `from` has ended with the latest result `until`.
+    /// Notes that a step has ended, and so has outlasted the waits that received their events while it was open.
+    ///
+    /// `from` and `until` are the orders of the latest result when the step was planned, and when it ended. The results
+    /// strictly between the two are outlasted.
     pub(crate) fn ended(&mut self, from: Option<u32>, until: Option<u32>) {
-        let latest = self.not_outlasted.pop_if(|at| Some(*at) == until);
-        while self.not_outlasted.pop_if(|at| Some(*at) > from).is_some() {}
-        self.not_outlasted.extend(latest);
+        let at_end = self.not_outlasted.pop_if(|order| Some(*order) == until);
+        while self.not_outlasted.pop_if(|order| Some(*order) > from).is_some() {}
+        if let Some(order) = at_end {
+            self.not_outlasted.push(order);
+        }
     }
 
-    /// The same for a step that the function has dropped.
+    /// Notes that the function has dropped a step. The parameters are those of [`ended`](Self::ended).
     pub(crate) fn dropped(&mut self, from: Option<u32>, until: Option<u32>) {
         self.ended(from, until);
         self.last_drop = until;
     }
 
-    /// The wait in doubt that the new `wait` repeats.
+    /// The step of the previous wait for the same event and stream as the new `wait`, if that step is in doubt.
     pub(crate) fn repeated_by(&self, wait: &Plan) -> Option<u32> {
-        self.doubted(*self.latest.get(&key_of(wait))?)
+        let previous = self.latest.get(&key_of(wait))?;
+        self.is_in_doubt(previous).then_some(previous.step)
     }
 
+    /// The steps of the waits that are in doubt, and that no later wait has repeated.
     pub(crate) fn in_doubt(&self) -> impl Iterator<Item = u32> {
-        self.latest.values().filter_map(|wait| self.doubted(*wait))
+        self.latest.values().filter(|wait| self.is_in_doubt(wait)).map(|wait| wait.step)
     }
 
-    fn doubted(&self, (number, at): (u32, u32)) -> Option<u32> {
-        (Some(at) < self.last_drop && self.not_outlasted.binary_search(&at).is_err())
-            .then_some(number)
+    fn is_in_doubt(&self, wait: &CompletedWait) -> bool {
+        let precedes_a_drop = Some(wait.order) < self.last_drop;
+        precedes_a_drop && self.not_outlasted.binary_search(&wait.order).is_err()
     }
 }
 
-/// The digest of a wait is the hash of its stream.
+/// A hash of the event's name and the stream of a `wait`. The digest in the plan of a wait is the hash of the stream.
 fn key_of(wait: &Plan) -> u64 {
     payload_hash(wait.operation.as_bytes()) ^ wait.digest
 }

@@ -1,6 +1,8 @@
-//! Reports a copied event that its source has recorded long before the saga that gets it began.
+//! Warns when a saga receives an event of another application that is much older than the saga.
 //!
-//! The saga must still get it. The two journals have no common order, and their clocks may differ.
+//! Suppose a saga calls a warehouse, and then waits for a copy of the warehouse's `Reserved`. If copying lags, the saga
+//! may receive the `Reserved` of an earlier order. The event must still be delivered, since the two journals have no
+//! common order and their clocks may differ. So the node only warns.
 
 use catga_core::RecordedEvent;
 
@@ -8,21 +10,26 @@ use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::sagas::records::instance::Instance;
 
-/// More than the clocks of two applications usually differ.
+/// How much older than the saga an event must be for a warning. The clocks of two applications usually differ by less.
 const EARLY_MS: u64 = 60_000;
 
+/// Warns if the `event` that `saga` receives is a copy, and its source recorded it long before the saga began.
 #[cold]
 pub(crate) fn check(node: &NodeContext, saga: &Instance, event: &RecordedEvent) {
     let began = &saga.history.began;
     let stream = &event.meta.stream;
-    // A saga with a cause is meant to get earlier events.
-    let is_called = began.run == 0
+    let cause = began.cause.as_ref();
+
+    // A later run, a child, and a saga whose cause has an offset are all meant to get events from before their start.
+    let expects_no_earlier_events = began.run == 0
         && began.parent.is_none()
-        && began.cause.as_ref().is_none_or(|it| it.offset.is_none());
-    let remote = began.cause.as_ref().and_then(|it| it.remote.as_ref());
-    let since_ms = remote.and_then(|it| it.since_ms).unwrap_or(saga.history.began_at.as_millis());
+        && cause.is_none_or(|cause| cause.offset.is_none());
+    // A saga that another application has called gets the events since the time that the caller has passed.
+    let callers_since_ms = cause.and_then(|cause| cause.remote.as_ref()?.since_ms);
+    let since_ms = callers_since_ms.unwrap_or(saga.history.began_at.as_millis());
+
     if let Some(source) = node.copied.source_of(stream.category())
-        && is_called
+        && expects_no_earlier_events
         && event.meta.at.as_millis().saturating_add(EARLY_MS) < since_ms
     {
         let message = format!(
@@ -30,7 +37,7 @@ pub(crate) fn check(node: &NodeContext, saga: &Instance, event: &RecordedEvent) 
              needs the event of its own step, use the reply, or wait until the event has the id of its order",
             saga.id, event.name, event.meta.at
         );
-        node.findings
-            .warn(FindingCode::SagaEventEarly.finding(message).with("command", &began.input.name));
+        let finding = FindingCode::SagaEventEarly.finding(message);
+        node.findings.warn(finding.with("command", &began.input.name));
     }
 }

@@ -1,17 +1,26 @@
-//! Records which events the later rounds of a chain and the sagas of a series have got. Other sagas write nothing.
+//! Records which events the sagas of repeated work have received, so that one event does not count twice.
 //!
-//! A **receipt** is written in the effect that records the result of the wait. No saga knows when its chain ends, so the
-//! receipt is removed when its event is forgotten. Below `catga.agenda/receipt/STREAM/CHAIN/` there are:
+//! Suppose a command sends itself each month, and begins a saga that waits for a payment. All these sagas belong to one
+//! **chain**, and each month is a **round** of that chain. April's saga may take a payment from March only if no
+//! earlier saga has taken it. So a saga in any round but the first writes a **receipt** when it receives an event.
 //!
-//! - `VERSION`: a round has got this event, which came before that round. No other family gets it.
-//! - `last/NAME`: the last event of that name that a round has got. That round has checked all earlier ones.
+//! The receipts of a chain are records below `catga.agenda/receipt/STREAM/CHAIN/`:
 //!
-//! A series has a `CHAIN` of its own, with a `VERSION` for each event that one of its sagas has got.
+//! - `VERSION` says that a saga has received this event, which is older than the saga's round. No other
+//!   [family](super::cursors) of sagas gets the event.
+//! - `last/NAME` has the last event of that name that a round has received. That round has checked all earlier events.
+//!
+//! A **series** consists of the sagas that one transaction has sent for several times, such as instalments. A series
+//! has a `CHAIN` of its own, with a `VERSION` for each event that one of its sagas has received.
+//!
+//! A saga that is neither in a later round nor in a series writes no receipts. A receipt is written in the effect that
+//! records the result of the wait. No saga knows when its chain ends, so a receipt stays until its event is forgotten.
 
 use catga_core::{Fault, StreamName, payload_hash};
 use catga_journal::{Journal, KeptFrom};
 use prost::Message;
 
+use super::causes::ChainRound;
 use crate::command::sends::Chain;
 use crate::command::stored::{derived_key, encode, read};
 use crate::sagas::records::event::{EventCursor, Plan};
@@ -19,52 +28,68 @@ use crate::sagas::records::instance::Instance;
 use crate::scheduler::listing::RecordScan;
 use crate::scheduler::pointer::PREFIX;
 
+/// The record which says that a saga has received an event.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Receipt {
     #[prost(message, required, tag = "1")]
     pub(crate) event: EventCursor,
-    /// The hash of the family that has got it.
+    /// The hash of the name of the family that has received the event.
     #[prost(fixed64, tag = "2")]
     pub(crate) family: u64,
 }
 
 impl Instance {
-    /// Adds the receipts for the event that the wait `step` has just got.
+    /// Adds to the next effect the receipts for the `event` that the wait `step` has just received.
     pub(crate) fn write_receipts(&mut self, step: u32, event: EventCursor) {
-        let round = self.chain().filter(|(chain, round)| chain.offset < *round);
-        if round.is_none() && self.series().is_none() {
+        // The first round begins at the offset of the chain itself.
+        let later_round = self.chain().filter(|round| round.chain.offset < round.start);
+        let series = self.series();
+        if later_round.is_none() && series.is_none() {
             return;
         }
+
         let plan = &self.history.step(step).plan;
-        let receipt = encode(&Receipt { event, family: payload_hash(self.family().as_bytes()) });
-        let early = round.filter(|(_, round)| event.offset < *round).map(|(chain, _)| chain);
-        let own =
-            early.into_iter().chain(self.series()).map(|it| early_key(it, plan, event.version));
-        for key in own.chain(round.map(|(chain, _)| last_key(chain, plan))) {
+        let receipt = encode(&Receipt { event, family: self.family_hash() });
+        let mut put = |key: StreamName| {
             self.pending_bytes += key.as_str().len() + receipt.len();
             self.pending.put(key, receipt.clone());
+        };
+        if let Some(ChainRound { chain, start: round_start }) = later_round
+            && event.offset < round_start
+        {
+            put(key_of_event(chain, plan, event.version));
+        }
+        if let Some(series) = series {
+            put(key_of_event(series, plan, event.version));
+        }
+        if let Some(ChainRound { chain, .. }) = later_round {
+            put(last_key(chain, plan));
         }
     }
 
-    /// The series to which this saga or its first ancestor belongs.
+    /// The series to which this saga, or the root of its family, belongs.
     pub(crate) fn series(&self) -> Option<Chain> {
         let series = self.history.began.series;
         (series != 0).then_some(Chain::of_series(series))
     }
 
-    /// The event of the receipt `key`, if another family has written that.
+    /// Reads the receipt `key`, and returns its event. None if there is no receipt, or if this saga's family wrote it.
     pub(crate) async fn foreign_receipt(
         &self,
         journal: &dyn Journal,
         key: StreamName,
     ) -> Result<Option<EventCursor>, Fault> {
-        let own = payload_hash(self.family().as_bytes());
-        let receipt = read::<Receipt>(journal, &key).await?;
-        Ok(receipt.filter(|(_, it)| it.family != own).map(|(_, it)| it.event))
+        let own_family = self.family_hash();
+        let Some((_, receipt)) = read::<Receipt>(journal, &key).await? else { return Ok(None) };
+        Ok((receipt.family != own_family).then_some(receipt.event))
+    }
+
+    fn family_hash(&self) -> u64 {
+        payload_hash(self.family().as_bytes())
     }
 }
 
-/// The keys of the receipts for the events of `stream` before `kept`.
+/// The keys of the receipts for the events of `stream` before `kept`. Retention removes them with those events.
 pub(crate) async fn receipts_before(
     journal: &dyn Journal,
     stream: &StreamName,
@@ -81,16 +106,19 @@ pub(crate) async fn receipts_before(
     Ok(keys)
 }
 
-pub(crate) fn early_key(chain: Chain, wait: &Plan, version: u64) -> StreamName {
+/// The key `…/CHAIN/VERSION` of the receipt for one event in the stream of `wait`.
+pub(crate) fn key_of_event(chain: Chain, wait: &Plan, version: u64) -> StreamName {
     StreamName::from_stored(format!("{}{}/{version}", prefix_of(&wait.target), chain.key()))
 }
 
+/// The key `…/CHAIN/last/NAME` of the receipt for the last received event of the type that `wait` awaits.
 pub(crate) fn last_key(chain: Chain, wait: &Plan) -> StreamName {
     let prefix = prefix_of(&wait.target);
     let name = &wait.operation;
     StreamName::from_stored(format!("{prefix}{}/last/{name}", chain.key()))
 }
 
+/// `catga.agenda/receipt/STREAM/`.
 fn prefix_of(stream: &str) -> String {
     format!("{PREFIX}receipt/{}/", derived_key(stream))
 }

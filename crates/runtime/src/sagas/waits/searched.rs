@@ -1,4 +1,8 @@
-//! Remembers the parts of streams in which a wait has found no event, so that other waits pass them unread.
+//! Remembers the parts of streams in which a wait has found no matching event, so that other waits skip those parts.
+//!
+//! Suppose a thousand sagas wait for `Closed` in one stream, which has a million other events. The first saga reads
+//! those events and notes their range here. Each of the others reads only a few events, and then jumps to the end of
+//! that range.
 
 use std::collections::BTreeMap;
 
@@ -8,39 +12,54 @@ use tokio::sync::{Mutex as AsyncMutex, MutexGuard as AsyncMutexGuard};
 
 use crate::sagas::records::event::EventCursor;
 
-/// The most parts. With more, all are dropped, which costs each of them one more read.
+/// The most parts that are remembered. At the limit all are dropped, and each then has to be read once more.
 const PARTS_MAX: usize = 65_536;
 
-/// A stream, and the address of the function that matches the awaited events.
-pub(crate) type Search = (StreamName, usize);
+/// Identifies what a wait searches for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Search {
+    pub(crate) stream: StreamName,
+    /// The address of the function that matches the awaited events.
+    pub(crate) matcher: usize,
+}
 
+/// The parts of streams that are known to have no matching event.
 #[derive(Debug, Default)]
-pub(crate) struct Searched {
-    /// The last event of each part, by the version of its first event. The parts of one search do not touch.
+pub(crate) struct SearchedParts {
+    /// The last event of each part, by its search and the version of its first event. Parts of one search are merged
+    /// if they overlap or are adjacent.
     parts: Mutex<BTreeMap<(Search, u64), EventCursor>>,
-    /// Streams share them by their hashes.
+    /// The locks for [`turn`](Self::turn). The hash of a stream chooses one, so several streams may share a lock.
     turns: [AsyncMutex<()>; 32],
 }
 
-impl Searched {
-    /// Waits until no other long search reads `stream`. The waits that one event wakes would otherwise all read the
-    /// same part at the same time.
+impl SearchedParts {
+    /// Waits until no other long search reads `stream`, and keeps other long searches out until the guard is dropped.
+    ///
+    /// One event may wake many sagas. Without the lock, all of them would read the same part at the same time, before
+    /// the first has noted that part.
     pub(crate) async fn turn(&self, stream: &StreamName) -> AsyncMutexGuard<'_, ()> {
-        self.turns[payload_hash(stream.as_str().as_bytes()) as usize % self.turns.len()]
-            .lock()
-            .await
+        let index = payload_hash(stream.as_str().as_bytes()) as usize % self.turns.len();
+        self.turns[index].lock().await
     }
 
-    /// Notes that no event matches from the version `first` up to `last`. Returns how far that is known to go on.
+    /// Notes that no event matches `search` from the version `first` up to and including the event `last`.
+    ///
+    /// Returns the event after which the search should continue. That is later than `last` if a known part goes on.
     pub(crate) fn add(&self, search: Search, mut first: u64, mut last: EventCursor) -> EventCursor {
-        let (mut parts, key) = (self.parts.lock(), |version| (search.clone(), version));
-        while let Some((&(_, start), &end)) =
+        let mut parts = self.parts.lock();
+        let key = |version| (search.clone(), version);
+
+        // Absorbs each known part that overlaps or touches the new one, beginning with the latest.
+        while let Some((&(_, known_first), &known_last)) =
             parts.range(key(0)..=key(last.version + 1)).next_back()
-            && end.version + 1 >= first
+            && known_last.version + 1 >= first
         {
-            parts.remove(&key(start));
-            (first, last) = (first.min(start), std::cmp::max_by_key(last, end, |it| it.version));
+            parts.remove(&key(known_first));
+            first = first.min(known_first);
+            last = std::cmp::max_by_key(last, known_last, |event| event.version);
         }
+
         if parts.len() == PARTS_MAX {
             parts.clear();
         }

@@ -1,4 +1,8 @@
-//! Wakes the sagas whose waits a release has changed. Only recorded waits wake a saga, and their events may never come.
+//! Wakes the sagas whose waits a new release has changed.
+//!
+//! Suppose a saga has recorded a wait for `Paid`, and the new release waits for `Authorized` instead. Only recorded
+//! waits wake a saga, and `Paid` may never come. The saga is then **stranded**: nothing would ever run its new code. So
+//! each new owner replays all waiting sagas in the background, and wakes the stranded ones.
 
 use std::time::Duration;
 
@@ -19,14 +23,16 @@ use crate::scheduler::listing::RecordScan;
 /// The number of sagas between two pauses, and the most wake-ups in one effect.
 const BATCH: usize = 256;
 
-/// The pause after a batch, as a multiple of its duration. The search takes a tenth of a core.
+/// The pause after a batch, as a multiple of the batch's duration. So the search takes a tenth of a core.
 const PAUSE_FACTOR: u32 = 9;
 
-/// The time for the last effects of a former owner. It also keeps the search out of a failover.
+/// How long a node of a cluster waits before it searches. The last effects of the former owner can commit in that time,
+/// and the search adds no load to a failover.
 const TAKEOVER_WAIT: Duration = Duration::from_secs(5);
 
-/// Replays all waiting sagas, and wakes the stranded ones. Each new owner does so, since the one before may have been
-/// another release.
+/// Replays all waiting sagas, and wakes the stranded ones.
+///
+/// Each new owner does this once, since the former owner may have run another release.
 pub(crate) async fn wake_stranded(scheduler: &Scheduler) -> Result<(), Fault> {
     let commands = &scheduler.commands;
     let node = &scheduler.node;
@@ -34,30 +40,34 @@ pub(crate) async fn wake_stranded(scheduler: &Scheduler) -> Result<(), Fault> {
         node.host.sleep(TAKEOVER_WAIT).await;
         node.linearizable_head().await?;
     }
-    let mut next = Some(String::new());
-    let waiting = |name: &str, _, record: SagaRecord| {
+
+    let name_if_waiting = |name: &str, _, record: SagaRecord| {
         (record.state() == SagaState::Waiting).then(|| name.to_owned())
     };
+    let mut next = Some(String::new());
     while let Some(from) = next {
         let began = node.host.now();
         let mut writes = Writes::default();
-        let batch = RecordScan::new(&*node.journal, PREFIX, &from).list(BATCH, waiting).await?;
-        // One for each batch, since the supervisor counts only the first attempts of a work.
+        let batch =
+            RecordScan::new(&*node.journal, PREFIX, &from).list(BATCH, name_if_waiting).await?;
+
+        // The inspector guards against a replay that crashes the process. Each batch gets a new one, since the
+        // supervisor counts only the first attempts of each `Work`.
         let inspector = Inspector::new(scheduler, WorkKind::Saga);
         for name in &batch.items {
             let id = SagaId::of_job(name);
-            let wakes = match Instance::load(&*node.journal, &id).await {
-                Ok(saga) => saga.is_some_and(|saga| {
-                    inspector.run(name, || is_stranded(scheduler, &saga)) == Ok(true)
-                }),
-                // Its worker retries the read and reports it, so that the other sagas need not wait.
+            let must_wake = match Instance::load(&*node.journal, &id).await {
+                Ok(Some(saga)) => inspector.run(name, || is_stranded(scheduler, &saga)) == Ok(true),
+                Ok(None) => false,
+                // The worker of the woken saga retries the read and reports the fault, so this search can go on.
                 Err(_) => true,
             };
-            if wakes {
+            if must_wake {
                 id.wake(commands, &mut writes);
             }
             yield_now().await;
         }
+
         let pause = node.host.now().saturating_sub(began) * PAUSE_FACTOR;
         if !writes.records.is_empty() {
             scheduler.commit(writes).await?;
@@ -68,16 +78,19 @@ pub(crate) async fn wake_stranded(scheduler: &Scheduler) -> Result<(), Fault> {
     Ok(())
 }
 
-/// True if `saga` waits, and its function asks for a new wait or would pause at a recorded one.
+/// True if `saga` is waiting, and the function of this release does not agree with the recorded waits.
 fn is_stranded(scheduler: &Scheduler, saga: &Instance) -> bool {
     if saga.record.state() != SagaState::Waiting || saga.history.outcome.is_some() {
         return false;
     }
+
     let build = scheduler.node.host.build_id();
     let Ok(mut function) = Function::start(&scheduler.catalog, saga, build) else { return false };
     let is_wait = |step| saga.history.step(step).plan.kind() == StepKind::Event;
     match function.replay(&saga.history).err() {
+        // The saga would pause at a recorded wait. It must run, so that it does pause and an operator sees it.
         Some(block) => block.step.is_some_and(is_wait),
-        None => function.new.values().any(|it| matches!(it.action, Action::Event(_))),
+        // The function asks for a wait that is not recorded.
+        None => function.new.values().any(|request| matches!(request.action, Action::Event(_))),
     }
 }

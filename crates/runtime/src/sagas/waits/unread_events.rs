@@ -1,4 +1,7 @@
-//! Finds the sagas that wait for an already recorded event, so that retention keeps the event.
+//! Keeps retention from forgetting an event that a waiting saga has not read yet.
+//!
+//! Suppose a saga waits for `Paid` and is paused, and the payment arrives meanwhile. The saga reads that event only
+//! when it goes on, which may be months later. So retention asks [`saga_needing`] before it forgets events of a stream.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +9,7 @@ use catga_core::sorted::VecMap;
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::{Journal, KeptFrom};
 
-use super::event_waits::{WaitRecord, build_of_waits, waits_of};
+use super::event_waits::{WaitRecord, build_of_waits, prefix_of_waits};
 use crate::base::race::yield_now;
 use crate::sagas::records::event::EventCursor;
 use crate::sagas::records::instance::Instance;
@@ -16,35 +19,39 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 /// The number of events in one read.
 const PAGE: usize = 1000;
 
-/// The name of a saga with a recorded wait that may need an event of `stream` before `kept`.
+/// Finds a saga whose recorded wait may still need one of the events of `stream` before `kept`, and returns its name.
 pub(crate) async fn saga_needing(
     sagas: &SagaRuntime,
     stream: &StreamName,
     kept: KeptFrom,
 ) -> Result<Option<String>, Fault> {
     let journal = sagas.scheduler.journal();
-    let prefix = waits_of(stream.as_str());
+    let prefix = prefix_of_waits(stream.as_str());
     let mut waits = RecordScan::new(journal, &prefix, "");
     let mut next = waits.next::<WaitRecord>().await?;
+    // Most streams have no waits, so their events need not be read.
     if next.is_none() {
         return Ok(None);
     }
+
     let newest = newest_by_name(journal, stream, kept).await?;
-    // The waits of one saga for the same events have one cursor, so it is loaded once.
+    // The waits of one saga for the same events share a cursor, so the saga is loaded only for the first of them.
     let mut checked = BTreeSet::new();
     while let Some(ScannedRecord { name, record, .. }) = next {
-        let event = newest
+        // If the wait has passed the newest of its events, it has passed all of them.
+        let newest_awaited = newest
             .iter()
-            .filter(|(name, _)| record.may_await(name, build_of_waits(sagas)))
+            .filter(|(event_name, _)| record.may_await(event_name, build_of_waits(sagas)))
             .map(|(_, event)| *event)
             .max_by_key(|event| event.version);
-        if let Some(event) = event
+        // The name of a wait record is `STEP/SAGA`.
+        if let Some(event) = newest_awaited
             && let Some((step, job)) = name.split_once('/')
             && let Ok(step) = step.parse::<usize>()
             && checked.insert(format!("{job:?} {:?} {}", record.names, event.version))
         {
             let id = SagaId::of_job(job);
-            if is_unread(journal, &id, (step, &record), event).await? {
+            if is_unread(journal, &id, step, &record, event).await? {
                 return Ok(Some(id.to_string()));
             }
             yield_now().await;
@@ -54,24 +61,27 @@ pub(crate) async fn saga_needing(
     Ok(None)
 }
 
-/// True if the wait of `step` may still receive `event`.
+/// True if the `wait` of `step` in the saga `id` may still receive `event`.
 async fn is_unread(
     journal: &dyn Journal,
     id: &SagaId,
-    (step, wait): (usize, &WaitRecord),
+    step: usize,
+    wait: &WaitRecord,
     event: EventCursor,
 ) -> Result<bool, Fault> {
     let saga = Instance::load(journal, id).await?;
     let Some(saga) = saga.filter(|saga| !saga.has_ended()) else { return Ok(false) };
-    // The saga has advanced since its wait was read, and the scan may miss its next wait.
     let Some(step) = saga.history.steps.get(step).filter(|step| step.is_open()) else {
+        // The saga has advanced since its wait record was read. It may have begun another wait, which the scan of the
+        // records may miss. So the event is kept, to be safe.
         return Ok(true);
     };
+
     let cursor = saga.event_cursor(journal, &step.plan, &wait.names).await?;
     Ok(event.offset >= cursor.offset && event.version > cursor.version)
 }
 
-/// The last event of each name in `stream` before `kept`.
+/// Reads the events of `stream` before `kept`, and returns the last event of each name.
 async fn newest_by_name(
     journal: &dyn Journal,
     stream: &StreamName,
@@ -84,7 +94,10 @@ async fn newest_by_name(
         for event in page.events.iter().filter(|event| event.meta.version < kept.version) {
             newest.insert(event.name.to_string(), EventCursor::of(&event.meta));
         }
-        if page.upto >= kept.offset || page.upto <= after {
+
+        let has_reached_kept = page.upto >= kept.offset;
+        let has_no_more = page.upto <= after;
+        if has_reached_kept || has_no_more {
             return Ok(newest);
         }
         after = page.upto;

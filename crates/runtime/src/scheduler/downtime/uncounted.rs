@@ -1,7 +1,8 @@
-//! Reports a downtime that nobody has recorded, since the first leader ended too early or its clock was not confirmed.
+//! Warns that timers fire late because a downtime was not recorded. That happens if the first leader after the downtime
+//! has ended too early, or if the members have not confirmed its wall clock.
 //!
-//! No other node may record it. It cannot tell a downtime from a clock that was set forward under a running leader, and
-//! a timer must never fire early.
+//! No other node may record the downtime instead. Such a node cannot tell a downtime from a wall clock that was set
+//! forward while a leader was running, and a timer must never fire early.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,17 +21,22 @@ use crate::scheduler::Scheduler;
 /// A shorter downtime is not reported, since the clocks of two machines may differ so much.
 const REPORTED_MIN_MS: u64 = 30_000;
 
-/// The time that the first leader gets.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// How long a starting node leaves the first leader to record the downtime, before it warns.
+const FIRST_LEADER_WAIT: Duration = Duration::from_secs(15);
 
+/// How long the warning stays at most.
 const SHOWN_FOR: Duration = Duration::from_hours(24);
 
+/// Warns that no downtime can be recorded, since reading the last reading has failed with `fault`.
 pub(super) fn report_unread(node: &NodeContext, fault: &Fault) {
     let message = format!("timers may be late by the time in which no node ran: {fault}");
     node.findings.warn(FindingCode::DowntimeNotCounted.finding(message));
 }
 
-/// Replaces the reading before a downtime of `ms` that has delayed nothing, so that no peer reports it later.
+/// Dismisses a downtime of `ms` during which no timer was pending.
+///
+/// It records a new reading of the clocks. Otherwise a peer that starts later would find the old reading, and could
+/// report this downtime as uncounted.
 pub(super) async fn dismiss(commands: &Commands, ms: u64) -> Result<(), Fault> {
     if commands.node.peers.is_none() || ms < REPORTED_MIN_MS {
         return Ok(());
@@ -40,7 +46,9 @@ pub(super) async fn dismiss(commands: &Commands, ms: u64) -> Result<(), Fault> {
     commands.committer.commit_writes(writes, &NO_CONTEXT).await.map(drop)
 }
 
-/// Shows a finding until the downtime since `reading` is recorded, for a day at most.
+/// Raises a finding if the clocks show a downtime since `reading` that no leader has recorded.
+///
+/// The finding is cleared when the downtime is recorded, or after a day.
 pub(crate) async fn report_if_uncounted(scheduler: Arc<Scheduler>, reading: LastReading) {
     let commands = &scheduler.commands;
     let node = &scheduler.node;
@@ -48,18 +56,26 @@ pub(crate) async fn report_if_uncounted(scheduler: Arc<Scheduler>, reading: Last
     if !reading.had_timers || downtime_ms().is_none() {
         return;
     }
-    node.host.sleep(PATIENCE).await;
+
+    node.host.sleep(FIRST_LEADER_WAIT).await;
     let watch = node.journal.watch_records(DOWNTIMES);
     let until_counted = || async {
         loop {
             let downtimes = Downtimes::read(&*node.journal).await?;
-            if downtimes.all.last().is_some_and(|last| last.offset >= reading.offset.0) {
+            let is_recorded =
+                downtimes.all.last().is_some_and(|last| last.offset >= reading.offset.0);
+            if is_recorded {
                 return Ok(());
             }
-            // A follower knows the journal time only from entries.
+
+            // A follower learns the journal time only from entries. So it commits an empty effect and applies that.
             commands.request_writes(Writes::default()).await?;
             node.journal.applied().reach(node.linearizable_head().await?.offset).await;
-            let Some(seconds) = downtime_ms().map(|ms| ms / 1000) else { return Ok(()) };
+            let Some(seconds) = downtime_ms().map(|ms| ms / 1000) else {
+                // With the current journal time, the clocks show no downtime worth reporting.
+                return Ok(());
+            };
+
             let message = format!(
                 "timers from before this start fire {seconds} s late, unless this clock is ahead or was set: no \
                  leader has recorded that time as a downtime; compare the clocks, and see `sends list`"
@@ -68,7 +84,8 @@ pub(crate) async fn report_if_uncounted(scheduler: Arc<Scheduler>, reading: Last
             watch.changed().await;
         }
     };
-    let supervised = scheduler.supervise((Task, "check of the downtime"), until_counted);
+
+    let supervised = scheduler.supervise(Task, "check of the downtime", until_counted);
     let _ = timeout(&*node.host, SHOWN_FOR, supervised).await;
     node.findings.clear(FindingCode::DowntimeNotCounted);
 }

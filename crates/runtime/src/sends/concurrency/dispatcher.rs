@@ -1,4 +1,7 @@
-//! Starts the limited sends of one command, and notices when each has ended.
+//! Starts the limited sends of one command in the order that its [lanes](super::lanes) choose, and notices when each
+//! has ended.
+//!
+//! A send counts against its limit during its attempt. If it begins a saga, it counts until that saga has ended.
 
 use std::sync::Arc;
 
@@ -7,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use super::lanes::{Entry, Lanes};
-use super::{LimitedSends, Place, drive};
+use super::{LanePlace, LimitedSends, drive};
 use crate::base::race::unless;
 use crate::base::supervisor::Work;
 use crate::command::Commands;
@@ -19,15 +22,21 @@ use crate::scheduler::slots::{Slot, Slots};
 use crate::scheduler::time::{Clock, Now, Time};
 use crate::sends::job::QUEUE;
 
-/// The most sends that count against their limits at once. Only open sagas reach it, since they need no slot.
+/// The most sends of one command that count against their limits at once.
+///
+/// Attempts are bounded by the scheduler's slots anyway. Only open sagas can reach this number, since they need no
+/// slot.
 const RUNNING_MAX: usize = 100_000;
 
+/// Dispatches the limited sends of one command.
 pub(super) struct Dispatcher {
     command: String,
     lanes: Mutex<Lanes>,
+    /// Notified when an entry is added to the lanes, and when a send ends.
     changed: Notify,
+    /// The most entries that may wait in the lanes.
     waiting_max: usize,
-    /// How far the wall clock was ahead of the journal time at the start.
+    /// How far the wall clock was ahead of the journal time when the dispatcher was created.
     wall_ahead_ms: u64,
 }
 
@@ -38,69 +47,80 @@ impl Dispatcher {
             command: command.to_owned(),
             lanes: Mutex::default(),
             changed: Notify::new(),
-            // The pointer of a replaced or removed send waits for its turn too.
+            // Twice the limit of sends, since the stale pointers of replaced or removed sends wait in the lanes too.
             waiting_max: commands.node.limits.sends.saturating_mul(2),
             wall_ahead_ms: now.wall.as_millis().saturating_sub(now.journal_ms),
         }
     }
 
+    /// Queues the due pointer `key`. Returns false if the lanes are full.
     pub(super) fn try_add(&self, clock: Clock, key: &StreamName, limit: Limit) -> bool {
         let mut lanes = self.lanes.lock();
         if lanes.waiting() >= self.waiting_max {
             return false;
         }
-        if let Some(((ms, _), nonce)) = parse(key.as_str()).zip(nonce_of(key.as_str())) {
-            let order = ms + self.shift_ms(clock);
+        if let Some(parsed) = parse(key.as_str())
+            && let Some(nonce) = nonce_of(key.as_str())
+        {
+            let order = parsed.due_ms + self.shift_ms(clock);
             lanes.add(Entry { lane: limit.lane, order, nonce, clock, most: limit.most });
             self.changed.notify_one();
         }
         true
     }
 
-    /// Runs until the node drains.
+    /// Starts sends whenever a lane has room and a slot is free. Runs until the node drains.
     pub(super) async fn run(&self, runner: &Arc<Runner>, limited: &LimitedSends) {
         let scheduler = &runner.scheduler;
         let slots = runner.workers.slots(&self.command);
         let work = &slots.work;
-        let mut turns = Tasks::new();
-        let places =
-            scheduler.retrying(work, || Place::all(scheduler.journal(), &self.command)).await;
-        let Some(places) = places else { return };
-        for entry in places {
+        let mut running = Tasks::new();
+
+        // The open sagas that former owners have begun count against the limits, so they are read first.
+        let read_places = || LanePlace::read_all(scheduler.journal(), &self.command);
+        let Some(open_sagas) = scheduler.retrying(work, read_places).await else { return };
+        for entry in open_sagas {
             self.lanes.lock().start(entry);
-            turns.push(Box::pin(self.turn(runner, work, entry, None)));
+            running.push(Box::pin(self.run_entry(runner, work, entry, None)));
         }
+
         loop {
-            let mut slot = unless(drive(&mut turns), self.next_slot(limited, &slots)).await;
+            // `drive` never returns, so this gets a slot. The running sends are polled meanwhile.
+            let mut slot = unless(drive(&mut running), self.next_slot(limited, &slots)).await;
             let mut lanes = self.lanes.lock();
+            // Start sends until no slot is free, too many are running, or no lane has room.
             while slot.is_some()
                 && lanes.running() < RUNNING_MAX
                 && let Some(entry) = lanes.start_next()
             {
-                turns.push(Box::pin(self.turn(runner, work, entry, slot)));
+                running.push(Box::pin(self.run_entry(runner, work, entry, slot)));
                 slot = slots.try_take();
             }
-            limited.has_room.notify_waiters();
+            limited.room_freed.notify_waiters();
         }
     }
 
-    /// Waits until a lane can start a send, and for its slot.
+    /// Waits until a lane can start a send, and then for a slot for that send.
     async fn next_slot(&self, limited: &LimitedSends, slots: &Slots) -> Slot {
         while self.lanes.lock().peek().is_none() {
             self.changed.notified().await;
         }
-        // Only from here on is a wait a stall: the program has asked for its own limits.
+
+        // The wait above is not reported to the supervisor as a stall, since the program has asked for its limits. The
+        // waits below are.
         let _waiting = slots.waiting();
         while self.lanes.lock().running() >= RUNNING_MAX {
             self.changed.notified().await;
         }
         let slot = slots.take().await;
-        limited.read_until(Now::of(&limited.commands)).await;
+        limited.wait_for_scanners(Now::of(&limited.commands)).await;
         slot
     }
 
-    /// Counts `entry` during its attempt and its saga. Without a slot, a former owner has made the attempt.
-    async fn turn(
+    /// Runs the send of `entry`, waits for the end of its saga if it begins one, and then makes room in its lane.
+    ///
+    /// Without a `slot`, a former owner has made the attempt, and only the saga is left to wait for.
+    async fn run_entry(
         &self,
         runner: &Arc<Runner>,
         work: &Work,
@@ -112,16 +132,17 @@ impl Dispatcher {
             self.attempt(runner, work, entry, slot).await;
         }
         if scheduler.catalog.is_saga(&self.command) {
-            scheduler
-                .retrying(work, || Place::vacated(scheduler, &self.command, entry.nonce))
-                .await;
+            let vacate = || LanePlace::vacate_after_saga(scheduler, &self.command, entry.nonce);
+            scheduler.retrying(work, vacate).await;
         }
         self.lanes.lock().end(entry);
         self.changed.notify_one();
         Ok(())
     }
 
-    /// Gives the pointer of `entry` to a worker, unless it is gone, and waits until the worker has handled it.
+    /// Gives the pointer of `entry` to a worker, and waits until the worker has handled it.
+    ///
+    /// Returns early if the pointer was deleted meanwhile, or if the node drains. The result has no meaning.
     async fn attempt(
         &self,
         runner: &Arc<Runner>,
@@ -131,19 +152,27 @@ impl Dispatcher {
     ) -> Option<()> {
         let scheduler = &runner.scheduler;
         let workers = &runner.workers;
+
+        // An entry lacks the name of its send, which is the last part of the pointer's key. The rest of the key is
+        // enough to find the pointer.
         let time = Time::new(entry.clock, entry.order - self.shift_ms(entry.clock));
         let prefix = QUEUE.pointer(time, entry.nonce, "");
         let read = || scheduler.journal().records(prefix.as_str(), prefix.as_str(), 1);
         let (pointer, _) = scheduler.retrying(work, read).await?.records.pop()?;
-        let (_, job) = parse(pointer.as_str())?;
-        let (turn, handled) = oneshot::channel();
-        if let Some(mailbox) = workers.open(job, &pointer, work, slot, Some(turn)) {
+        let job = parse(pointer.as_str())?.job;
+
+        // The worker drops the guard when it has handled the pointer, which wakes `handled`.
+        let (limit_guard, handled) = oneshot::channel();
+        if let Some(mailbox) = workers.open(job, &pointer, work, slot, Some(limit_guard)) {
             runner.spawn_worker(mailbox);
         }
         handled.await.ok()
     }
 
-    /// What turns a time on `clock` into a wall time, so that no clock always comes first in a lane.
+    /// What must be added to a time on `clock` to get roughly the wall time.
+    ///
+    /// A lane sorts the pointers of all clocks together. Journal times are far smaller than wall times, so without the
+    /// shift the sends with a date would always come last.
     fn shift_ms(&self, clock: Clock) -> u64 {
         if clock == Clock::Wall { 0 } else { self.wall_ahead_ms }
     }

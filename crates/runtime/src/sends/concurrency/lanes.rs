@@ -1,46 +1,64 @@
-//! Decides which limited send of a command runs next.
+//! Decides which limited send of one command runs next. It does no I/O.
+//!
+//! The sends with the same key form a *lane*. Within a lane, the send that was due first runs first. The lanes take
+//! turns, so a customer with a thousand due sends does not hold up a customer with one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::scheduler::time::Clock;
 
-/// A due pointer, with just enough to find it again. Entries sort by their lane and then by their time.
+/// The due pointer of a limited send, with just enough data to find it in the journal again.
+///
+/// The order of the fields matters: entries sort by their lane, and then by their time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
+    /// The hash of the send's key.
     pub(super) lane: u64,
     /// The time of the pointer, on a scale that all clocks share.
     pub(super) order: u64,
     pub(super) nonce: u64,
     pub(super) clock: Clock,
-    /// The send starts while fewer than this run in its lane.
+    /// The send's limit: it starts only while fewer sends than this are running in its lane.
     pub(super) most: u32,
 }
 
+/// The waiting and the running limited sends of one command.
 #[derive(Default)]
 pub(super) struct Lanes {
+    /// The due sends that have not started, of all lanes.
     waiting: BTreeSet<Entry>,
-    /// True for an entry that a scanner has passed again, as after `resume`. It then gets another turn.
+    /// The sends that count against their limits.
+    ///
+    /// The value is true if a scanner has added the entry again while it was running, as happens after `resume`. The
+    /// worker may have skipped the send as paused, so the entry is queued again when it ends.
     running: BTreeMap<Entry, bool>,
+    /// By the hash of the key, the lanes that are in `queue` or have a running send.
     lanes: BTreeMap<u64, Lane>,
     /// The lanes that may be able to start a send, in the order of their turns.
     queue: VecDeque<u64>,
 }
 
+/// The state of one key.
 #[derive(Default)]
 struct Lane {
+    /// The number of sends that count against the limit.
     running: u32,
+    /// True while the lane is in [`Lanes::queue`].
     is_queued: bool,
 }
 
 impl Lanes {
+    /// The number of waiting sends in all lanes.
     pub(super) fn waiting(&self) -> usize {
         self.waiting.len()
     }
 
+    /// The number of running sends in all lanes.
     pub(super) fn running(&self) -> usize {
         self.running.len()
     }
 
+    /// Adds a due send. Adding an entry that is waiting already changes nothing.
     pub(super) fn add(&mut self, entry: Entry) {
         if let Some(is_repeated) = self.running.get_mut(&entry) {
             *is_repeated = true;
@@ -49,15 +67,23 @@ impl Lanes {
         }
     }
 
-    /// The entry whose turn it is. The lanes before it, which are empty or at their limit, leave the queue.
+    /// The entry whose turn it is, or `None` if no lane can start a send.
+    ///
+    /// Lanes that are empty or at their limit are removed from the front of the queue on the way. Such a lane is queued
+    /// again when it gets an entry, or when one of its sends ends.
     pub(super) fn peek(&mut self) -> Option<Entry> {
         loop {
             let id = *self.queue.front()?;
             let lane = self.lanes.entry(id).or_default();
-            let first = self.waiting.range(Entry { lane: id, ..Entry::default() }..).next();
-            if let Some(first) = first.filter(|it| it.lane == id && lane.running < it.most) {
+            let start_of_lane = Entry { lane: id, ..Entry::default() };
+            // If the lane is empty, the range begins with an entry of a later lane.
+            if let Some(first) = self.waiting.range(start_of_lane..).next()
+                && first.lane == id
+                && lane.running < first.most
+            {
                 return Some(*first);
             }
+
             self.queue.pop_front();
             lane.is_queued = false;
             if lane.running == 0 {
@@ -75,21 +101,27 @@ impl Lanes {
         Some(entry)
     }
 
+    /// Counts `entry` against the limit of its lane, without checking that limit.
     pub(super) fn start(&mut self, entry: Entry) {
         self.running.insert(entry, false);
         self.lanes.entry(entry.lane).or_default().running += 1;
     }
 
+    /// Stops counting `entry`, and gives its lane another turn.
     pub(super) fn end(&mut self, entry: Entry) {
-        if self.running.remove(&entry) == Some(true) {
+        let is_repeated = self.running.remove(&entry) == Some(true);
+        if is_repeated {
             self.waiting.insert(entry);
         }
-        self.enqueue(entry.lane).running -= 1;
+        let lane = self.enqueue(entry.lane);
+        lane.running -= 1;
     }
 
+    /// Puts the lane `id` at the end of the queue unless it is queued already, and returns it.
     fn enqueue(&mut self, id: u64) -> &mut Lane {
         let lane = self.lanes.entry(id).or_default();
-        if !std::mem::replace(&mut lane.is_queued, true) {
+        if !lane.is_queued {
+            lane.is_queued = true;
             self.queue.push_back(id);
         }
         lane

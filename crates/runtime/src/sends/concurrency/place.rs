@@ -1,4 +1,8 @@
-//! The record by which each owner knows that an open saga counts against a limit.
+//! Records that an open saga counts against the limit of the send that began it.
+//!
+//! The record of a send is deleted when its saga begins, but the limit applies until that saga ends, which may be days
+//! and several leaders later. So the saga occupies a *place* in the send's lane. The place is a record in the journal,
+//! from which each new owner restores its counts.
 
 use catga_core::{Fault, StreamName};
 use catga_journal::Journal;
@@ -11,11 +15,13 @@ use crate::scheduler::Scheduler;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::sends::SendRecord;
 
+/// The place of an open saga in a lane. Its key is `catga.agenda/place/COMMAND/NONCE`.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Place {
+pub(crate) struct LanePlace {
+    /// The hash of the key of the limit.
     #[prost(fixed64, tag = "1")]
     lane: u64,
-    /// The nonce of the send.
+    /// The nonce of the send's pointer, which tells the places of one command apart.
     #[prost(fixed64, tag = "2")]
     nonce: u64,
     /// The key of the saga's record.
@@ -23,17 +29,20 @@ pub(crate) struct Place {
     saga: String,
 }
 
-impl Place {
-    /// Adds the record to the `writes` that begin `saga`, if its send has a limit.
-    pub(crate) fn take(send: &SendRecord, saga: &StreamName, writes: &mut Writes) {
+impl LanePlace {
+    /// Adds a place to the `writes` that begin `saga`, if `send` has a limit.
+    pub(crate) fn occupy(send: &SendRecord, saga: &StreamName, writes: &mut Writes) {
         if let Some(limit) = send.limit {
             let place = Self { lane: limit.lane, nonce: send.nonce, saga: saga.to_string() };
             writes.put(key(&send.command.name, send.nonce), encode(&place));
         }
     }
 
-    /// The entries that stand for the places of `command`.
-    pub(super) async fn all(journal: &dyn Journal, command: &str) -> Result<Vec<Entry>, Fault> {
+    /// Reads the places of `command`, as entries that count in their lanes but belong to no pointer.
+    pub(super) async fn read_all(
+        journal: &dyn Journal,
+        command: &str,
+    ) -> Result<Vec<Entry>, Fault> {
         let prefix = prefix(command);
         let mut entries = Vec::new();
         let mut scan = RecordScan::new(journal, &prefix, "");
@@ -43,8 +52,10 @@ impl Place {
         Ok(entries)
     }
 
-    /// Waits until the saga of a send has ended, and removes its place. Returns at once if the send has begun none.
-    pub(super) async fn vacated(
+    /// Waits until the saga of the send with `nonce` has ended, and removes its place.
+    ///
+    /// Returns at once if there is no such place, because the send has begun no saga.
+    pub(super) async fn vacate_after_saga(
         scheduler: &Scheduler,
         command: &str,
         nonce: u64,
@@ -52,15 +63,18 @@ impl Place {
         let journal = scheduler.journal();
         let key = key(command, nonce);
         if !scheduler.node.runs_here() && journal.record(&key).await?.is_none() {
-            // A follower may not have applied the effect of its worker yet.
+            // A follower may not have applied its own worker's effect yet, so it catches up before it looks again.
             Box::pin(scheduler.node.current_journal()).await?;
         }
         let Some((_, place)) = read::<Self>(journal, &key).await? else { return Ok(()) };
+
+        // The record of a saga is deleted when the saga ends.
         let watch = journal.watch_records(&place.saga);
         let saga = StreamName::from_stored(place.saga);
         while journal.record(&saga).await?.is_some() {
             watch.changed().await;
         }
+
         let mut writes = Writes::default();
         writes.delete(key);
         scheduler.commit(writes).await.map(drop)

@@ -1,46 +1,61 @@
+//! Parses a cron expression with its time zone, such as `0 3 * * * Europe/Berlin`, and computes its occurrences.
+//!
+//! The crate `croner` does most of the work. This file adds the zone, days such as `L-2`, and a correction for times
+//! that daylight saving time skips.
+
 use catga_core::Timestamp;
 use croner::JobType;
 use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
 use jiff::ZonedDateTime;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
-use super::dialect::standard;
+use super::dialect::translate;
 
 /// A cron expression in a time zone.
 #[derive(Debug)]
 pub(super) struct Cron {
     /// The normalized expression: single spaces, followed by the zone.
     pub(super) text: String,
+    /// The expression without its zone, as translated for croner.
     pattern: croner::Cron,
-    /// Of the days of the pattern, only the one this far before the last of its month counts.
+    /// The `N` of a day `L-N`, which croner lacks. `pattern` then matches each day that `L-N` can be in some month, and
+    /// [`after`](Self::after) picks the right one.
     days_before_last: Option<i8>,
     zone: TimeZone,
 }
 
 impl Cron {
+    /// Parses an expression with an optional zone at its end. The error says what is wrong with it.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let mut fields: Vec<_> = text.split_whitespace().collect();
         let last = fields.last().copied().unwrap_or_default();
+        // The machine's database of zones comes first. The bundled one serves if the machine lacks the zone.
         let zone = TimeZone::get(last).or_else(|_| TimeZoneDatabase::bundled().get(last));
         let zone = zone.ok().filter(|zone| !zone.is_unknown());
-        fields.truncate(fields.len() - usize::from(zone.is_some()));
-        // As in Vixie cron, a fixed time runs once if daylight saving time skips or repeats it.
+        if zone.is_some() {
+            fields.truncate(fields.len() - 1);
+        }
+
         let parser = CronParser::builder().seconds(Seconds::Optional).year(Year::Disallowed);
+        // As in Vixie cron, a fixed time runs once if daylight saving time skips or repeats it.
         let parser = parser.fixed_time_rule(FixedTimeRule::NoWildcard).build();
-        let expression = standard(&fields)?;
-        let pattern =
-            parser.parse(&expression.text).map_err(|error| match fields.split_last() {
-                Some((last, others))
-                    if last.starts_with(char::is_alphabetic)
-                        && standard(others).is_ok_and(|it| parser.parse(&it.text).is_ok()) =>
-                {
-                    format!("`{last}` is no IANA time zone, such as Europe/Berlin")
-                }
-                _ => format!("it is not `[SECOND] MINUTE HOUR DAY MONTH WEEKDAY [ZONE]`: {error}"),
-            })?;
+        let expression = translate(&fields)?;
+        let pattern = parser.parse(&expression.text).map_err(|error| {
+            // If the expression is valid without its last word, that word is probably a misspelled zone.
+            if let Some((last, others)) = fields.split_last()
+                && last.starts_with(char::is_alphabetic)
+                && translate(others).is_ok_and(|shorter| parser.parse(&shorter.text).is_ok())
+            {
+                format!("`{last}` is no IANA time zone, such as Europe/Berlin")
+            } else {
+                format!("it is not `[SECOND] MINUTE HOUR DAY MONTH WEEKDAY [ZONE]`: {error}")
+            }
+        })?;
+
         let zone = zone.unwrap_or(TimeZone::UTC);
         let text = format!("{} {}", fields.join(" "), zone.iana_name().unwrap_or(last));
         let cron = Self { text, pattern, days_before_last: expression.days_before_last, zone };
+        // Rejects an expression without any occurrence, such as one for 30 February.
         cron.after(Timestamp::default()).ok_or("it is never due")?;
         Ok(cron)
     }
@@ -48,37 +63,49 @@ impl Cron {
     /// The first occurrence after `time`.
     pub(super) fn after(&self, time: Timestamp) -> Option<Timestamp> {
         let mut next = self.match_after(time)?;
-        while let Some(days) = self.days_before_last {
+        let Some(days_before_last) = self.days_before_last else { return Some(next) };
+
+        // The pattern matches several days at the end of each month. Skip whole days until the right one is found.
+        loop {
             let at = self.zoned(next)?;
-            if at.days_in_month() - at.day() == days {
-                break;
+            if at.days_in_month() - at.day() == days_before_last {
+                return Some(next);
             }
-            let end_ms = at.end_of_day().ok()?.timestamp().as_millisecond().cast_unsigned();
-            next = self.match_after(next.max(Timestamp::from_millis(end_ms)))?;
+            let end_of_day_ms = at.end_of_day().ok()?.timestamp().as_millisecond().cast_unsigned();
+            next = self.match_after(next.max(Timestamp::from_millis(end_of_day_ms)))?;
         }
-        Some(next)
     }
 
+    /// The first time after `time` that `pattern` matches.
     fn match_after(&self, time: Timestamp) -> Option<Timestamp> {
         let from = self.zoned(time)?;
         let next = self.pattern.find_next_occurrence(&from, false).ok()?.timestamp();
-        // croner drops a skipped time if its gap ends on a day that does not match, as in America/Nuuk.
+
+        // A fixed time that the zone skips must run at the end of the gap. croner drops it if the gap ends on a day
+        // that does not match, as in America/Nuuk, whose clocks jump from 23:00 to 0:00. So the changes of the zone's
+        // offset before `next` are checked here.
         let changes = self.zone.following(from.timestamp()).map(|change| change.timestamp());
-        let gap_end = changes.take_while(|at| *at < next).find(|at| self.is_skipped_by(*at));
-        u64::try_from(gap_end.unwrap_or(next).as_millisecond()).ok().map(Timestamp::from_millis)
+        let mut earlier_changes = changes.take_while(|change| *change < next);
+        let gap_end = earlier_changes.find(|change| self.is_skipped_by(*change));
+
+        let first_ms = u64::try_from(gap_end.unwrap_or(next).as_millisecond()).ok()?;
+        Some(Timestamp::from_millis(first_ms))
     }
 
     /// True if the zone skips a fixed time of the expression when its offset changes at `change`.
     fn is_skipped_by(&self, change: jiff::Timestamp) -> bool {
         let Ok(before) = jiff::Timestamp::from_second(change.as_second() - 1) else { return false };
-        let former = self.zone.to_offset(before);
-        let gap = i64::from(self.zone.to_offset(change).seconds() - former.seconds());
-        if gap <= 0 || self.pattern.determine_job_type() != JobType::FixedTime {
+        let former_offset = self.zone.to_offset(before);
+        let gap_seconds =
+            i64::from(self.zone.to_offset(change).seconds() - former_offset.seconds());
+        if gap_seconds <= 0 || self.pattern.determine_job_type() != JobType::FixedTime {
             return false;
         }
-        let unchanged = before.to_zoned_datetime(TimeZone::fixed(former));
+
+        // Would the pattern have matched within the gap if the offset had not changed?
+        let unchanged = before.to_zoned_datetime(TimeZone::fixed(former_offset));
         let next = self.pattern.find_next_occurrence(&unchanged, false);
-        next.is_ok_and(|next| next.timestamp().as_second() < change.as_second() + gap)
+        next.is_ok_and(|next| next.timestamp().as_second() < change.as_second() + gap_seconds)
     }
 
     /// The last `count` occurrences after `from` and up to `to`, oldest first.
@@ -88,7 +115,8 @@ impl Cron {
         to: Timestamp,
         count: usize,
     ) -> Vec<Timestamp> {
-        // The window doubles, so that the work depends on `count` and not on the length of an outage.
+        // Search a window that ends at `to`, and double it until it has enough occurrences or reaches back to `from`.
+        // The work thus depends on `count`, and not on the length of an outage.
         let mut window_ms = 1000;
         loop {
             let start = from.max(Timestamp::from_millis(to.as_millis().saturating_sub(window_ms)));
@@ -101,6 +129,7 @@ impl Cron {
         }
     }
 
+    /// `time` in the zone of the expression, rounded down to a second.
     fn zoned(&self, time: Timestamp) -> Option<ZonedDateTime> {
         let second = jiff::Timestamp::from_second((time.as_millis() / 1000).cast_signed()).ok()?;
         Some(second.to_zoned_datetime(self.zone.clone()))

@@ -1,3 +1,17 @@
+//! The task of one schedule: it waits for each occurrence, and sends the schedule's command.
+//!
+//! The task is a loop. Each round reads the schedule's record, and finds the first of these states that applies:
+//!
+//! | state | the task | and goes on when |
+//! |---|---|---|
+//! | held, after a restore | waits | an operator resumes the jobs |
+//! | wall clock not confirmed | asks the other members | they confirm the clock |
+//! | record out of date | commits the [updated record](super::catch_up) | the effect has a verdict |
+//! | paused, or not due | sleeps | the time comes, or the record or a pause changes |
+//! | previous occurrence not ended | waits | its send has run or is a dead letter, and its saga has ended |
+//! | due | commits the send and the advanced record as one effect | the effect has a verdict |
+//! | stopped, since making the command ends the process | raises a finding | never, in this task |
+
 use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -5,7 +19,7 @@ use catga_core::{Fault, Timestamp, panic_message};
 use catga_host::BoxFuture;
 
 use super::cron::Cron;
-use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord, key};
+use super::{CheckedSchedule, ScheduleRecord, key};
 use crate::base::context::Feature;
 use crate::base::error_texts::shortened;
 use crate::base::race::unless;
@@ -24,12 +38,8 @@ use crate::{FindingCode, Pausable};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::schedule::firing";
 
-const MISSED_MAX: usize = 100;
-
-/// A record more than this ahead of the leader's clock was written by a wrong clock.
-const AHEAD_MAX_MS: u64 = 3_600_000;
-
 impl CheckedSchedule {
+    /// [`run`](Self::run) in the form of the function pointer that a schedule stores.
     pub(super) fn run_boxed<'a>(
         &'a self,
         sends: &'a SendRuntime,
@@ -37,7 +47,8 @@ impl CheckedSchedule {
         Box::pin(self.run(sends))
     }
 
-    /// Sends the command at each occurrence, until the journal fails. The send and the record are one effect.
+    /// Sends the command at each occurrence. Returns only with a fault of the journal, or if the command cannot be
+    /// made. The caller then runs it again after a backoff.
     async fn run(&self, sends: &SendRuntime) -> Result<(), Fault> {
         let scheduler = &*sends.scheduler;
         let commands = &scheduler.commands;
@@ -45,10 +56,12 @@ impl CheckedSchedule {
         let key = key(&self.name);
         let resumed = journal.watch_records(RESUMED);
         let work = commands.node.supervisor.work(WorkKind::Schedule, &self.name);
-        let mut started = None;
+        // The first confirmed reading of the wall clock in this task.
+        let mut started_ms = None;
         let changes = journal.watch_records(key.as_str());
-        commands.pauses.report_to(&changes);
+        commands.pauses.notify_on_change(&changes);
         commands.node.activated(Feature::Jobs).await;
+
         loop {
             let (offset, mut record) = ScheduleRecord::read(journal, &key).await?;
             if scheduler.holds(record.incarnation).await? {
@@ -56,45 +69,37 @@ impl CheckedSchedule {
                 continue;
             }
             let now = Now::of(commands);
-            let mut writes = Writes::default();
             if !now.is_wall_confirmed {
                 commands.clock.confirm_wall().await;
                 continue;
             }
+
             let now_ms = now.wall.as_millis();
-            // A recorded expression holds until this one takes effect, so that an edit loses no occurrence.
-            let edited_ms = record.edited_ms.unwrap_or(now_ms.min(*started.get_or_insert(now_ms)));
-            let [upto, edited] =
-                [record.upto_ms, edited_ms.min(now_ms)].map(Timestamp::from_millis);
-            let former =
-                (record.cron != self.cron.text).then(|| Cron::parse(&record.cron).ok()).flatten();
-            let former = former.filter(|cron| cron.after(upto).is_some_and(|next| next <= edited));
-            let edited_ms = former.is_some().then_some(edited_ms);
-            let held = commands.pauses.span_ms(Pausable::Sends, self.command);
-            let held_ms = (record.upto_ms < held.end).then(|| record.held_ms.unwrap_or(held.start));
-            if record.upto_ms > now_ms + AHEAD_MAX_MS {
-                let recorded = Timestamp::from_millis(record.upto_ms);
-                tracing::warn!(target: LOG_TARGET, schedule = self.name, %recorded, "a schedule is ahead of this clock; it continues from now");
-                record.upto_ms = now_ms;
-            } else if record.cron != self.cron.text && former.is_none() {
-                (record.cron, record.upto_ms, record.edited_ms) =
-                    (self.cron.text.clone(), edited.max(upto).as_millis(), None);
-            } else if (record.edited_ms, record.held_ms) != (edited_ms, held_ms) {
-                (record.edited_ms, record.held_ms) = (edited_ms, held_ms);
-            } else {
-                let cron = former.as_ref().unwrap_or(&self.cron);
-                let turn = self.wait_for_turn(sends, &work, &record, cron.after(upto));
-                if unless(changes.changed(), turn).await.transpose()? != Some(true) {
+            let edit = self.edit_of(&record, *started_ms.get_or_insert(now_ms), now_ms);
+            let mut writes = Writes::default();
+            let is_updated = self.update_record(commands, &mut record, &edit, now_ms);
+            if !is_updated {
+                let cron = edit.former.as_ref().unwrap_or(&self.cron);
+                let next = cron.after(Timestamp::from_millis(record.upto_ms));
+                let sendable = self.wait_until_sendable(sends, &work, &record, next);
+                // A change of the record or of a pause ends the wait, since it may change what is due.
+                let is_sendable = unless(changes.changed(), sendable).await.transpose()?;
+                if is_sendable != Some(true) {
                     continue;
                 }
-                let until = if former.is_some() { edited } else { Now::of(commands).wall };
-                // All occurrences are one item, since each start has another one.
+
+                let until =
+                    if edit.former.is_some() { edit.effective_at } else { Now::of(commands).wall };
+                // The supervisor counts crashes for each item. All occurrences are the same item, `()`, since each
+                // restart would attempt another occurrence and the count would never grow.
                 let _attempt = match work.begin(()) {
                     Ok(attempt) => attempt,
                     Err(crashed) => return self.stop(scheduler, &crashed).await,
                 };
-                self.fire(scheduler, (cron, until), &mut record, &mut writes)?;
+                self.fire(scheduler, cron, until, &mut record, &mut writes)?;
             }
+
+            // A conflict is no error: the next round reads the record again.
             writes.append(record.writes(&key, offset));
             scheduler.commit(writes).await?;
             work.advanced();
@@ -102,8 +107,10 @@ impl CheckedSchedule {
         }
     }
 
-    /// Waits until an extra occurrence or the `next` one can be sent. False if the time must be checked again.
-    async fn wait_for_turn(
+    /// Waits until an extra occurrence that an operator has requested, or else the `next` one, can be sent.
+    ///
+    /// Returns false if it has only slept, and the caller must check the time again.
+    async fn wait_until_sendable(
         &self,
         sends: &SendRuntime,
         work: &Work,
@@ -111,29 +118,38 @@ impl CheckedSchedule {
         next: Option<Timestamp>,
     ) -> Result<bool, Fault> {
         let scheduler = &*sends.scheduler;
-        let commands @ Commands { pauses, .. } = &*scheduler.commands;
+        let commands = &*scheduler.commands;
+        let pauses = &commands.pauses;
         let now = Now::of(commands);
-        // The node of the operator may have a faster clock.
-        let extra = record.extra_ms.map(|ms| ms.min(now.wall.as_millis()));
-        let next = extra.or(next.map(Timestamp::as_millis));
-        let next = next.filter(|_| !pauses.is_paused(Pausable::Schedule, &self.name));
-        let next = Time::new(Clock::Wall, next.unwrap_or(u64::MAX));
-        let is_awaited = now.has_reached(next) && !pauses.is_paused(Pausable::Sends, self.command);
-        work.set_waiting(is_awaited);
-        match is_awaited {
-            true => sends.due_schedules.lock().insert(self.name.clone(), next.ms),
-            false => sends.due_schedules.lock().remove(&self.name),
+        // An extra occurrence is due at once, even if the node that recorded the request has a clock that is ahead.
+        let extra_ms = record.extra_ms.map(|ms| ms.min(now.wall.as_millis()));
+        let due_ms = match extra_ms.or(next.map(Timestamp::as_millis)) {
+            Some(ms) if !pauses.is_paused(Pausable::Schedule, &self.name) => ms,
+            // Never due: the schedule is paused, or has no further occurrence.
+            _ => u64::MAX,
         };
-        if !now.has_reached(next) {
-            next.wait(commands).await;
+        let due = Time::new(Clock::Wall, due_ms);
+
+        // A due schedule that sends nothing for long is reported, unless an operator has paused its sends.
+        let is_expected = now.has_reached(due) && !pauses.is_paused(Pausable::Sends, self.command);
+        work.set_waiting(is_expected);
+        if is_expected {
+            sends.due_schedules.lock().insert(self.name.clone(), due.ms);
+        } else {
+            sends.due_schedules.lock().remove(&self.name);
+        }
+
+        if !now.has_reached(due) {
+            due.wait(commands).await;
             return Ok(false);
         }
-        self.wait_for_former(scheduler, record).await?;
+        self.wait_for_previous(scheduler, record).await?;
+        // That wait may have been long, and the confirmation of the clock may have expired.
         commands.clock.confirm_wall().await;
         Ok(true)
     }
 
-    /// Stops a schedule until the next start, since making its command ends the process.
+    /// Stops the schedule until the next start, because making its command keeps ending the process. Never returns.
     async fn stop(&self, scheduler: &Scheduler, why: &Interrupted) -> Result<(), Fault> {
         let name = &self.name;
         let message =
@@ -144,9 +160,12 @@ impl CheckedSchedule {
         pending().await
     }
 
-    /// Waits until the former occurrence has run or is a dead letter, and until its saga has ended. A dead letter that
-    /// has ended the process holds the schedule, since each occurrence would do so again.
-    async fn wait_for_former(
+    /// Waits until the previous occurrence has ended, since occurrences never overlap. Its send must have run or be a
+    /// dead letter, and its saga must have ended.
+    ///
+    /// A dead letter whose attempts have ended the process still blocks the schedule, since each further occurrence
+    /// would end the process again.
+    async fn wait_for_previous(
         &self,
         scheduler: &Scheduler,
         record: &ScheduleRecord,
@@ -155,12 +174,13 @@ impl CheckedSchedule {
         let saga = SagaId::new(&record.command, &record.send, None);
         let send = sends::key(&record.send);
         let watch = journal.watch_records(send.as_str());
-        while read::<SendRecord>(journal, &send)
-            .await?
-            .is_some_and(|(_, send)| !send.is_dead_letter() || send.failures.is_by_crash)
-        {
+        let blocks_schedule =
+            |send: &SendRecord| !send.is_dead_letter() || send.failures.is_by_crash;
+        while read(journal, &send).await?.is_some_and(|(_, send)| blocks_schedule(&send)) {
             watch.changed().await;
         }
+
+        // The record of a saga exists only while the saga is open.
         let watch = journal.watch_records(saga.stream().as_str());
         if journal.record(saga.stream()).await?.is_some() {
             tracing::info!(target: LOG_TARGET, schedule = self.name, %saga, "a schedule is due and waits for its former saga");
@@ -171,63 +191,39 @@ impl CheckedSchedule {
         Ok(())
     }
 
-    /// Moves the record past the next occurrence of `cron` up to `until`, and returns it unless it is skipped.
-    fn advance(
-        &self,
-        Commands { pauses, .. }: &Commands,
-        (cron, until): (&Cron, Timestamp),
-        record: &mut ScheduleRecord,
-        now: Now,
-    ) -> Option<Timestamp> {
-        let upto = Timestamp::from_millis(record.upto_ms);
-        // A pause of the sends loses none.
-        let held = pauses.span_ms(Pausable::Sends, self.command);
-        let held = record.held_ms.unwrap_or(held.start)..held.end;
-        let own_pause = pauses.span_ms(Pausable::Schedule, &self.name);
-        let is_kept = |ms| match self.missed {
-            Missed::One => held.contains(&ms) && !own_pause.contains(&ms),
-            missed => missed == Missed::All,
-        };
-        let due = cron.last_between(upto, until, MISSED_MAX);
-        let at = *due.iter().find(|at| is_kept(at.as_millis())).or(due.last())?;
-        record.upto_ms = at.as_millis();
-        // After an edit during a pause, the latest occurrence may be one of the new expression.
-        let is_overtaken = record.edited_ms.is_some_and(|ms| own_pause.contains(&ms))
-            && self.cron.after(until).is_some_and(|next| next <= now.wall);
-        let is_late =
-            self.missed == Missed::None && now.wall.as_millis() > at.as_millis() + LATE_MAX_MS;
-        let is_skipped = is_late || (is_overtaken && !is_kept(at.as_millis()));
-        if let Some(from) = cron.after(upto).filter(|first| is_skipped || *first != at) {
-            tracing::warn!(target: LOG_TARGET, schedule = self.name, %from, "a schedule skips missed occurrences");
-        }
-        (!is_skipped).then_some(at)
-    }
-
-    /// Sends the command of an extra occurrence, or else of the next one.
+    /// Adds the send of one occurrence to `writes`, and notes it in `record`.
+    ///
+    /// That is the extra occurrence if an operator has requested one. Otherwise it is the next of the occurrences that
+    /// `cron` has up to `until`, unless those are skipped.
     fn fire(
         &self,
         scheduler: &Scheduler,
-        (cron, until): (&Cron, Timestamp),
+        cron: &Cron,
+        until: Timestamp,
         record: &mut ScheduleRecord,
         writes: &mut Writes,
     ) -> Result<(), Fault> {
         let commands = &scheduler.commands;
         let now = Now::of(commands);
         let extra = record.extra_ms.take().map(Timestamp::from_millis);
-        let Some(at) = extra.or_else(|| self.advance(commands, (cron, until), record, now)) else {
+        let Some(at) = extra.or_else(|| self.advance(commands, cron, until, record, now)) else {
             return Ok(());
         };
+
         match self.command_at(at, commands) {
             Ok(command) => {
+                // The id of the send follows from the schedule and the time. The mark keeps an extra occurrence apart
+                // from a regular one at the same time.
                 let mark = if extra.is_some() { "/extra" } else { "" };
                 let origin = format!("{}/{}{mark}", key(&self.name), at.as_millis());
                 let send = SendRecord::new(commands, &origin, command, StoredContext::default());
-                (record.last_ms, record.send) = (Some(at.as_millis()), send.id.clone());
+                record.last_ms = Some(at.as_millis());
+                record.send = send.id.clone();
                 self.command.clone_into(&mut record.command);
                 send.write(commands, &record.send, Some(now.ready()), writes);
                 record.skipped = None;
             }
-            // It is tried again until the next occurrence is due.
+            // The fault restarts the task, so this occurrence is tried again until the next one is due.
             Err(fault) if cron.after(at).is_none_or(|next| next > now.wall) => return Err(fault),
             Err(error) => {
                 tracing::error!(target: LOG_TARGET, schedule = self.name, %at, %error, "a schedule skips an occurrence: its command cannot be made");
@@ -240,10 +236,13 @@ impl CheckedSchedule {
         Ok(())
     }
 
+    /// Calls the program's function that makes the command for the occurrence `at`, and checks the result.
     fn command_at(&self, at: Timestamp, commands: &Commands) -> Result<StoredCommand, Fault> {
         let made = catch_unwind(AssertUnwindSafe(|| (self.make)(at))).map_err(|panic| {
             Fault::internal(format!("making its command panicked: {}", panic_message(&*panic)))
         });
-        to_stored(commands, &made??).map_err(Fault::internal)
+        // The outer error is a panic. The inner one says that the command cannot be encoded.
+        let command = made??;
+        to_stored(commands, &command).map_err(Fault::internal)
     }
 }

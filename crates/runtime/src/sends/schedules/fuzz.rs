@@ -1,3 +1,5 @@
+//! Fuzzes the parser of cron expressions, and the search for their occurrences.
+
 use catga_core::Timestamp;
 use catga_fuzz::Choices;
 

@@ -1,4 +1,7 @@
-//! Reports an occurrence that does not succeed, since no caller gets its answer.
+//! Leads from a send or a saga back to the schedule that has made it.
+//!
+//! This serves two purposes. A pause of a schedule also holds back the send of its last occurrence. And an occurrence
+//! that does not succeed raises a finding about its schedule, since no caller gets its answer.
 
 use catga_core::Fault;
 
@@ -9,31 +12,40 @@ use crate::command::stored::read;
 use crate::scheduler::Scheduler;
 use crate::sends::SendRuntime;
 
-/// A send or a saga of a schedule.
+/// The latest occurrence of a schedule, while its send or its saga has not ended.
 pub(crate) struct Occurrence<'a> {
     scheduler: &'a Scheduler,
     schedule: &'a CheckedSchedule,
+    /// The id of the occurrence's send, which is also the key of its saga.
     id: String,
 }
 
 impl<'a> Occurrence<'a> {
-    /// Finds the occurrence by the name of its send or the key of its saga, which must not have ended.
+    /// Finds the occurrence whose send has the name `id`, or whose saga has the key `id`. Returns `None` if no schedule
+    /// has made that send.
+    ///
+    /// The send or the saga must not have ended, since a schedule remembers only its latest occurrence.
     pub(crate) async fn find(
         sends: &'a SendRuntime,
         command: &str,
         id: &str,
     ) -> Result<Option<Self>, Fault> {
         let scheduler = &*sends.scheduler;
-        for it in sends.schedules.iter().filter(|it| it.command == command) {
-            let record = read::<ScheduleRecord>(scheduler.journal(), &key(&it.name)).await?;
-            if let Some((_, record)) = record.filter(|(_, record)| record.send == id) {
-                return Ok(Some(Self { scheduler, schedule: it, id: record.send }));
+        for schedule in sends.schedules.iter().filter(|schedule| schedule.command == command) {
+            let found = read::<ScheduleRecord>(scheduler.journal(), &key(&schedule.name)).await?;
+            if let Some((_, record)) = found
+                && record.send == id
+            {
+                return Ok(Some(Self { scheduler, schedule, id: record.send }));
             }
         }
         Ok(None)
     }
 
-    /// Since when the send `id` waits for a pause of its command or of its schedule.
+    /// The wall time since which the send `id` is paused, or `None` if it is not paused.
+    ///
+    /// Any send is paused with the sends of its `command`. The send of an occurrence is also paused with its schedule.
+    /// If both are paused, the earlier time counts.
     pub(crate) async fn paused_since_ms(
         sends: &'a SendRuntime,
         command: &str,
@@ -43,17 +55,25 @@ impl<'a> Occurrence<'a> {
         if !pauses.has_any() {
             return Ok(None);
         }
-        let found = Self::find(sends, command, id).await?;
-        let record = &pauses.record.lock().1;
-        let of_schedule = found.and_then(|it| record.since_ms(Pausable::Schedule, it.schedule()));
-        Ok(of_schedule.into_iter().chain(record.since_ms(Pausable::Sends, command)).min())
+
+        let occurrence = Self::find(sends, command, id).await?;
+        let record = &pauses.known.lock().record;
+        let of_schedule = occurrence
+            .and_then(|occurrence| record.since_ms(Pausable::Schedule, occurrence.schedule()));
+        let of_command = record.since_ms(Pausable::Sends, command);
+        Ok(of_schedule.into_iter().chain(of_command).min())
     }
 
+    /// The name of the schedule.
     pub(crate) fn schedule(&self) -> &str {
         &self.schedule.name
     }
 
-    /// Begins or ends the finding. It only names the `place` of the error, which may have personal data.
+    /// Records whether the occurrence has succeeded. A failure raises the finding `schedule-rejected`, and a success
+    /// clears it.
+    ///
+    /// The finding does not quote the error, which may have personal data. It names the `place` where an operator can
+    /// read the error, such as the log.
     pub(crate) async fn answered(self, is_success: bool, place: &str) {
         let CheckedSchedule { name: schedule, command, .. } = self.schedule;
         let id = &self.id;
@@ -61,12 +81,14 @@ impl<'a> Occurrence<'a> {
             "the last occurrence of schedule {schedule} has not succeeded: see {place} for `{command}` {id}"
         ));
         let work = self.scheduler.node.supervisor.work(WorkKind::Schedule, schedule);
-        self.scheduler.retrying(&work, || self.record(rejected.as_ref())).await;
+        self.scheduler.retrying(&work, || self.record_rejection(rejected.as_ref())).await;
     }
 
-    async fn record(&self, rejected: Option<&String>) -> Result<(), Fault> {
+    /// Sets or clears the message `rejected` in the record of the schedule.
+    async fn record_rejection(&self, rejected: Option<&String>) -> Result<(), Fault> {
         let scheduler = self.scheduler;
         let key = key(&self.schedule.name);
+        // Repeated after a conflict. There is nothing to do if the schedule was removed, or has this message already.
         while let Some((offset, record)) = read::<ScheduleRecord>(scheduler.journal(), &key).await?
             && record.rejected.as_ref() != rejected
         {

@@ -74,9 +74,10 @@ impl BridgeMonitor {
     pub(crate) fn add_to(&self, status: &mut SubscriberStatus) {
         let outage = self.lanes.lock().values().filter_map(|lane| lane.work.outage()).max();
         if matches!(status.state, SubscriberState::Running)
-            && let Some((attempts, error)) = outage
+            && let Some(outage) = outage
         {
-            status.state = SubscriberState::Retrying { attempts, error };
+            status.state =
+                SubscriberState::Retrying { attempts: outage.failures, error: outage.last_error };
         }
     }
 }

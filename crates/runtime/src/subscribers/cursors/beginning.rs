@@ -12,7 +12,7 @@ use super::progress::SubscriberProgress;
 use super::records::RecordKeys;
 use crate::command::admission::PayloadHashes;
 use crate::subscribers::delivery::owner::Owner;
-use crate::subscribers::renames::handover::continues_another;
+use crate::subscribers::renames::handover::was_handed_over;
 
 /// Records a cursor at `head_at_start`, the head of the journal when this node started. Does nothing if the subscriber
 /// has a cursor or needs none.
@@ -27,7 +27,7 @@ pub(crate) async fn record(owner: &Owner, head_at_start: Offset) -> Result<(), F
         || subscription.target.inbox().is_some()
         || commands.releases.outdated().is_some()
         || journal.record(&keys.cursor).await?.is_some()
-        || continues_another(journal, subscription.name).await?
+        || was_handed_over(journal, subscription.name).await?
     {
         return Ok(());
     }

@@ -52,8 +52,8 @@ impl Subscription {
             cursor.is_past(position) || coverage.ahead.iter().any(|range| range.contains(position))
         };
         let earliest = cursors.iter().map(|named| named.stored.cursor.upto).min();
-        let range = (earliest.unwrap_or_default(), needed);
-        read_upto(journal, range, &Filter::Names(self.events), &is_processed).await
+        let stored = earliest.unwrap_or_default();
+        read_upto(journal, stored, needed, &Filter::Names(self.events), &is_processed).await
     }
 
     /// The cursor under `name` at which the subscriber would continue; none if it is missing or unusable.

@@ -182,11 +182,18 @@ impl SubscriberProgress {
     }
 }
 
-/// Reads the recorded progress of `subscriber`, and the offset at which its cursor was written. None without a cursor.
+/// The progress of a subscriber as it is read from the journal.
+pub(crate) struct RecordedProgress {
+    /// The offset at which the cursor was written.
+    pub(crate) cursor_at: Offset,
+    pub(crate) progress: SubscriberProgress,
+}
+
+/// Reads the recorded progress of `subscriber`. None without a cursor.
 pub(crate) fn read_progress<'a>(
     journal: &'a dyn Journal,
     subscriber: &'a str,
-) -> BoxFuture<'a, Result<Option<(Offset, SubscriberProgress)>, Fault>> {
+) -> BoxFuture<'a, Result<Option<RecordedProgress>, Fault>> {
     Box::pin(async move {
         let keys = RecordKeys::of(subscriber);
         let mut previous_offset = None;
@@ -235,7 +242,7 @@ pub(crate) fn read_progress<'a>(
                 change_budget,
                 ..SubscriberProgress::default()
             };
-            return Ok(Some((head.offset, progress)));
+            return Ok(Some(RecordedProgress { cursor_at: head.offset, progress }));
         }
         Ok(None)
     })
@@ -247,7 +254,7 @@ pub(crate) async fn read_queue(
     subscriber: &str,
 ) -> Result<Option<DeadLetterQueue>, Fault> {
     let recorded = read_progress(journal, subscriber).await?;
-    Ok(recorded.map(|(_, progress)| Arc::unwrap_or_clone(progress.queue)))
+    Ok(recorded.map(|recorded| Arc::unwrap_or_clone(recorded.progress.queue)))
 }
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ impl Subscriptions {
                 _ => read_progress(&*node.journal, name).await?,
             };
             let progress = match recorded {
-                Some((_, progress)) => progress,
+                Some(recorded) => recorded.progress,
                 None => progress_from_status(subscription),
             };
             let discarded = latest_discards(&*node.journal, name).await?;

@@ -116,7 +116,8 @@ impl Recorder<'_> {
     pub(crate) async fn dead_letter(
         &mut self,
         event: &RecordedEvent,
-        (attempts, error): (u32, &str),
+        attempts: u32,
+        error: &str,
         next: SubscriberProgress,
     ) -> Result<(), StopReason> {
         let failed =
@@ -213,7 +214,7 @@ impl Recorder<'_> {
         next: SubscriberProgress,
     ) -> Result<(), StopReason> {
         let at = self.owner.wall_time();
-        match self.commit(writes, (at, &Context::default(), None), next).await? {
+        match self.commit(writes, at, &Context::default(), None, next).await? {
             None => Ok(()),
             Some(_conflict) => Err(StopReason::Fenced),
         }
@@ -226,7 +227,9 @@ impl Recorder<'_> {
     pub(crate) async fn commit(
         &mut self,
         staged: Writes,
-        (at, context, cause): (Timestamp, &Context, Option<Cause>),
+        at: Timestamp,
+        context: &Context,
+        cause: Option<Cause>,
         mut next: SubscriberProgress,
     ) -> Result<Option<Offset>, StopReason> {
         let commands = &self.owner.commands;

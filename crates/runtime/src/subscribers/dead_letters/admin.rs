@@ -3,118 +3,17 @@
 //! Any node can do both, since it only reads the subscriber's records and appends an event. The owner of the subscriber
 //! carries the [request](super::requests) out later.
 
-use catga_core::{Fault, FaultCode, Offset, Position, StreamName, Timestamp};
+use catga_core::{Fault, FaultCode, Offset, Position};
 use catga_host::BoxFuture;
 
 use super::queue::DeadLetterQueue;
-use super::requests::{DeadLetterRequest, RecordedRequest, latest_discards, requests_after};
+use super::requests::{RecordedRequest, latest_discards, requests_after};
 use crate::base::context::{check_incarnation, unchanged};
-use crate::base::error_cause::cause;
+use crate::base::dead_letter::{CHECKS_MAX, DeadLetter, DeadLetterRequest, ExpectedDeadLetter};
 use crate::command::Commands;
 use crate::subscribers::Subscriptions;
 use crate::subscribers::cursors::cursor::EventPosition;
-use crate::subscribers::cursors::progress::read_progress;
-
-/// The most times that a dead letter is checked for one request. The check is repeated whenever another request for the
-/// same subscriber is recorded between the check and the append.
-pub(crate) const CHECKS_MAX: usize = 100;
-
-/// An event that a subscriber with `each = "cluster"` failed to process in all attempts, or that a table could not
-/// store.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct DeadLetter {
-    /// The name of the event.
-    pub event: String,
-    /// The position of the event's effect.
-    pub position: Position,
-    /// The index of the event within that effect, from 0.
-    pub index: u32,
-    /// The stream of the event.
-    pub stream: StreamName,
-    /// The number of attempts.
-    pub attempts: u32,
-    /// The first 500 characters of the last error.
-    pub error: String,
-    /// The wall time of the last attempt.
-    pub at: Timestamp,
-    /// The number of later events of the stream that wait behind this one.
-    pub parked: usize,
-    /// True if an attempt may be running. Either a requested retry has not ended, or the subscriber attempts this event
-    /// to find out whether an outage is over.
-    pub is_retried: bool,
-    /// The request of an operator that the owner has not finished yet.
-    pub(crate) request: Option<DeadLetterRequest>,
-}
-
-impl DeadLetter {
-    /// True from the request for a retry until that retry has used all its attempts. The attempts that a subscriber
-    /// makes by itself during an outage do not count.
-    pub fn has_attempts_left(&self) -> bool {
-        self.request == Some(DeadLetterRequest::Retry)
-    }
-
-    /// The error without its numbers, ids and quoted parts, so that dead letters of one cause can be counted and
-    /// retried together.
-    ///
-    /// `connection refused (os error 111)` becomes `connection refused (os error #)`.
-    pub fn cause(&self) -> String {
-        cause(&self.error)
-    }
-}
-
-/// The precondition of a request: the dead letter is idle, and is still as the operator has seen it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Expected {
-    /// The number of attempts that the operator has seen. With none, the dead letter only has to be idle.
-    pub(crate) attempts: Option<u32>,
-}
-
-impl Expected {
-    /// Checks that `request` may be recorded for `letter`, which is none if the event is not listed as a dead letter.
-    pub(crate) fn check(
-        self,
-        letter: Option<&DeadLetter>,
-        request: DeadLetterRequest,
-    ) -> Result<(), Fault> {
-        match self.obstacle(letter, request) {
-            None => Ok(()),
-            Some(why) => Err(Fault::new(FaultCode::WrongState, why).of_call()),
-        }
-    }
-
-    /// Why `request` must be rejected, if it must.
-    fn obstacle(
-        self,
-        letter: Option<&DeadLetter>,
-        request: DeadLetterRequest,
-    ) -> Option<&'static str> {
-        // A missing or discarded dead letter is an obstacle only if the operator has seen it in another state.
-        let was_seen = self.attempts.is_some();
-        let Some(letter) = letter else {
-            let why = "the event is no longer a dead letter: it was delivered or discarded";
-            return was_seen.then_some(why);
-        };
-        if letter.request == Some(DeadLetterRequest::Discard) {
-            return was_seen.then_some("a discard of the dead letter is recorded already");
-        }
-
-        if letter.is_retried && request == DeadLetterRequest::Discard {
-            Some(
-                "the dead letter is being retried, so an attempt may be running. Wait until the retry has ended, or \
-                 use `letters NAME discard --force`, after which the attempt may still complete",
-            )
-        } else if letter.request.is_some() {
-            Some("the dead letter is being retried already")
-        } else if self.attempts.is_some_and(|seen| seen != letter.attempts) {
-            Some(
-                "the dead letter has another number of attempts: it was retried, and has failed again",
-            )
-        } else {
-            None
-        }
-    }
-}
+use crate::subscribers::cursors::progress::{RecordedProgress, read_progress};
 
 /// Serves the requests of operators that concern subscribers, on any node.
 pub(crate) struct SubscriberAdmin<'a> {
@@ -133,7 +32,9 @@ impl SubscriberAdmin<'_> {
             self.commands.node.confirmed_head(self.commands.node.limits.deadline).await?;
             let journal = &*self.commands.node.journal;
 
-            let Some((_, progress)) = read_progress(journal, subscriber).await? else {
+            let Some(RecordedProgress { progress, .. }) =
+                read_progress(journal, subscriber).await?
+            else {
                 if self.subscriptions.has_cluster_wide(subscriber) {
                     return Ok(Vec::new());
                 }
@@ -145,35 +46,35 @@ impl SubscriberAdmin<'_> {
                 return Ok(Vec::new());
             }
 
-            let is_run = self.subscriptions.is_run(subscriber, self.commands);
+            let runs_on_any_node = self.subscriptions.runs_on_any_node(subscriber, self.commands);
             let unhandled = requests_after(journal, subscriber, progress.requests_upto).await?;
-            Ok(self.list(progress.queue(), &unhandled, is_run))
+            Ok(self.list(progress.queue(), &unhandled, runs_on_any_node))
         })
     }
 
     /// Describes the dead letters in `queue`. `unhandled` has the requests that the owner has not handled yet, and
-    /// `is_run` is true if some node runs the subscriber.
+    /// `runs_on_any_node` is true if some node runs the subscriber.
     fn list(
         &self,
         queue: &DeadLetterQueue,
         unhandled: &[RecordedRequest],
-        is_run: bool,
+        runs_on_any_node: bool,
     ) -> Vec<DeadLetter> {
         let is_outage = queue.is_outage();
         let mut letters = Vec::new();
         for entry in &queue.entries {
             let Some(failed) = &entry.dead_letter else { continue };
             // A deferred event needs an operator only if no node runs the subscriber, so that nothing retries it.
-            if failed.is_deferred && is_run {
+            if failed.is_deferred && runs_on_any_node {
                 continue;
             }
 
             let is_requested = |request| {
                 unhandled.contains(&RecordedRequest { request, dead_letter: failed.position })
             };
-            let has_retry =
-                is_run && (failed.attempts_left > 0 || is_requested(DeadLetterRequest::Retry));
-            let is_outage_probe = is_run && failed.is_doubtful && is_outage;
+            let has_retry = runs_on_any_node
+                && (failed.attempts_left > 0 || is_requested(DeadLetterRequest::Retry));
+            let is_outage_probe = runs_on_any_node && failed.is_doubtful && is_outage;
             let request = if is_requested(DeadLetterRequest::Discard) {
                 Some(DeadLetterRequest::Discard)
             } else {
@@ -210,9 +111,10 @@ impl SubscriberAdmin<'_> {
     pub(crate) async fn request(
         &self,
         subscriber: &str,
-        (position, index): (Position, u32),
+        position: Position,
+        index: u32,
         request: DeadLetterRequest,
-        expected: Option<Expected>,
+        expected: Option<ExpectedDeadLetter>,
     ) -> Result<(), Fault> {
         let node = &self.commands.node;
         let event_position = EventPosition { offset: position.offset, index };
@@ -228,13 +130,15 @@ impl SubscriberAdmin<'_> {
                 let letters = self.dead_letters(subscriber).await?;
                 let letter = letters.iter().find(|letter| is_meant(letter));
                 expected.check(letter, request)?;
-                if letter.is_none() || !self.subscriptions.is_run(subscriber, self.commands) {
+                if letter.is_none()
+                    || !self.subscriptions.runs_on_any_node(subscriber, self.commands)
+                {
                     // The checks below find the same, and return the fault that explains it.
                     break;
                 }
 
                 let conditions = vec![no_other_request];
-                match self.commands.append_on(event.clone(), Vec::new(), conditions).await {
+                match self.commands.append_if(event.clone(), Vec::new(), conditions).await {
                     // Another request came first, and may concern the same dead letter.
                     Err(fault) if fault.code() == FaultCode::Contention && checks < CHECKS_MAX => {}
                     appended => return appended,
@@ -246,7 +150,7 @@ impl SubscriberAdmin<'_> {
         check_incarnation(&*node.journal, position)?;
         let exists = self.has_dead_letter_in_memory(subscriber, event_position)
             || self.dead_letters(subscriber).await?.iter().any(is_meant);
-        if !self.subscriptions.is_run(subscriber, self.commands) {
+        if !self.subscriptions.runs_on_any_node(subscriber, self.commands) {
             let message = format!(
                 "this node does not have the subscriber `{subscriber}`; ask a node that has it, or hand it over"
             );

@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use catga_core::{Fault, NewEvent, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
 
 use super::queue::FailedEvent;
+use crate::base::dead_letter::{DeadLetterRequest, own_event};
 use crate::command::commit::Writes;
 use crate::subscribers::PAGE;
 use crate::subscribers::bridges::inbox::subscriber::discard_failed_message;
@@ -32,15 +32,6 @@ const REQUESTS: Filter = Filter::Names(&[RETRY, DISCARD]);
 
 /// The most requests that are read to answer a question of an operator.
 const LISTED_MAX: usize = 1000;
-
-/// What an operator wants done with a dead letter.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DeadLetterRequest {
-    /// Give the event a full set of attempts again.
-    Retry,
-    /// Remove the event from the queue without delivering it.
-    Discard,
-}
 
 /// A request as it is read from the journal.
 #[derive(PartialEq)]
@@ -71,11 +62,6 @@ impl RecordedRequest {
         };
         Some(Self { request, dead_letter: decode_position(&event.payload)? })
     }
-}
-
-/// Creates an event that Catga itself records, with schema version 1 and no tags.
-pub(crate) fn own_event(stream: StreamName, name: &'static str, payload: Bytes) -> NewEvent {
-    NewEvent { stream, name: name.into(), schema: 1, tags: Vec::new(), payload }
 }
 
 /// The requests for `subscriber` after the offset `after`, oldest first, up to [`LISTED_MAX`].

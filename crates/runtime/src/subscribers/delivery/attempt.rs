@@ -69,7 +69,7 @@ impl OwnershipEpoch<'_> {
             // An effect is never dated before the event that caused it, whose node may have had a faster clock.
             let at = owner.wall_time().max(event.meta.at);
             let context = &event.meta.context();
-            let conflict = match recorder.commit(writes, (at, context, cause), next).await {
+            let conflict = match recorder.commit(writes, at, context, cause, next).await {
                 Ok(None) => break,
                 Ok(Some(conflict)) => conflict,
                 Err(StopReason::Failed(fault)) if fault.kind() == FaultKind::TooLarge => {

@@ -38,7 +38,7 @@ impl Subscription {
 
         Box::pin(async move {
             let watch = Arc::default();
-            commands.pauses.report_to(&watch);
+            commands.pauses.notify_on_change(&watch);
             while self.is_paused_by_operator(commands) {
                 resting(work, watch.changed()).await;
             }
@@ -68,7 +68,7 @@ pub(crate) async fn apply_pauses(
     commands.pauses.refresh(&commands.node).await?;
 
     // The watermark rises to the offset of the record. So each change interrupts once, however often it is read.
-    let record_offset = commands.pauses.record.lock().0.unwrap_or_default();
+    let record_offset = commands.pauses.known.lock().offset.unwrap_or_default();
     for subscription in subscriptions {
         if subscription.is_paused_by_operator(commands) {
             subscription.interruptions.advance(record_offset);

@@ -26,14 +26,14 @@ use parking_lot::Mutex;
 use super::outcome::StopReason;
 use super::ownership_epoch::OwnershipEpoch;
 use super::pause::resting;
-use super::target::SubscriptionTarget;
+use super::target::{DeliveryOrigin, SubscriptionTarget};
 use crate::SubscriberState;
 use crate::base::context::Feature;
 use crate::base::race::race;
 use crate::base::supervisor::Work;
 use crate::command::Commands;
 use crate::command::balance::Workload;
-use crate::subscribers::bridges::inbox::subscriber::beside_intake;
+use crate::subscribers::bridges::inbox::subscriber::run_with_intake;
 use crate::subscribers::cursors::beginning;
 use crate::subscribers::renames::former_names::FormerNames;
 use crate::subscribers::{DRAINING, SIGNALLED, Subscription};
@@ -86,7 +86,7 @@ impl Owner {
                 match &owner.subscription.target {
                     // The epoch of an inbox only keeps its dead letters. The intake beside it consumes the messages.
                     SubscriptionTarget::Inbox(target) => {
-                        Box::pin(beside_intake(&owner, target, settled, epoch)).await
+                        Box::pin(run_with_intake(&owner, target, settled, epoch)).await
                     }
                     _ => epoch.await,
                 }
@@ -113,7 +113,7 @@ impl Owner {
 
             // A shutdown or a change of ownership cuts the backoff short.
             let backoff = owner.work.failed(&error);
-            let attempts = owner.work.outage().map_or(1, |(failures, _)| failures);
+            let attempts = owner.work.outage().map_or(1, |outage| outage.failures);
             owner.report_not_owning(SubscriberState::Retrying { attempts, error });
             let _ = timeout(owner.host(), backoff, owner.stopped()).await;
         }
@@ -138,10 +138,13 @@ impl Owner {
     /// The subscriber name and the incarnation of the journal from which the idempotency key for `event` derives.
     ///
     /// They are those of the first attempt at the event, so that a rename or a restore does not change the key.
-    pub(crate) fn origin(&self, event: &RecordedEvent) -> (&'static str, u64) {
+    pub(crate) fn origin(&self, event: &RecordedEvent) -> DeliveryOrigin {
         let name = self.subscription.past_name_of(event).unwrap_or(self.subscription.name);
         let former = self.former_names.lock().get(&name).and_then(|names| names.name_of(event));
-        (former.unwrap_or(name), self.subscription.origin(event))
+        DeliveryOrigin {
+            name: former.unwrap_or(name),
+            incarnation: self.subscription.origin(event),
+        }
     }
 
     /// Shows `state` in the status, and that this node does not deliver the events at the moment.

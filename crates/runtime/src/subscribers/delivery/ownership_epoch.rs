@@ -93,7 +93,7 @@ impl<'o> OwnershipEpoch<'o> {
             publishing: Publishing::of(owner),
             handovers,
             served_wakes: Offset::ZERO,
-            miss_check: commands.node.misses.check_of("subscriber", subscriber),
+            miss_check: commands.node.misses.check_for_reader("subscriber", subscriber),
         };
         let concurrency = owner.subscription.concurrency.as_ref();
         let mut window = concurrency.map(|option| (option.new_window)(option.streams));

@@ -88,7 +88,7 @@ impl OwnershipEpoch<'_> {
         // Events of a type that only an earlier release took may still be owed to the subscriber. A filter cannot hold
         // their names, which are not static, so all events are read and then selected here.
         let current_names = Filter::Names(subscription.events);
-        let has_former_names = self.recorder.names.has_former_after(after);
+        let has_former_names = self.recorder.names.owes_dropped_types_after(after);
         let filter = if has_former_names { &Filter::All } else { &current_names };
 
         let mut page = match commands.releases.page(owner.journal(), after, filter, limit).await {

@@ -132,7 +132,7 @@ impl OwnershipEpoch<'_> {
 
             if let Some(decode_error) = Box::pin(self.deliver(&event, next.clone(), None)).await? {
                 // A new event would pause the subscriber here, but that would block the other streams.
-                self.recorder.dead_letter(&event, (1, &decode_error), next).await?;
+                self.recorder.dead_letter(&event, 1, &decode_error, next).await?;
             }
             self.recorder.record_if_due().await?;
         }

@@ -75,7 +75,7 @@ pub(crate) async fn handle(
         return handle_with_tx(owner, target, event, attempt, rerun).await;
     }
     let delivery = target.deliver(event, owner.origin(event), attempt, None);
-    subscription.attempt((commands, work), (event, attempt), delivery).await?;
+    subscription.attempt(commands, work, event, attempt, delivery).await?;
     Ok(None)
 }
 
@@ -98,12 +98,12 @@ async fn handle_with_tx(
     let source: Arc<dyn Source> = commands.streams.clone();
     // The `Tx` derives its ids from the original name and position, so a handover or a restore changes none of them.
     let mut original = event.meta.clone();
-    let (name, incarnation) = owner.origin(event);
-    original.position.incarnation = incarnation;
-    let mut tx = Tx::for_delivery(name, &original, guard.offset, source).with_id_key(id_key);
+    let origin = owner.origin(event);
+    original.position.incarnation = origin.incarnation;
+    let mut tx = Tx::for_delivery(origin.name, &original, guard.offset, source).with_id_key(id_key);
 
-    let delivery = target.deliver(event, (name, incarnation), attempt, Some(&mut tx));
-    let delivery = subscription.attempt((commands, work), (event, attempt), delivery);
+    let delivery = target.deliver(event, origin, attempt, Some(&mut tx));
+    let delivery = subscription.attempt(commands, work, event, attempt, delivery);
     let (delivered, read) = ViewSet::read_by(DELIVERY_WITH_TX.scope((), delivery)).await;
     delivered?;
 
@@ -119,7 +119,7 @@ async fn handle_with_tx(
         read,
         decider: Decider::delivery(subscription.name, event.meta.message_id),
     };
-    let mut author = DeliveryAuthor::new(owner, event, context, name);
+    let mut author = DeliveryAuthor::new(owner, event, context, origin.name);
     let Draft { writes, requires_tag, .. } = effect::from_tx(&tx, &run, &mut author).await?;
 
     // The last conflict may have been with the end of a stream. Every further run would then conflict too.

@@ -25,8 +25,10 @@ impl Subscription {
     /// in the trace of the event.
     pub(crate) async fn attempt(
         &self,
-        (commands, work): (&Commands, &Work),
-        (event, attempt): (&RecordedEvent, u32),
+        commands: &Commands,
+        work: &Work,
+        event: &RecordedEvent,
+        attempt: u32,
         delivery: impl Future<Output = Result<(), DeliveryError>>,
     ) -> Result<(), DeliveryError> {
         // The subscriber must find the event in the views that it reads.
@@ -64,7 +66,7 @@ impl Subscription {
 
         if let Some(tracer) = tracer
             && let Some(mut span) =
-                job_span(tracer, self.name, (event.meta.trace, started), error_text)
+                job_span(tracer, self.name, event.meta.trace, started, error_text)
         {
             span.kind = SpanKind::Consumer;
             span.set_text("catga.position", event.meta.position);

@@ -64,21 +64,27 @@ pub(crate) trait DeliveryTarget: Send + Sync {
     ) -> Result<BoxFuture<'a, Result<(), SubscriberError>>, DeliveryError>;
 }
 
+/// What the idempotency key of a delivery derives from, besides the event.
+#[derive(Clone, Copy)]
+pub(crate) struct DeliveryOrigin {
+    /// The name of the subscriber, which may be a former one.
+    pub(crate) name: &'static str,
+    /// The incarnation of the journal in which the event was recorded.
+    pub(crate) incarnation: u64,
+}
+
 impl dyn DeliveryTarget + '_ {
     /// Calls the subscriber once with `event`, and classifies its error.
-    ///
-    /// The idempotency key of the delivery derives from `name`, which may be a former name of the subscriber, and from
-    /// the `incarnation` of the journal in which the event was recorded.
     pub(crate) fn deliver<'a>(
         &'a self,
         event: &'a RecordedEvent,
-        (name, incarnation): (&'static str, u64),
+        origin: DeliveryOrigin,
         attempt: u32,
         tx: Option<&'a mut Tx>,
     ) -> BoxFuture<'a, Result<(), DeliveryError>> {
         Box::pin(async move {
-            let delivery =
-                Delivery::new(name, Some(event.meta.clone()), attempt).recorded_in(incarnation);
+            let delivery = Delivery::new(origin.name, Some(event.meta.clone()), attempt)
+                .recorded_in(origin.incarnation);
             let context = event.meta.context();
 
             let call = self.call(event, &delivery, &context, tx)?;

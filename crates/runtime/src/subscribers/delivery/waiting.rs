@@ -38,7 +38,7 @@ impl OwnershipEpoch<'_> {
         let is_skipped = self.serve_queue_during(pause).await?;
         if is_skipped {
             let next = self.recorder.progress.with(passed);
-            self.recorder.dead_letter(event, (1, error), next).await?;
+            self.recorder.dead_letter(event, 1, error, next).await?;
         }
         Ok(is_skipped)
     }
@@ -130,8 +130,7 @@ impl OwnershipEpoch<'_> {
             self.retries.forget(probe.position);
             let attempts = probe.attempts + 1;
             let next = self.recorder.progress.clone();
-            Box::pin(self.recorder.dead_letter(&event, (attempts, &probe.last_error), next))
-                .await?;
+            Box::pin(self.recorder.dead_letter(&event, attempts, &probe.last_error, next)).await?;
         }
 
         match wakeup {

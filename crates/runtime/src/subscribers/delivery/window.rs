@@ -208,7 +208,7 @@ impl Window {
         let progress = &mut epoch.recorder.progress;
         if self.read_upto == Offset::ZERO {
             // A new window passes over the events that an earlier window has processed ahead of the cursor.
-            progress.skips_until(progress.end());
+            progress.note_skipped_until(progress.end());
         }
 
         let after = self.read_upto.max(progress.cursor.upto);

@@ -28,7 +28,7 @@ use catga_host::Files;
 use catga_journal::segment::{FileKind, SegmentError, SlotFile, read_whole, write_whole};
 use prost::Message;
 
-use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout, may_pass};
+use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout, may_be_temporary};
 use crate::subscribers::cursors::cursor::Cursor;
 use crate::subscribers::renames::former_names::FormerNames;
 
@@ -91,7 +91,7 @@ impl CursorStore {
                 Ok(Some(Offset(began)))
             }
             // The marker may be intact, so it must not count as missing.
-            Err(error) if may_pass(&error) => Err(error),
+            Err(error) if may_be_temporary(&error) => Err(error),
             // The marker is missing, damaged, or from another incarnation.
             _ => Ok(None),
         }
@@ -119,7 +119,7 @@ impl CursorStore {
         let read = read_whole(&*self.former.files, &self.former.path(subscriber), FileKind::Cursor);
         let found = match read {
             Ok(found) => found,
-            Err(error) if may_pass(&error) => return Err(error),
+            Err(error) if may_be_temporary(&error) => return Err(error),
             // The file is damaged for good. That changes only idempotency keys, so the subscriber can still run.
             Err(error) => {
                 tracing::warn!(target: LOG_TARGET, subscriber, %error, "events that were handed over get the keys of the new name");

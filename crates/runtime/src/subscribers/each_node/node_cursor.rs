@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, Notify};
 
 use super::cursor_store::{CursorFile, CursorKey, CursorStore};
-use crate::base::named_files::{ReadError, WriteError, may_pass};
+use crate::base::named_files::{ReadError, WriteError, may_be_temporary};
 use crate::base::stamp::{has_history, stamp};
 use crate::subscribers::cursors::cursor::{Cursor, ProcessedRange};
 use crate::subscribers::renames::former_names::FormerNames;
@@ -143,7 +143,9 @@ impl NodeCursor {
             }
             // The error may be temporary, so the start fails and can be repeated. A full disk is the exception: a node
             // must be able to start on one, so only the subscriber pauses.
-            Err(ReadError::File(why)) if may_pass(&why) && !why.is_full() => return Err(why),
+            Err(ReadError::File(why)) if may_be_temporary(&why) && !why.is_full() => {
+                return Err(why);
+            }
             Err(why) => {
                 error = Some(format!("{}: {why}", store.path(key).display()));
                 None

@@ -48,7 +48,8 @@ impl NodeCursors {
         subscriptions: impl Iterator<Item = &'a Arc<Subscription>>,
         host: &Arc<dyn Host>,
         store: &CursorStore,
-        (journal, now): (&Arc<dyn Journal>, Offset),
+        journal: &Arc<dyn Journal>,
+        now: Offset,
     ) -> Result<Self, Fault> {
         let failure = Arc::new(Mutex::new(None));
         let moved = Arc::<Notify>::default();

@@ -21,7 +21,7 @@ use crate::base::work_error::WorkError;
 use crate::command::Commands;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::delivery::pause::{HELD, resting};
-use crate::subscribers::delivery::target::DeliveryError;
+use crate::subscribers::delivery::target::{DeliveryError, DeliveryOrigin};
 use crate::subscribers::{DRAINING, PAGE, Subscription};
 use crate::views::projections::is_outage_of_reads;
 use crate::views::provenance::ForgottenEvents;
@@ -54,7 +54,7 @@ impl<'a> NodeSubscriber<'a> {
         let stored_cursors = subscription.node_cursors();
         let mut cursor = self.first_cursor(now).await?;
         let filter = Filter::Names(subscription.events);
-        let mut miss_check = commands.node.misses.check_of("subscriber", subscription.name);
+        let mut miss_check = commands.node.misses.check_for_reader("subscriber", subscription.name);
         let forgotten = ForgottenEvents::of(subscription.categories);
         'pages: loop {
             // An operator may have handed another subscriber over to this one, which replaces the cursor.
@@ -183,7 +183,7 @@ impl<'a> NodeSubscriber<'a> {
         // The idempotency key derives from the name under which the event may have been attempted first.
         let former_name = stored.and_then(|stored| stored.former_name_of(event));
         let key_name = former_name.or(past_name).unwrap_or(subscription.name);
-        let origin = (key_name, subscription.origin(event));
+        let origin = DeliveryOrigin { name: key_name, incarnation: subscription.origin(event) };
 
         let mut attempt = 1;
         loop {
@@ -209,7 +209,7 @@ impl<'a> NodeSubscriber<'a> {
                 // The node was started with its jobs held, so the subscriber pauses without an attempt.
                 Err(DeliveryError::Permanent(WorkError::plain(HELD)))
             } else {
-                subscription.attempt((commands, work), (event, attempt), delivery).await
+                subscription.attempt(commands, work, event, attempt, delivery).await
             };
             let delivered = delivered.map_err(|error| self.postpone_if_outage(error));
 

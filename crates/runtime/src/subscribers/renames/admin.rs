@@ -25,7 +25,7 @@ use crate::command::commit::Writes;
 use crate::command::forward::subscribers_of;
 use crate::subscribers::bridges::inbox::subscriber::discard_all;
 use crate::subscribers::cursors::cursor::EventPosition;
-use crate::subscribers::cursors::progress::read_progress;
+use crate::subscribers::cursors::progress::{RecordedProgress, read_progress};
 use crate::subscribers::cursors::records::RecordKeys;
 use crate::subscribers::{SubscriberAdmin, Subscription};
 
@@ -82,7 +82,7 @@ impl SubscriberAdmin<'_> {
             }
 
             let cursor_at = self.check_ownerless(name).await?;
-            if let Some((_, progress)) = read_progress(journal, name).await? {
+            if let Some(RecordedProgress { progress, .. }) = read_progress(journal, name).await? {
                 let predecessor = Inheritance { name: name.to_owned(), cursor_at, progress };
                 Box::pin(check_events(journal, &predecessor, subscription)).await?;
             }
@@ -187,7 +187,9 @@ async fn check_events(
     }
 
     // A successor without a cursor has passed no event, so the remaining checks do not apply.
-    let Some((_, successor_progress)) = read_progress(journal, successor).await? else {
+    let Some(RecordedProgress { progress: successor_progress, .. }) =
+        read_progress(journal, successor).await?
+    else {
         return Ok(());
     };
     let predecessor_events = EventNames::read(journal, name).await?;

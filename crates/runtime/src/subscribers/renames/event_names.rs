@@ -160,7 +160,7 @@ impl EventNames {
     }
 
     /// True if events of a dropped type may still be owed to the subscriber after `offset`.
-    pub(crate) fn has_former_after(&self, offset: Offset) -> bool {
+    pub(crate) fn owes_dropped_types_after(&self, offset: Offset) -> bool {
         self.former.values().any(|upto| offset.0 < *upto)
     }
 }

@@ -30,7 +30,7 @@ use super::former_names::FormerNames;
 use super::inheritance::Inheritance;
 use super::ownerless::runs_on_balanced_node;
 use crate::command::commit::Writes;
-use crate::subscribers::cursors::progress::{SubscriberProgress, read_progress};
+use crate::subscribers::cursors::progress::{RecordedProgress, SubscriberProgress, read_progress};
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::RecordKeys;
 use crate::subscribers::delivery::outcome::StopReason;
@@ -99,7 +99,7 @@ pub(crate) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
 }
 
 /// True if `subscriber` was handed over earlier. When it runs again, it continues at the cursor of its successor.
-pub(crate) async fn continues_another(
+pub(crate) async fn was_handed_over(
     journal: &dyn Journal,
     subscriber: &str,
 ) -> Result<bool, Fault> {
@@ -219,7 +219,9 @@ async fn resolve_link(
         let onward_key = RecordKeys::of(&name).successor;
         let has_onward_link =
             follow == Follow::AllLinks && journal.record(&onward_key).await?.is_some();
-        if let Some((cursor_at, progress)) = read_progress(journal, &name).await? {
+        if let Some(RecordedProgress { cursor_at, progress }) =
+            read_progress(journal, &name).await?
+        {
             // The linked subscriber may be returning from a rollback too. Until it has applied its own link, its cursor
             // is only that of a new subscriber, and the real progress is further along the links.
             let is_returning = has_onward_link && progress.is_at_beginning();

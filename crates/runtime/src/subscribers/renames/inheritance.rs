@@ -15,7 +15,7 @@ use super::turns;
 use crate::command::commit::Writes;
 use crate::history::search::find_event;
 use crate::subscribers::PAGE;
-use crate::subscribers::bridges::inbox::subscriber::unlisted_failures;
+use crate::subscribers::bridges::inbox::subscriber::pending_dead_letters;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition, ProcessedRange};
 use crate::subscribers::cursors::progress::SubscriberProgress;
 use crate::subscribers::cursors::recording::Recorder;
@@ -70,8 +70,9 @@ impl Inheritance {
                 && self.progress.is_due(position);
             is_owed && !successor_events.includes(event) && has_passed(position)
         };
-        let range = (self.progress.cursor.upto, until);
-        let (found, _) = find_event(journal, range, (&Filter::All, PAGE), &is_passed_over).await?;
+        let after = self.progress.cursor.upto;
+        let (found, _) =
+            find_event(journal, after, until, &Filter::All, PAGE, &is_passed_over).await?;
         Ok(found)
     }
 
@@ -117,7 +118,7 @@ impl Inheritance {
         let is_inbox = subscription.target.inbox().is_some();
         let mut inherited = self.progress.queue().clone();
         if is_inbox {
-            for change in unlisted_failures(journal, &self.name, self.progress.cursor).await? {
+            for change in pending_dead_letters(journal, &self.name, self.progress.cursor).await? {
                 inherited.apply(change);
             }
         }

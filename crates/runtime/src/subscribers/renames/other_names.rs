@@ -23,7 +23,7 @@ use crate::base::race::{race, unless};
 use crate::history::search::find_event;
 use crate::subscribers::PAGE;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition, ProcessedRange};
-use crate::subscribers::cursors::progress::read_progress;
+use crate::subscribers::cursors::progress::{RecordedProgress, read_progress};
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::RecordKeys;
 use crate::subscribers::delivery::outcome::StopReason;
@@ -116,7 +116,11 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
     if !recorder.names.may_be_renamed(subscription.name, other, &other_events) {
         return Ok(false);
     }
-    let Some((_, other_progress)) = read_progress(journal, other).await? else { return Ok(false) };
+    let Some(RecordedProgress { progress: other_progress, .. }) =
+        read_progress(journal, other).await?
+    else {
+        return Ok(false);
+    };
     if balance.is_some() {
         // `other` may still be running, so any future event could be repeated. If neither name has moved its cursor,
         // only the newer one pauses.
@@ -140,7 +144,7 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
         // The range may end within the effect after `end.upto`.
         let upto = range.end.upto.next().min(journal.applied().get());
         let filter = Filter::Names(subscription.events);
-        let (found, _) = find_event(journal, (after, upto), (&filter, PAGE), &is_repeated).await?;
+        let (found, _) = find_event(journal, after, upto, &filter, PAGE, &is_repeated).await?;
         if found.is_some() {
             return Ok(true);
         }

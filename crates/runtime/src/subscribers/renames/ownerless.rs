@@ -59,7 +59,7 @@ impl SubscriberAdmin<'_> {
         let subscriptions = self.subscriptions;
         // The cursor of a `past_name` is in use too, although no subscriber has that name.
         let is_in_use = |name: &str| {
-            subscriptions.is_run(name, self.commands)
+            subscriptions.runs_on_any_node(name, self.commands)
                 || subscriptions.recorded_names().any(|own| own == name)
         };
         let mut ownerless = read_subscribers_except(journal, &is_in_use).await?;
@@ -99,7 +99,7 @@ impl ForeignCursors {
 
 impl Subscriptions {
     /// True if this node or a running balanced node has the subscriber `name`, with `each = "cluster"`.
-    pub(crate) fn is_run(&self, name: &str, commands: &Commands) -> bool {
+    pub(crate) fn runs_on_any_node(&self, name: &str, commands: &Commands) -> bool {
         self.has_cluster_wide(name) || runs_on_balanced_node(commands, name)
     }
 
@@ -120,13 +120,15 @@ impl Subscriptions {
         // Only the leader reports cursors in the journal. Unless the nodes are balanced, the leader runs all
         // subscribers with such a cursor, so it does not matter which ones a follower lacks.
         let mut ownerless = self.foreign.subscribers.lock().clone();
-        ownerless.retain(|foreign| commands.node.leads() && !self.is_run(&foreign.name, commands));
+        ownerless.retain(|foreign| {
+            commands.node.leads() && !self.runs_on_any_node(&foreign.name, commands)
+        });
         self.add_ownerless_on_disk(&mut ownerless);
         let mut findings: Vec<_> = ownerless.iter().map(OwnerlessSubscriber::finding).collect();
 
         for overlap in &*self.foreign.overlaps.lock() {
             let delivers_here = commands.balancer.owns(Workload::Subscriber(&overlap.own));
-            if delivers_here && !self.is_run(&overlap.other, commands) {
+            if delivers_here && !self.runs_on_any_node(&overlap.other, commands) {
                 findings.push(overlap.finding());
             }
         }

@@ -21,7 +21,7 @@ use super::former_names::FormerNames;
 use super::ownerless::runs_on_balanced_node;
 use crate::command::commit::Writes;
 use crate::subscribers::cursors::cursor::EventPosition;
-use crate::subscribers::cursors::progress::{SubscriberProgress, read_progress};
+use crate::subscribers::cursors::progress::{RecordedProgress, SubscriberProgress, read_progress};
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::RecordKeys;
 use crate::subscribers::delivery::methods::Method;
@@ -64,7 +64,9 @@ pub(crate) fn join<'a>(
         let owner @ Owner { subscription, .. } = recorder.owner;
         // The first name is the subscriber's own.
         for name in subscription.cursor_names().into_iter().skip(1) {
-            let Some((fence, progress)) = read_progress(owner.journal(), name).await? else {
+            let Some(RecordedProgress { cursor_at: fence, progress }) =
+                read_progress(owner.journal(), name).await?
+            else {
                 continue;
             };
             let mut past = PastCursor { name, keys: RecordKeys::of(name), fence, progress };
@@ -168,7 +170,7 @@ impl PastCursors {
         // jump over it. `has_passed` skips those events one by one instead.
         progress.coverage.ahead.clear();
         for used in in_use {
-            progress.skips_until(used.end());
+            progress.note_skipped_until(used.end());
         }
     }
 

@@ -13,7 +13,7 @@ use super::ownerless::{recorded_subscribers, runs_on_balanced_node};
 use crate::base::race::race;
 use crate::history::search::find_event;
 use crate::subscribers::cursors::cursor::EventPosition;
-use crate::subscribers::cursors::progress::read_progress;
+use crate::subscribers::cursors::progress::{RecordedProgress, read_progress};
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
@@ -79,7 +79,9 @@ async fn is_undeclared_join(
     if balance.is_some_and(|balance| balance.directory.is_of_another_program(other)) {
         return Ok(false);
     }
-    let Some((other_cursor_at, other_progress)) = read_progress(journal, other).await? else {
+    let Some(RecordedProgress { cursor_at: other_cursor_at, progress: other_progress }) =
+        read_progress(journal, other).await?
+    else {
         return Ok(false);
     };
 
@@ -96,8 +98,9 @@ async fn is_undeclared_join(
         is_gained(&event.name) && own_progress.is_due(position) != other_progress.is_due(position)
     };
     let earlier_cursor = own_progress.cursor.min(other_progress.cursor);
-    let range = (earlier_cursor.upto, journal.applied().get());
+    let applied = journal.applied().get();
     let filter = Filter::Names(subscription.events);
-    let (disputed, _) = find_event(journal, range, (&filter, PAGE), &is_disputed).await?;
+    let (disputed, _) =
+        find_event(journal, earlier_cursor.upto, applied, &filter, PAGE, &is_disputed).await?;
     Ok(disputed.is_some())
 }

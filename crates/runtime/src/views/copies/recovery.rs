@@ -58,8 +58,10 @@ impl Recovery {
     pub(crate) fn new(
         node: &Arc<NodeContext>,
         data_dir: Option<&Path>,
-        (projectors, store): (&[Projector], Option<&ViewStore>),
-        (tables, backend): (&[Arc<TableState>], Option<&Arc<dyn TableBackend>>),
+        projectors: &[Projector],
+        store: Option<&ViewStore>,
+        tables: &[Arc<TableState>],
+        backend: Option<&Arc<dyn TableBackend>>,
     ) -> Self {
         let files_of_projection = |projector: &Projector| {
             Some(Arc::new(ProjectionFiles {

@@ -24,7 +24,7 @@ use prost::Message;
 use super::source::CopySource;
 use crate::Unanswered;
 use crate::base::context::NodeContext;
-use crate::command::forward::question::IncomingQuestion;
+use crate::command::forward::question::PeerQuestion;
 use crate::views::provenance::Proof;
 use crate::views::stored_view::{CopyError, StoredView, on_thread, remove_copies};
 
@@ -233,7 +233,7 @@ impl Fetch<'_> {
         let peers = self.node.peers.as_deref().expect("only a node with peers knows members");
         let name = QUESTION.to_owned();
         let body = request.encode_to_vec().into();
-        let question = IncomingQuestion { name, body, bytes_max: 2 * PART_BYTES, wait };
+        let question = PeerQuestion { name, body, bytes_max: 2 * PART_BYTES, wait };
         let answer = question.send(peers, &self.member).await;
 
         match answer.and_then(|body| Response::decode(body).map_err(|_| Unanswered::Unreadable)) {

@@ -36,7 +36,7 @@ impl ProjectionFiles {
     pub(crate) fn own_contents(&self) -> Result<Option<Contents>, CopyError> {
         match self.verify_own() {
             Ok(contents) => Ok(contents),
-            Err(error) if error.may_pass() => Err(error.into()),
+            Err(error) if error.may_be_temporary() => Err(error.into()),
             Err(_) => Ok(None),
         }
     }

@@ -24,7 +24,7 @@ impl Projector {
         journal: &Arc<dyn Journal>,
     ) -> Result<Offset, Fault> {
         // Moves an offset forward over the events that do not concern this projection, at most to `needed`.
-        let skip_unrelated = |offset| self.provenance.idle_upto(&**journal, (offset, needed));
+        let skip_unrelated = |offset| self.provenance.forgettable_upto(&**journal, offset, needed);
 
         let checkpointer = self.checkpointer.get();
         let Some(checkpointer) = checkpointer.filter(|checkpointer| checkpointer.is_supported())

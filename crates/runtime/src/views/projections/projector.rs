@@ -113,7 +113,7 @@ impl Projector {
         let work = commands.node.supervisor.work(WorkKind::Projection, self.name());
         let filter = self.provenance.filter();
         let wants = |event: &RecordedEvent| filter.wants(&event.name);
-        let mut miss_check = commands.node.misses.check_of("projection", self.name());
+        let mut miss_check = commands.node.misses.check_for_reader("projection", self.name());
         let mut has_read_failed = false;
         let applied_at_start = journal.applied().get();
 

@@ -285,7 +285,7 @@ impl Projector {
         if into_digest(restored)? == rebuilt_digest {
             checkpointer.clear_inherited();
         } else {
-            self.provenance.set_differs();
+            self.provenance.set_rebuild_differs();
         }
         Ok(())
     }

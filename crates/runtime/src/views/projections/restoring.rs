@@ -54,7 +54,7 @@ impl StoredFiles {
 
         let first_error = checkpoint.as_ref().err().or(proof.as_ref().err());
         if let Some(error) = first_error
-            && error.may_pass()
+            && error.may_be_temporary()
             && journal.forgotten_upto() > Offset::ZERO
         {
             let message = format!(

@@ -73,7 +73,7 @@ impl ViewStore {
     pub(crate) fn recover(&self, key: &CheckpointKey) -> Result<(), ReadError> {
         let is_interrupted = match self.next_proof_matches_checkpoint(key) {
             Ok(matches) => matches,
-            Err(error) if error.may_pass() => return Err(error),
+            Err(error) if error.may_be_temporary() => return Err(error),
             // A file is corrupt, or the former checkpoint is still in place. Then there is nothing to complete.
             Err(_) => false,
         };

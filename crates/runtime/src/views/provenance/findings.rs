@@ -98,7 +98,7 @@ impl Provenance {
     }
 
     /// Records that a rebuild from the events that are not forgotten has another state than the view.
-    pub(crate) fn set_differs(&self) {
+    pub(crate) fn set_rebuild_differs(&self) {
         self.log_doubt(&Doubt::OtherState.key());
         self.rebuild_differs.store(true, Ordering::Relaxed);
     }

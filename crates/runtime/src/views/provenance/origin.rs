@@ -128,12 +128,12 @@ impl Provenance {
         let folds_all_names = names.iter().all(|name| self.events.contains(name));
         let filter = if folds_all_names { self.filter() } else { Filter::All };
         // The last page of the search may go beyond the range.
-        let (_, upto) = range;
+        let (after, upto) = range;
         let wants = |event: &RecordedEvent| {
             event.meta.position.offset <= upto && names.contains(&&*event.name)
         };
 
-        let (found, _) = find_event(journal, range, (&filter, PAGE), &wants).await?;
+        let (found, _) = find_event(journal, after, upto, &filter, PAGE, &wants).await?;
         Ok(found.map(|event| event.name.to_string()))
     }
 }

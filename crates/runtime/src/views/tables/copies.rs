@@ -54,7 +54,7 @@ impl TableFile {
         let NodeContext { host, supervisor, limits, journal, .. } = &*self.node;
         let tables = std::slice::from_ref(&self.table);
         let location = (Some(&*self.data_dir), journal.incarnation());
-        open(tables, &self.backend, (host, supervisor), limits, location).await
+        open(tables, &self.backend, host, supervisor, limits, location).await
     }
 
     fn place(&self) -> TablePlace {

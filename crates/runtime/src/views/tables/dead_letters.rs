@@ -16,7 +16,8 @@ use catga_core::{Offset, Position, StreamName, Tag, Timestamp};
 use prost::Message;
 
 use super::held_effect::{HeldEffect, tag_hash};
-use crate::{DeadLetter, Finding, FindingCode};
+use crate::base::dead_letter::DeadLetter;
+use crate::{Finding, FindingCode};
 
 /// The dead letters of a table, and the effects that are parked behind them.
 #[derive(Clone, Debug, Default)]

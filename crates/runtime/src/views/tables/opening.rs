@@ -38,7 +38,8 @@ struct Opening<'a> {
 pub(crate) async fn open(
     tables: &[Arc<TableState>],
     backend: &Arc<dyn TableBackend>,
-    (host, supervisor): (&Arc<dyn Host>, &Arc<Supervisor>),
+    host: &Arc<dyn Host>,
+    supervisor: &Arc<Supervisor>,
     limits: &Limits,
     journal: (Option<&Path>, u64),
 ) -> Result<Vec<TableProjector>, Vec<StartFault>> {

@@ -8,18 +8,17 @@ use catga_host::{BoxFuture, timeout};
 
 use super::TableState;
 use super::requests::{RecordedRequest, Request};
-use crate::DeadLetter;
 use crate::base::context::{NodeContext, check_incarnation, unchanged};
+use crate::base::dead_letter::{CHECKS_MAX, DeadLetter, DeadLetterRequest, ExpectedDeadLetter};
 use crate::command::Commands;
-use crate::subscribers::{CHECKS_MAX, DeadLetterRequest, Expected};
 
 /// The operations of operators on the dead letters of one table.
-pub(crate) struct TableRequests<'a> {
+pub(crate) struct TableAdmin<'a> {
     pub(crate) commands: &'a Commands,
     pub(crate) table: &'a TableState,
 }
 
-impl TableRequests<'_> {
+impl TableAdmin<'_> {
     /// Lists the dead letters, once the table has handled all requests that were recorded before this call.
     pub(crate) fn list(&self) -> BoxFuture<'_, Result<Vec<DeadLetter>, Fault>> {
         Box::pin(async move {
@@ -44,9 +43,10 @@ impl TableRequests<'_> {
     /// the table has been recorded since the check.
     pub(crate) async fn record(
         &self,
-        (position, index): (Position, u32),
+        position: Position,
+        index: u32,
         request: DeadLetterRequest,
-        expected: Option<Expected>,
+        expected: Option<ExpectedDeadLetter>,
     ) -> Result<(), Fault> {
         let commands = self.commands;
         let table = &self.table.definition;
@@ -74,7 +74,7 @@ impl TableRequests<'_> {
                 mark_pending_request(&mut letter, &Request::all(journal, table).await?, folded);
                 expected.check(Some(&letter), request)?;
 
-                match commands.append_on(event.clone(), Vec::new(), vec![no_other_request]).await {
+                match commands.append_if(event.clone(), Vec::new(), vec![no_other_request]).await {
                     // Another request came first. It may be for the same dead letter, so the check is repeated.
                     Err(fault) if fault.code() == FaultCode::Contention && checks < CHECKS_MAX => {}
                     appended => return appended,

@@ -103,7 +103,8 @@ impl TableProjector {
 
     /// Folds all events until the table stops for good or the journal closes. Blocks.
     pub(crate) async fn run(mut self, commands: Arc<Commands>) {
-        let mut miss_check = commands.node.misses.check_of("table", self.table.definition.name);
+        let mut miss_check =
+            commands.node.misses.check_for_reader("table", self.table.definition.name);
         // `resume` has stopped the table if its rows come from another journal.
         if self.table.stopped.get().is_some() {
             return;

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::held_effect::HeldEffect;
 use super::state::TableDefinition;
-use crate::subscribers::own_event;
+use crate::base::dead_letter::own_event;
 
 /// The category of the streams of requests. The key of a stream is the name of its table.
 const CATEGORY: &str = "catga.table";

@@ -136,7 +136,7 @@ impl TableState {
     ) -> Result<Offset, Fault> {
         // The search begins at the stored position, since a restart would begin there. That position lags while events
         // change no rows, and moves back if the database loses transactions.
-        let upto = self.provenance.idle_upto(journal, (self.stored(), needed)).await?;
+        let upto = self.provenance.forgettable_upto(journal, self.stored(), needed).await?;
         if upto < needed {
             self.require_position(self.folded.get());
         }

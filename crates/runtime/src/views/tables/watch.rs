@@ -1,14 +1,17 @@
 //! Takes a node out of service while it cannot write a table that a peer can write, as when its own disk is full or
-//! the table's file is corrupt. The node then *stands down*: it is not ready, and passes the leadership on.
+//! the table's file is corrupt. The node then *stands down*: it is not ready, and transfers its leadership.
 //!
-//! If the table fails on all nodes, as when they share a database that is down, no node stands down. Elections would not
-//! help, and a load balancer would also cut off the services that need no table.
+//! If the table fails on all nodes, as when they share a database that is down, no node stands down. Elections would
+//! not help, and a load balancer would also cut off the services that need no table.
+//!
+//! A check runs every second. A peer can *replace* this node if it has folded more of the failing table.
 //!
 //! | state | what the next check finds | next state |
 //! |---|---|---|
 //! | any | a table fails, and no peer can replace this node | `Serving` |
 //! | `Serving` | a table fails, and a peer can replace this node | `Suspected` |
-//! | `Suspected` | the same, after a further attempt of the table | `StandingDown` |
+//! | `Suspected` | the same, and the table still waits for its next attempt | `Suspected` |
+//! | `Suspected` | the same, and the table has failed again or will make no further attempt | `StandingDown` |
 //! | `Suspected` | no table fails | `Serving` |
 //! | `StandingDown` | no table fails | `CatchingUp` |
 //! | `CatchingUp` | a table fails, and a peer can replace this node | `StandingDown` |
@@ -27,7 +30,6 @@ use crate::base::context::NodeContext;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::forward::{ReleaseAnswer, TableProgress, TableReport, release_of};
-use crate::node::NodeInner;
 use crate::{MemberState, MembershipChange, PeerCalls};
 
 const LOG_TARGET: &str = "catga_runtime::node::table_watch";
@@ -37,24 +39,32 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a peer has to take the leadership.
 const TRANSFER_WAIT: Duration = Duration::from_secs(5);
 
-/// Watches the tables of one node.
+/// Watches the tables of one node, and decides whether the node stands down.
 pub(crate) struct TableWatch {
     commands: Arc<Commands>,
     tables: Vec<Arc<TableState>>,
     state: Mutex<State>,
 }
 
+/// The states in the table at the top of this file.
 #[derive(Clone)]
 enum State {
     Serving,
-    /// When a shared database comes back, a peer may continue first, while this node is still in its backoff.
+    /// A peer is ahead in a failing table, but this node still serves, until the table's next attempt has failed too.
+    ///
+    /// The reason is a shared database that comes back. A peer may then continue first, while this node is still in its
+    /// backoff.
     Suspected {
+        /// The number of failed attempts when the suspicion began.
         failures: u32,
     },
     StandingDown {
+        /// The text for the health and for peers.
         why: String,
     },
+    /// The tables work again. The node stays out of service until they have folded their backlog.
     CatchingUp {
+        /// The offset that the node had applied when the outage ended.
         upto: Offset,
     },
 }
@@ -62,16 +72,20 @@ enum State {
 /// A table that does not advance.
 struct Outage {
     table: &'static str,
+    /// The offset up to which the table has folded the journal.
     folded: Offset,
-    /// Zero if no further attempt may follow, since the table has stopped or its transaction hangs.
+    /// The number of failed attempts. Zero if no further attempt may follow, since the table has stopped or its
+    /// transaction hangs.
     failures: u32,
     error: String,
 }
 
-/// A peer that serves what this node cannot.
+/// A peer that can write a table that this node cannot.
 struct Replacement {
     name: NodeName,
+    /// True if the peer is a reachable voter that would keep the leadership.
     can_lead: bool,
+    /// True if the peer handles exactly the commands that this node handles.
     has_same_commands: bool,
 }
 
@@ -91,15 +105,20 @@ impl TableWatch {
         }
     }
 
-    /// What the node tells a peer about its tables.
+    /// What the node tells a peer about its tables. The peer learns from it whether this node can replace the peer.
     pub(crate) fn report(&self) -> TableReport {
+        let node = &self.commands.node;
         let stands_down = self.reason().is_some();
-        let mut working = Vec::new();
-        let is_current = self.commands.node.journal.behind().is_none()
-            && self.commands.releases.outdated().is_none();
-        // Dead letters stop a table on all nodes. A peer must still learn that the other tables work here.
+        let is_current =
+            node.journal.behind().is_none() && self.commands.releases.outdated().is_none();
+
+        // A stopped table does not count as an outage here. Dead letters stop a table on all nodes, and a peer must
+        // still learn that the other tables work on this node.
         let running = || self.tables.iter().filter(|table| table.stopped().is_none());
-        let has_outage = running().any(|table| Outage::of(table, &self.commands.node).is_some());
+        let has_outage = running().any(|table| Outage::of(table, node).is_some());
+
+        // A node with a problem of its own reports no working table, so that no peer stands down in its favour.
+        let mut working = Vec::new();
         if is_current && !stands_down && !has_outage {
             working.extend(running().map(|table| TableProgress {
                 name: table.definition.name.to_owned(),
@@ -109,7 +128,7 @@ impl TableWatch {
         TableReport { working, stands_down }
     }
 
-    /// Starts the checks, if the node has tables and peers. They send requests only while a table fails.
+    /// Starts the checks, if the node has tables and peers. The checks send requests to peers only while a table fails.
     pub(crate) fn spawn(self: &Arc<Self>) -> Option<Task> {
         let node = &self.commands.node;
         if self.tables.is_empty() || node.peers.is_none() {
@@ -118,27 +137,29 @@ impl TableWatch {
         Some(node.host.spawn("table-watch", Box::pin(self.clone().run())))
     }
 
+    /// Checks the tables periodically. While the node stands down, it sheds its leadership and its balanced work.
     async fn run(self: Arc<Self>) {
         let node = &*self.commands.node;
         let Some(peers) = node.peers.as_deref() else { return };
+        let balancer = &self.commands.balancer;
         let mut has_withdrawn = false;
         loop {
             node.host.sleep(CHECK_INTERVAL).await;
             let replacements = self.check(peers).await;
             match self.reason() {
                 Some(why) if node.leads() => {
-                    pass_leadership(node, peers, &replacements, &why).await
+                    transfer_leadership(node, peers, &replacements, &why).await;
                 }
-                // Balanced peers would go on sending their commands here.
+                // Balanced peers would go on sending commands to this node, so it withdraws its announcement. It does
+                // so only if a peer can run all of those commands.
                 Some(_) if replacements.iter().any(|peer| peer.has_same_commands) => {
-                    self.commands.balancer.withdraw();
+                    balancer.withdraw();
                     has_withdrawn = true;
                 }
+                // The node serves again.
                 None if has_withdrawn => {
-                    self.commands
-                        .balancer
-                        .announce(self.commands.releases.outdated().is_some())
-                        .await;
+                    let is_outdated = self.commands.releases.outdated().is_some();
+                    balancer.announce(is_outdated).await;
                     has_withdrawn = false;
                 }
                 _ => {}
@@ -148,16 +169,19 @@ impl TableWatch {
 
     /// Moves to the next state. Returns the peers that can replace this node, if a table fails.
     async fn check(&self, peers: &dyn PeerCalls) -> Vec<Replacement> {
+        // A copy, since the lock must not be held while the peers are asked. Only this task changes the state.
         let state = self.state.lock().clone();
         let outages = self.outages();
         for outage in &outages {
             let replacements = self.replacements(peers, outage).await;
             if !replacements.is_empty() {
-                *self.state.lock() = state.during(outage);
+                *self.state.lock() = state.next_with_replacement(outage);
                 return replacements;
             }
         }
-        *self.state.lock() = match state {
+
+        let next = match state {
+            // No peer does better, so standing down would not help.
             _ if !outages.is_empty() => State::Serving,
             State::StandingDown { .. } => {
                 State::CatchingUp { upto: self.commands.node.journal.applied().get() }
@@ -165,9 +189,11 @@ impl TableWatch {
             State::CatchingUp { upto } if !self.have_folded(upto) => state,
             _ => State::Serving,
         };
+        *self.state.lock() = next;
         Vec::new()
     }
 
+    /// True if all tables have folded the journal up to `upto`.
     fn have_folded(&self, upto: Offset) -> bool {
         self.tables.iter().all(|table| table.folded.get() >= upto)
     }
@@ -176,14 +202,16 @@ impl TableWatch {
         self.tables.iter().filter_map(|table| Outage::of(table, &self.commands.node)).collect()
     }
 
-    /// The peers that have folded what this node cannot. A build that is too old to tell is none of them: it may share
-    /// the database that is down.
+    /// Asks all peers about their tables, and returns the peers that are ahead of this node in the table of `outage`.
+    ///
+    /// A peer whose build is too old to report its tables is left out, since it may share the database that is down.
     async fn replacements(&self, peers: &dyn PeerCalls, outage: &Outage) -> Vec<Replacement> {
         let mut members = peers.members();
         members.retain(|member| member.name != self.commands.node.name);
         let asked = members.iter().map(|member| release_of(peers, &member.name).boxed()).collect();
         let answers = join_all(asked).await;
-        // A peer at the same offset may only not have noticed the outage yet.
+
+        // A peer must be strictly ahead. A peer at the same offset may have the same outage, and not have noticed yet.
         let is_ahead =
             |table: &TableProgress| table.name == outage.table && table.folded > outage.folded.0;
         let mut found = Vec::new();
@@ -207,10 +235,11 @@ impl TableWatch {
 }
 
 impl State {
-    /// The next state during an `outage` that a peer does not have.
-    fn during(self, outage: &Outage) -> Self {
+    /// The next state if this node has `outage`, and a peer can replace this node.
+    fn next_with_replacement(self, outage: &Outage) -> Self {
         match self {
             Self::Serving => Self::Suspected { failures: outage.failures },
+            // The table has made no attempt since the suspicion began, and its next attempt may succeed.
             Self::Suspected { failures } if failures == outage.failures && failures > 0 => self,
             _ => {
                 let Outage { table, error, .. } = outage;
@@ -224,30 +253,29 @@ impl State {
 }
 
 impl Outage {
+    /// The outage of `table`; none if the table works.
     fn of(table: &TableState, node: &NodeContext) -> Option<Self> {
         let name = table.definition.name;
         let work = node.supervisor.work(WorkKind::Table, name);
-        let (failures, error) = if table.stopped().is_some() {
-            (0, "it has stopped, and the finding `table-stopped` says why".to_owned())
-        } else if let Some(outage) = work.outage() {
-            outage
-        } else if work.is_stalled() {
-            (0, "its transaction does not end".to_owned())
-        } else {
-            return None;
+        let outage = |failures, error| {
+            Some(Self { table: name, folded: table.folded.get(), failures, error })
         };
-        Some(Self { table: name, folded: table.folded.get(), failures, error })
+
+        if table.stopped().is_some() {
+            outage(0, "it has stopped, and the finding `table-stopped` says why".to_owned())
+        } else if let Some(failing) = work.outage() {
+            outage(failing.failures, failing.last_error)
+        } else if work.is_stalled() {
+            outage(0, "its transaction does not end".to_owned())
+        } else {
+            None
+        }
     }
 }
 
-impl NodeInner {
-    /// Why this node would pass the leadership on at once; none if it can lead.
-    pub(crate) fn reason_to_yield(&self) -> Option<String> {
-        self.commands.releases.reason_to_yield().or_else(|| self.table_watch.reason())
-    }
-}
-
-async fn pass_leadership(
+/// Offers the leadership to each replacement that can lead, until this node no longer leads. If none takes it, the next
+/// check tries again.
+async fn transfer_leadership(
     node: &NodeContext,
     peers: &dyn PeerCalls,
     replacements: &[Replacement],

@@ -1,3 +1,5 @@
+//! Fuzzes the decoder of notes with arbitrary bytes, and with notes in which one bit is flipped.
+
 use super::note::Note;
 
 #[test]

@@ -1,21 +1,26 @@
+//! Encodes the note of a running attempt for the file `attempts`.
+//!
+//! A note has 16 bytes: the three fields of [`Note`] in little-endian order, and a checksum of 4 bytes. A free slot has
+//! only zeros, which fail the checksum.
+
 use bytes::{Buf, BufMut};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// One slot of the file: an item whose attempt has begun and not ended.
+/// Says that an attempt at an item has begun and not ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Note {
     /// The hash of the work and the item.
     pub(super) item: u64,
-    /// The attempts in a row that have not ended.
+    /// How many attempts at the item in a row have not ended, including the one that has written the note.
     pub(super) crashes: u16,
-    /// The starts of the node since the last of them.
+    /// How often the node has started since the last of those attempts.
     pub(super) starts: u16,
 }
 
 impl Note {
     pub(super) const LEN: usize = 16;
 
-    /// The bytes before the checksum.
+    /// The number of bytes that the checksum covers.
     const CHECKED: usize = 12;
 
     pub(super) fn encode(self) -> [u8; Self::LEN] {
@@ -24,6 +29,7 @@ impl Note {
         fields.put_u64_le(self.item);
         fields.put_u16_le(self.crashes);
         fields.put_u16_le(self.starts);
+
         let checksum = xxh3_64(&bytes[..Self::CHECKED]) as u32;
         bytes[Self::CHECKED..].copy_from_slice(&checksum.to_le_bytes());
         bytes
@@ -36,7 +42,9 @@ impl Note {
             let item = rest.get_u64_le();
             let crashes = rest.get_u16_le();
             let starts = rest.get_u16_le();
-            Some(Self { item, crashes, starts }).filter(|note| note.encode() == slot)
+            let note = Self { item, crashes, starts };
+            // Encoding the note again verifies the checksum.
+            (note.encode() == slot).then_some(note)
         })
     }
 }

@@ -4,11 +4,11 @@
 use catga_core::{Failure, Fault, FaultCode, Offset, RejectionKind, Staged, StreamName, Tx};
 use catga_engine::RecordedAnswer;
 
-use super::{Attempt, Unanswered};
+use super::{CommandAttempt, Unanswered};
 use crate::command::admission::job_keys::is_job;
 use crate::command::durable::conflict::{Conflict, Subject};
-use crate::command::durable::outcome::unreadable_answer;
-use crate::command::durable::typed_call::Handled;
+use crate::command::durable::faults::unreadable_answer;
+use crate::command::durable::typed_call::UntypedAnswer;
 use crate::command::effect::Author;
 use crate::command::sends::ids::{OF_MESSAGE, check_unused};
 use crate::command::sends::names::Replaced;
@@ -16,8 +16,8 @@ use crate::command::sends::{Cause, CurrentJob, SendOrigin, cause_of_call};
 
 /// An attempt from the return of its handler to the proposal of its effect.
 pub(super) struct CommandAuthor<'t, 'r, 'a> {
-    pub(super) attempt: &'t mut Attempt<'r, 'a>,
-    pub(super) answer: &'t Handled,
+    pub(super) attempt: &'t mut CommandAttempt<'r, 'a>,
+    pub(super) answer: &'t UntypedAnswer,
     /// Set by `prepare_sends` if a job has called the command. Boxed, so that other commands move and drop only a null
     /// pointer.
     pub(super) cause: Option<Box<Cause>>,
@@ -46,7 +46,7 @@ impl From<Fault> for Unproposed {
 }
 
 impl<'t, 'r, 'a> CommandAuthor<'t, 'r, 'a> {
-    pub(super) fn new(attempt: &'t mut Attempt<'r, 'a>, answer: &'t Handled) -> Self {
+    pub(super) fn new(attempt: &'t mut CommandAttempt<'r, 'a>, answer: &'t UntypedAnswer) -> Self {
         Self { attempt, answer, cause: None, recorded: RecordedAnswer::None, changed: Vec::new() }
     }
 }
@@ -58,7 +58,7 @@ impl Author for CommandAuthor<'_, '_, '_> {
         Unproposed::NotAdmitted(fault)
     }
 
-    /// The gate also holds back the events that an older node cannot read.
+    /// Waits at the gate of releases, which also holds back the events that an older node cannot read.
     async fn wait_for_upgrades(&self, tx: &Tx) -> Result<(), Unproposed> {
         let run = &*self.attempt.run;
         let gate = &run.path.commands.gate;
@@ -74,7 +74,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
         let journal = &*run.path.commands.node.journal;
         let context = run.context;
 
-        // Only the origin of a broker message can recur, and with it the ids of the sends.
+        // The ids of sends derive from the origin of the job. Only a broker's message can bring the same origin again,
+        // so only its sends may get ids that are in use.
         if let Some(job) = run.call.joined
             && job.origin.starts_with(OF_MESSAGE)
             && self.answer.is_ok()
@@ -85,10 +86,11 @@ impl Author for CommandAuthor<'_, '_, '_> {
             check.await.map_err(Unproposed::NotAdmitted)?;
         }
 
-        // The cause may take a read of the journal. Only sends and the jobs of other applications pass it on.
+        // Finding the cause may take a read of the journal. So it is done only if the cause is passed on: by a send, or
+        // by the job of another application.
         let calling_job = CurrentJob::of_call(journal, context);
         if calling_job.is_some() && (tx.has_sends() || is_job(context)) {
-            let cause = cause_of_call(calling_job, journal, (run.path.name, run.call.id)).await;
+            let cause = cause_of_call(calling_job, journal, run.path.name, run.call.id).await;
             self.cause = cause.map_err(Unproposed::NotAdmitted)?;
         }
         Ok(())
@@ -96,8 +98,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
 
     /// Faults and transient rejections are not recorded. An answer that could not be decoded for a retry is an error.
     ///
-    /// A `Forbidden` rejection depends on the grants of the caller, which may change. So it is recorded only for a send
-    /// or a step. These have no grants, and would retry an unrecorded answer.
+    /// A `Forbidden` rejection depends on the grants of the caller, which may change, so normally it is not recorded.
+    /// It is recorded for a send or a step: a job has no grants, and would keep retrying after an unrecorded answer.
     fn encode_answer(&mut self) -> Result<usize, Unproposed> {
         let run = &*self.attempt.run;
         let encode =

@@ -20,7 +20,8 @@ use crate::command::streams::queues::EffectDecision;
 /// An effect that waits for its verdict.
 pub(super) struct Proposed {
     pub(super) pending: Proposal,
-    /// Passes the verdict on to the next commands on the changed streams; none if the attempt had no permit of those.
+    /// Passes the verdict on to the next commands on the changed streams. None if the attempt held the permit of no
+    /// changed stream.
     pub(super) decision: Option<EffectDecision>,
 }
 

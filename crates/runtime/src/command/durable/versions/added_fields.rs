@@ -1,5 +1,7 @@
-//! Recognizes a payload whose schema has only added fields to a past one. Serde skips unknown fields, so both schemas
-//! decode it.
+//! Recognizes a payload of the current schema that a past schema decodes only because serde skips unknown fields.
+//!
+//! Suppose that version 2 of a command adds the field `currency`. Both schemas decode `{amount, currency}`, so the
+//! payload seems ambiguous. But version 1 would never have written `currency`, so the payload must be of version 2.
 
 use catga_core::Format;
 use rmpv::Value;
@@ -12,18 +14,27 @@ pub(super) fn has_added_field<F: Format>(
     version: u32,
     payload: &[u8],
 ) -> bool {
-    let reading =
-        |schema, payload: &[u8]| schemas.upcast(schema, payload).ok().map(|it| F::digest(&it));
-    let Some(as_past) = reading(Some(version), payload) else { return false };
+    // The digest of the value that `schema` reads from `payload`. The schema `None` is the current one.
+    let digest_as = |schema, payload: &[u8]| {
+        let upcast = schemas.upcast(schema, payload).ok()?;
+        Some(F::digest(&upcast))
+    };
+    let Some(digest_as_past) = digest_as(Some(version), payload) else { return false };
     let Ok(Value::Map(fields)) = F::decode::<Value>(payload) else { return false };
-    // A schema that has the field fails at this value, or reads another one.
+
+    // Serde does not say which fields it skips, so each field in turn gets a value that fits no ordinary type. If the
+    // past schema has the field, it fails or reads a different value. If it reads the same value, it has skipped the
+    // field.
     let misfit = Value::Array(vec![Value::Map(vec![("misfit".into(), Value::Nil)]), true.into()]);
     let is_skipped = |index: usize| {
         let mut fields = fields.clone();
+        let (_name, value) = &mut fields[index];
+        *value = misfit.clone();
         let mut changed = Vec::new();
-        fields[index].1 = misfit.clone();
         F::encode(&Value::Map(fields), &mut changed).is_ok()
-            && reading(Some(version), &changed) == Some(as_past)
+            && digest_as(Some(version), &changed) == Some(digest_as_past)
     };
-    reading(None, payload) == Some(F::digest(payload)) && (0..fields.len()).any(is_skipped)
+
+    let has_current_fields = digest_as(None, payload) == Some(F::digest(payload));
+    has_current_fields && (0..fields.len()).any(is_skipped)
 }

@@ -155,7 +155,7 @@ impl<'a> LeaderCall<'a> {
             // This node has applied an effect of the command before the response arrived. That effect may stem from
             // another attempt, so it is reported as a duplicate, and the recorded answer is used.
             Err(resolution) => {
-                let offset = resolution?;
+                let offset = resolution.into_result()?;
                 let committed = Committed::new(Verdict::Duplicate { of: offset }, offset);
                 return Ok(OrderVerdict { committed, queue_at: None });
             }

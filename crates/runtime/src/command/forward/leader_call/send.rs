@@ -74,7 +74,7 @@ impl LeaderCall<'_> {
                 return Poll::Ready(Ok(response));
             }
             if let Poll::Ready(offset) = pin!(&mut *applied).poll(cx) {
-                return Poll::Ready(Err(Ok(offset)));
+                return Poll::Ready(Err(Resolution::Applied(offset)));
             }
             superseded.as_mut().poll(cx).map(|()| {
                 let why = format!("another leader was elected before {to} answered");

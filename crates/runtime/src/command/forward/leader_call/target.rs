@@ -30,7 +30,7 @@ impl LeaderCall<'_> {
         loop {
             // An earlier attempt was recorded, although its response has not arrived.
             if let Some(offset) = self.applied_offset().await {
-                return Err(Ok(offset));
+                return Err(Resolution::Applied(offset));
             }
             // The journal has stopped for good, so this node will learn of no leader and no effect.
             if let Some(fault) = self.context.journal.failure() {
@@ -106,7 +106,7 @@ impl LeaderCall<'_> {
         let mut changed = pin!(leadership_changed(context.journal, changes));
         let applied_or_changed = poll_fn(|cx| {
             if let Poll::Ready(offset) = pin!(&mut *applied).poll(cx) {
-                return Poll::Ready(Err(Ok(offset)));
+                return Poll::Ready(Err(Resolution::Applied(offset)));
             }
             changed.as_mut().poll(cx).map(Ok)
         });

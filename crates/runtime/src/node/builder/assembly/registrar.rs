@@ -1,14 +1,26 @@
+//! Adds the handlers and subscribers of one service to the [`Assembly`].
+//!
+//! `#[service]` generates `Service::register`, which calls the [`Registrar`] once for each method of the service. The
+//! kind of a handler decides where its layers run, and when it can be registered:
+//!
+//! | handler | layers | registered |
+//! |---|---|---|
+//! | with a `Tx` | edge layers around the call, handler layers around each attempt | once the journal is open |
+//! | plain | all layers around the call | at once |
+//! | saga | all layers around the call | once the scheduler exists |
+
 use std::any::TypeId;
 use std::sync::Arc;
 
 use catga_core::{
-    Durable, Format, Handle, Journalled, Kind, Layer, Message, Plain, PlainDispatch, Registrar,
-    Request, Service, Stack, Subscriber,
+    Durable, Format, Handle, Journalled, Layer, Message, Plain, PlainDispatch, Registrar, Request,
+    Service, Stack, Subscriber,
 };
 
 use super::Assembly;
 use super::timed_dispatch::TimedDispatch;
 use crate::StartFault;
+use crate::applications::is_command;
 use crate::applications::shards::passed_job::UnlessPassedJob;
 use crate::command::durable::{
     CommandPath, CommandVersions, DurableDispatch, LayeredService, UntypedDispatch,
@@ -21,27 +33,31 @@ use crate::sagas::operators::outlines::SagaOutline;
 pub(super) struct ServiceRegistrar<'a, S, E, H> {
     pub(super) assembly: &'a mut Assembly,
     pub(super) service: Arc<S>,
-    pub(super) edge: Arc<E>,
-    pub(super) handlers: Arc<H>,
-    /// The edge and handler layers combined, for handlers that run once per call.
-    pub(super) layers: Arc<Stack<Arc<E>, Arc<H>>>,
+    pub(super) edge_layers: Arc<E>,
+    pub(super) handler_layers: Arc<H>,
+    /// The edge layers around the handler layers, for handlers that run once per call.
+    pub(super) all_layers: Arc<Stack<Arc<E>, Arc<H>>>,
+    /// The views that the service reads.
     pub(super) views: Views,
-    /// The number of subscriptions before those of this service.
-    pub(super) foreign: usize,
+    /// The index in `assembly.subscriptions` at which the subscriptions of this service begin.
+    pub(super) first_subscription: usize,
 }
 
 impl<S: Service, E: Layer, H: Layer> ServiceRegistrar<'_, S, E, H> {
-    /// Claims `M` for this service. Returns false if another service handles it.
-    fn claim<M: Request>(&mut self, handler: &'static str) -> bool {
+    /// Makes this service the handler of `M`. Adds a fault and returns false if `M` already has a handler.
+    ///
+    /// `handler_kind` is the word by which the inventory describes the handler, such as `saga`.
+    fn claim<M: Request>(&mut self, handler_kind: &'static str) -> bool {
         let assembly = &mut *self.assembly;
-        assembly.wiring.name::<M>();
-        if let Some(first) = assembly.handled.insert(TypeId::of::<M>(), S::NAME) {
+        assembly.wiring.claim_name_of::<M>();
+        if let Some(first) = assembly.handled_by.insert(TypeId::of::<M>(), S::NAME) {
             let services = [first, S::NAME];
             let fault = StartFault::TwoHandlers { message: <M as Message>::NAME, services };
             assembly.wiring.faults.push(fault);
             return false;
         }
-        assembly.wiring.inventory.add_request::<M>(handler, Some(S::NAME));
+
+        assembly.wiring.inventory.add_request::<M>(handler_kind, Some(S::NAME));
         assembly.views.insert(TypeId::of::<M>(), self.views.clone());
         true
     }
@@ -56,16 +72,19 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         if !self.claim::<M>("transaction") {
             return;
         }
+
         let service = Arc::new(LayeredService {
             service: self.service.clone(),
-            layers: self.handlers.clone(),
+            layers: self.handler_layers.clone(),
         });
-        let edge = self.edge.clone();
+        let edge = self.edge_layers.clone();
         let views = self.views.clone();
         self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
         self.assembly.catalog.add_durable::<M>();
+
         self.assembly.durable.push(Box::new(move |registry, remote, joined, commands, metrics| {
             let path = CommandPath::new(CommandVersions::of::<M>(), views, commands, metrics);
+            // Peers and jobs call the handler without the edge layers, which wrap only the calls made on this node.
             UntypedDispatch::new::<M, S, H>(path.clone(), service.clone()).register(remote, joined);
             registry.insert::<M>(DurableDispatch { path, service, edge });
         }));
@@ -76,17 +95,21 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         M: Request,
         S: Handle<M, Scope = Plain>,
     {
-        if self.claim::<M>("plain") {
-            let handler = PlainDispatch::new(self.service.clone(), self.layers.clone());
-            let profiler = self.assembly.profiler.clone();
-            self.assembly.registry.insert::<M>(TimedDispatch { handler, profiler });
-            // Constant, so that no such code is generated for queries.
-            if const { matches!(M::Kind::WORD.as_bytes(), b"command") } {
-                let handler = PlainDispatch::new(self.service.clone(), self.handlers.clone());
-                let handler = TimedDispatch { handler, profiler: self.assembly.profiler.clone() };
-                self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
-                self.assembly.catalog.add_plain::<M>(handler, self.views.clone());
-            }
+        if !self.claim::<M>("plain") {
+            return;
+        }
+
+        let handler = PlainDispatch::new(self.service.clone(), self.all_layers.clone());
+        let profiler = self.assembly.profiler.clone();
+        self.assembly.registry.insert::<M>(TimedDispatch { handler, profiler });
+
+        // A job can also run a command, so the catalog gets a second dispatch, which has no edge layers. The condition
+        // is constant, so that this code is not generated for queries.
+        if const { is_command::<M>() } {
+            let handler = PlainDispatch::new(self.service.clone(), self.handler_layers.clone());
+            let handler = TimedDispatch { handler, profiler: self.assembly.profiler.clone() };
+            self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
+            self.assembly.catalog.add_plain::<M>(handler, self.views.clone());
         }
     }
 
@@ -99,18 +122,23 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         if !self.claim::<M>("saga") {
             return;
         }
+
         self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
         self.assembly.outlines.push(SagaOutline { command: M::NAME, service: S::NAME, json: None });
         self.assembly.catalog.add_saga::<M, F, S>(self.service.clone(), self.views.clone());
-        let layers = self.layers.clone();
+
+        let layers = self.all_layers.clone();
         let views = self.views.clone();
         self.assembly.sagas.push(Box::new(move |registry, jobs, metrics| {
             let sagas = jobs.sagas.clone();
             let metrics = metrics.handler(M::NAME).of_saga();
+
+            // No layer wraps a saga that a send or a parent saga starts, even if that job comes from another shard. The
+            // edge layers already skip such a job. So the wrapper is needed only if there are handler layers, that is,
+            // if `H` has a size.
             if const { size_of::<H>() == 0 } {
                 registry.insert::<M>(SagaDispatch { sagas, layers, views, metrics });
             } else {
-                // No layer at all wraps the saga of a send or of a parent.
                 let layers = Arc::new(UnlessPassedJob(layers));
                 registry.insert::<M>(SagaDispatch { sagas, layers, views, metrics });
             }
@@ -125,8 +153,8 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
 
     fn subscriber<T: Subscriber>(&mut self, make: fn(Arc<S>) -> T) {
         let subscriber = make(self.service.clone());
-        let layers = self.handlers.clone();
+        let layers = self.handler_layers.clone();
         let views = self.views.clone();
-        self.assembly.add_subscriber(subscriber, layers, views, self.foreign);
+        self.assembly.add_subscriber(subscriber, layers, views, self.first_subscription);
     }
 }

@@ -1,3 +1,7 @@
+//! Lets the profiler time the handlers that take no `Tx`, such as the handlers of queries.
+//!
+//! While the profiler is off, a call pays only for one check and goes straight to its handler.
+
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -7,7 +11,7 @@ use catga_core::{Answer, Dispatch, Envelope, Kind, Request, Slot};
 
 use crate::base::telemetry::Profiler;
 
-/// Lets a profile time a handler without a `Tx`. At other times the call goes straight to that handler.
+/// Wraps `handler`, and times its calls while the profiler is on.
 pub(super) struct TimedDispatch<D> {
     pub(super) handler: D,
     pub(super) profiler: Arc<Profiler>,
@@ -31,6 +35,8 @@ impl<M: Request, D: Dispatch<M>> Dispatch<M> for TimedDispatch<D> {
 }
 
 impl<D> TimedDispatch<D> {
+    /// Starts the handler inside a future that the profiler times. This is kept out of line, so that the code of a call
+    /// that is not timed stays small.
     #[cold]
     #[inline(never)]
     fn start_timed<'a, M: Request>(
@@ -44,13 +50,16 @@ impl<D> TimedDispatch<D> {
         D: Dispatch<M>,
     {
         slot.start(cx, || async move {
-            let mut call = Some((message, envelope));
-            let mut slot = pin!(Slot::new());
-            let answer = poll_fn(|cx| match call.take() {
+            // `slot` holds this future, so the handler needs a slot of its own.
+            let mut unstarted_call = Some((message, envelope));
+            let mut handler_slot = pin!(Slot::new());
+
+            // The first poll starts the handler, so that the profiler also times the work before its first await.
+            let answer = poll_fn(|cx| match unstarted_call.take() {
                 Some((message, envelope)) => {
-                    self.handler.start(message, envelope, slot.as_mut(), cx)
+                    self.handler.start(message, envelope, handler_slot.as_mut(), cx)
                 }
-                None => slot.as_mut().poll(cx).expect("a pending call is in its slot"),
+                None => handler_slot.as_mut().poll(cx).expect("a pending call is in its slot"),
             });
             self.profiler.timed(M::Kind::WORD, M::NAME, answer).await
         })

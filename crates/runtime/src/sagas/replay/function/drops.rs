@@ -1,4 +1,10 @@
-//! Reports an event that a function has got in a future which it has then dropped.
+//! Reports an event that a saga's function has received in a future which it has then dropped.
+//!
+//! Suppose a `join` waits for `Paid` and `Packed`. It receives `Paid`, and then loses a `select` to a timer. The saga
+//! never gets that `Paid` again, although the function has done nothing with it.
+//!
+//! [`dropped_events`](crate::sagas::waits::dropped_events) notes the waits to which this may have happened. A trial
+//! then replays the function without the event. If the function still does the same work, it has not used the event.
 
 use super::Function;
 use crate::FindingCode;
@@ -8,79 +14,98 @@ use crate::sagas::records::instance::{Instance, STEPS_MAX};
 use crate::sagas::records::run_history::RunHistory;
 use crate::scheduler::Scheduler;
 
-/// The trials that a run of any length gets after one start of its function. Each is a replay.
+/// The number of trials that each budget allows, however long the run is.
 const TRIALS_MIN: usize = 8;
 
-/// The cost of the trials after one start of a function. A limit keeps it from growing with the square of the steps.
+/// What the trials for dropped events have cost since the function started.
+///
+/// Each trial replays the whole run. Without a limit, a loop with one trial in each round would cost the square of its
+/// steps.
 #[derive(Debug, Default)]
 pub(super) struct DropTrials {
-    events: Budget,
-    /// For children beside which another was abandoned. Rounds whose `join` wins do not use it up.
-    parted_children: Budget,
-    other_children: Budget,
+    /// For waits for events.
+    events: TrialBudget,
+    /// For a child that has replied while a parallel or later child was abandoned, which is the likely case of a lost
+    /// event. The budget is separate, so that rounds whose `join` wins do not use it up.
+    children_beside_abandoned: TrialBudget,
+    other_children: TrialBudget,
 }
 
+/// The number of requested trials, and the sum of their steps.
 #[derive(Debug, Default)]
-struct Budget {
-    count: usize,
+struct TrialBudget {
+    trials: usize,
     steps: usize,
 }
 
 impl DropTrials {
-    fn budget_of(&mut self, history: &RunHistory, wait: u32) -> &mut Budget {
+    /// The budget for a trial without the result of the step `wait`.
+    fn budget_of(&mut self, history: &RunHistory, wait: u32) -> &mut TrialBudget {
         let step = history.step(wait);
         if step.plan.kind() == StepKind::Event {
             return &mut self.events;
         }
+
         let (earlier, later) = history.steps.split_at(wait as usize);
-        let mut beside = earlier.iter().rev().take_while(|it| it.after == step.after).chain(later);
-        match beside.any(|it| it.is_abandoned && it.plan.kind() == StepKind::Child) {
-            true => &mut self.parted_children,
-            false => &mut self.other_children,
+        let parallel = earlier.iter().rev().take_while(|other| other.after == step.after);
+        let has_abandoned_child = parallel
+            .chain(later)
+            .any(|other| other.is_abandoned && other.plan.kind() == StepKind::Child);
+        if has_abandoned_child {
+            &mut self.children_beside_abandoned
+        } else {
+            &mut self.other_children
         }
     }
 }
 
-impl Budget {
-    /// Counts a trial of `steps`. False beyond [`TRIALS_MIN`] trials and the steps of the longest run.
+impl TrialBudget {
+    /// Counts a trial of `steps`, and returns whether it may run. The first [`TRIALS_MIN`] trials always may. Later
+    /// ones may as long as all trials together have at most [`STEPS_MAX`] steps.
     fn admit(&mut self, steps: usize) -> bool {
-        self.count += 1;
+        self.trials += 1;
         self.steps += steps;
-        self.count <= TRIALS_MIN || self.steps <= STEPS_MAX
+        self.trials <= TRIALS_MIN || self.steps <= STEPS_MAX
     }
 }
 
 impl Function {
-    /// False if the function of `saga` asks for all of `steps` without the result of `wait`.
+    /// True if the function of `saga` needs the result of the step `wait` to get to one of `steps`, as a trial without
+    /// that result shows. Also true if this build cannot start the function.
     pub(crate) fn needs_result(
         scheduler: &Scheduler,
         saga: &Instance,
         wait: u32,
         steps: &[u32],
     ) -> bool {
-        let catalog = &scheduler.catalog;
         let history = &saga.history;
         let build = scheduler.node.host.build_id();
-        let Ok(mut trial) = Self::new(catalog, saga.id.stream(), history, build) else {
+        let Ok(mut trial) = Self::new(&scheduler.catalog, saga.id.stream(), history, build) else {
             return true;
         };
+
         trial.withheld = Some(wait);
         _ = trial.deliver_results(history);
         steps.iter().any(|step| trial.unclaimed.contains(*step, history))
     }
 
-    /// Replays the function without the event of the wait `number`. It is a finding if the function then drops that
-    /// wait and still asks for all its calls and commands. A `join` that has won would go on waiting.
+    /// Raises a finding if the function has dropped the event of the step `number`, which is a wait or a child.
+    ///
+    /// A trial replays the function without the step's result. The event was not used if the function then drops the
+    /// step, and still asks for all its calls and commands. A `join` that had won its `select` would go on waiting
+    /// instead.
     #[cold]
     pub(crate) fn report_dropped(&mut self, node: &NodeContext, history: &RunHistory, number: u32) {
         let plan = &history.step(number).plan;
         let event = match plan.kind() {
             StepKind::Child => format!("an event through the child `{}`", plan.operation),
+            // By naming a wait, the program says that it may drop the event on purpose.
             _ if plan.name.is_some() => return,
             _ => format!("the event `{}` of {}", plan.operation, plan.target),
         };
+
         if !self.drop_trials.budget_of(history, number).admit(history.steps.len()) {
-            // A healthy loop of children with a timeout gets here too.
+            // A correct loop of children with a timeout uses up its budget too, so that is no reason for a finding.
             if plan.kind() == StepKind::Child {
                 return;
             }
@@ -92,12 +117,13 @@ impl Function {
             let finding = FindingCode::SagaEventsUnchecked.finding(message);
             return node.findings.warn(finding.with("command", &history.began.input.name));
         }
-        let Ok(mut trial) = self.trial(history) else {
-            return;
-        };
+
+        let Ok(mut trial) = self.start_trial(history) else { return };
         trial.withheld = Some(number);
-        // After the drop, the function may take another path, on which it fails.
+        // A failure is ignored: after it has dropped the step, the function may take another path than the recorded
+        // one.
         _ = trial.deliver_results(history);
+
         let needs_event = |step: &u32| {
             history.step(*step).plan.has_effect() && trial.unclaimed.contains(*step, history)
         };

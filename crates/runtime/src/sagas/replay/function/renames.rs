@@ -1,327 +1,262 @@
 //! Finds the recorded steps that a release may have renamed, so that they do not run again.
 //!
-//! A new request may be an added step, or a recorded one with another name or command. A **trial** tells them apart:
-//! another replay gives the request the recorded result. If the function then still asks for the recorded step, the
-//! request is an added one. In doubt the saga pauses.
+//! Suppose a saga has recorded the step `hotel`, and the function asks for the new step `room` instead. The release may
+//! have added `room` before `hotel`, or it may have renamed `hotel`. A [trial](super::trials) tells the two apart: it
+//! gives `room` the recorded result of `hotel`. If the function then still asks for `hotel`, `room` is an added step.
+//! Otherwise the saga pauses until an operator decides.
 
 use catga_core::Timestamp;
 use catga_core::saga::{Action, StepRequest, StepResult};
 use catga_core::sorted::{VecSet, sort_by_key};
 
-use super::Function;
+use super::trials::{fired_timer, rename_event};
+use super::{Function, OpenRequest};
 use crate::command::catalog::Catalog;
 use crate::sagas::records::event::{Plan, StepKind};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::{RecordedStep, RunHistory};
 use crate::sagas::records::upcast::current_result;
-use crate::sagas::replay::stand_ins::{batch_of, changed_input};
-use crate::sagas::replay::unclaimed::{has_other_message, has_same_input, has_same_kind, kind_of};
+use crate::sagas::replay::stand_ins::PlanBatch;
+use crate::sagas::replay::unclaimed::{has_same_input, has_same_kind, kind_of};
 
-/// The most trials for one request, and for all requests after one result. Each is a replay.
+/// The most recorded steps that are tried for one request. Each trial costs a whole replay.
 const CANDIDATES_MAX: usize = 4;
+
+/// The most trials for all new requests after one result.
 const TRIALS_MAX: usize = 16;
 
-/// The most results that one trial makes up.
-const TRIAL_STEPS_MAX: usize = 1000;
-
-/// A replay that has given a recorded result to a new request.
-struct Trial {
-    function: Function,
-    /// True if the function has asked for further new calls or commands afterwards.
-    has_later_steps: bool,
+/// What the search for renames knows, as it goes through the new requests.
+struct RenameSearch {
+    /// All unclaimed steps.
+    unclaimed: VecSet<u32>,
+    /// True if one of the unclaimed steps is open.
+    has_open_step: bool,
+    /// The unclaimed steps that the function has asked for in a trial. They were not renamed.
+    asked_later: VecSet<u32>,
+    /// The other unclaimed steps.
+    in_doubt: Vec<u32>,
+    trial_count: usize,
 }
 
 impl Function {
-    /// Rejects a function that would repeat a recorded step with another input or name, or that is not deterministic.
-    pub(super) fn check_unclaimed(&self, history: &RunHistory) -> Result<(), Blocker> {
-        for request in self.new.values() {
-            self.check_compensation(request, history)?;
-            if matches!(request.action, Action::Command(_))
-                && let Some(number) = self.unclaimed.all_similar(request).next()
-            {
-                return Err(changed_input(number, &history.step(number).plan, request));
-            }
-        }
-        if self.is_same_build
-            && let Some(number) = self.unclaimed.first()
-        {
-            let asked = self.new.values().next().map(|request| format!("`{}`", request.label()));
-            return Err(Blocker::by_code(format!(
-                "the function is not deterministic, since step `{}` is recorded, but a replay by the same build requests \
-                 {}; the function must not read clocks, random numbers, \
-                 views or settings outside of `saga.run(…)`",
-                history.step(number).plan.label(),
-                asked.as_deref().unwrap_or("no such step"),
-            )));
-        }
-        Ok(())
-    }
-
-    /// Fails if a new request may be a recorded step, or if an open step may get another id.
+    /// Fails if a request may be a recorded step under another name, or if an open step may get another id.
     pub(super) fn check_renames(&mut self, history: &RunHistory) -> Result<(), Blocker> {
         if !self.resumed.is_empty() {
             self.check_ids(history)?;
-            self.check_passed_over(history)?;
+            self.check_replaced_open_steps(history)?;
         }
+        // A rename shows as a new request together with an unclaimed step.
         if self.new.is_empty() || self.unclaimed.first().is_none() {
             return Ok(());
         }
-        let unasked = self.unclaimed.all();
-        let is_midway = unasked.iter().any(|step| history.step(*step).is_open());
-        let mut asked_later = std::mem::take(&mut self.asked_later);
-        let mut trials = 0;
-        // An operator has answered a changed input of these commands with `skip`.
-        let skipped = unasked.iter().map(|step| history.step(*step));
-        let skipped = skipped.filter(|step| step.is_skipped && step.plan.name.is_none());
-        let declared_new: VecSet<_> = skipped.map(|step| step.plan.operation.as_str()).collect();
-        let mut in_doubt: Vec<_> = unasked.difference(&asked_later).copied().collect();
-        for request in self.new.values().filter(|it| !declared_new.contains(it.operation)) {
-            if trials == TRIALS_MAX {
+
+        let unclaimed = self.unclaimed.all();
+        let has_open_step = unclaimed.iter().any(|number| history.step(*number).is_open());
+        let asked_later = std::mem::take(&mut self.asked_later);
+        // An operator has answered a changed input of these commands with `skip`, and so has declared them new.
+        let declared_new: VecSet<_> = unclaimed
+            .iter()
+            .map(|number| history.step(*number))
+            .filter(|step| step.is_skipped && step.plan.name.is_none())
+            .map(|step| step.plan.operation.as_str())
+            .collect();
+        let in_doubt = unclaimed.difference(&asked_later).copied().collect();
+        let mut search =
+            RenameSearch { unclaimed, has_open_step, asked_later, in_doubt, trial_count: 0 };
+
+        for request in self.new.values().filter(|new| !declared_new.contains(new.operation)) {
+            if search.trial_count == TRIALS_MAX {
                 break;
             }
-            let is_candidate = |it: &u32| self.may_be(request, *it, is_midway, history);
-            let mut likeliest: Vec<_> = in_doubt.iter().copied().filter(is_candidate).collect();
-            sort_by_key(&mut likeliest, |step| unlikeness(request, &history.step(*step).plan));
-            for number in likeliest.into_iter().take(CANDIDATES_MAX) {
-                let step = history.step(number);
-                if asked_later.contains(&number) || trials == TRIALS_MAX {
-                    continue;
-                }
-                let Some(mut result) = result_of(self.catalog(), step) else {
-                    let is_open_child = step.plan.kind() == StepKind::Child
-                        && self.catalog().is_saga(request.operation);
-                    // The external system could not tell that the new step repeats the open one.
-                    let has_other_id = step.plan.kind().is_external()
-                        && self.ids.in_place_of(&step.plan.ids).is_some();
-                    match is_open_child
-                        || has_other_id
-                        || step.is_remote()
-                        || step.plan.kind() == StepKind::Compensation
-                    {
-                        true => return Err(renamed(number, &step.plan, request)),
-                        false => continue,
-                    }
-                };
-                if has_other_event(request, &step.plan) {
-                    rename_event(&mut result, request);
-                }
-                trials += 1;
-                let Some(trial) = self.try_result(request, &result, history) else {
-                    continue;
-                };
-                trial.function.check_shift(request, history)?;
-                let is_asked = |it: &&u32| !trial.function.unclaimed.contains(**it, history);
-                asked_later.extend(unasked.iter().filter(is_asked).copied());
-                in_doubt.retain(|step| !asked_later.contains(step));
-                // The function asks for other recorded steps first, so the request is not in this step's place.
-                let mut earlier = unasked.iter().take_while(|it| **it < number);
-                let is_moved = earlier.any(|it| asked_later.contains(it) && is_candidate(it));
-                let is_other =
-                    is_moved && (trial.has_later_steps || !has_same_input(request, &step.plan));
-                if !asked_later.contains(&number) && !is_other {
-                    return Err(match has_other_event(request, &step.plan) {
-                        true => renamed_event(number, &step.plan, request),
-                        false => renamed(number, &step.plan, request),
-                    });
-                }
-            }
+            self.check_new_request(request, &mut search, history)?;
         }
-        self.asked_later = asked_later;
+
+        // Kept, so that the replay after the next result does not repeat these trials.
+        self.asked_later = search.asked_later;
         Ok(())
     }
 
-    /// Fails if another release has run a step in the place of an open one that this function asks for again, as after
-    /// the downgrade of a release that renamed it. Later steps were made from the other step's result.
-    fn check_passed_over(&self, history: &RunHistory) -> Result<(), Blocker> {
-        let unasked = self.unclaimed.all();
-        for open in &self.resumed {
-            let Some((_, request)) = self.open.get(open) else { continue };
-            let (after, planned_at) = batch_of(*open, history);
-            // One function plans all steps that follow a result at once.
-            let is_in_place = |number: &&u32| {
-                let step = history.step(**number);
-                (step.after == after && step.planned_at != planned_at)
-                    && (step.plan.has_effect() && has_same_kind(request, &step.plan))
-                    && (step.has_succeeded() && !step.is_skipped)
-            };
-            for number in unasked.iter().filter(is_in_place).take(CANDIDATES_MAX) {
-                let step = history.step(*number);
-                let trial = result_of(self.catalog(), step)
-                    .and_then(|result| self.try_result(request, &result, history));
-                if trial.is_some_and(|it| it.function.unclaimed.contains(*number, history)) {
-                    return Err(renamed(*number, &step.plan, request));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// The time for the next plans. Steps of one time count as parallel, so it is not that of an open step which only
-    /// another release has asked for. The clocks of two nodes may show the same time one after the other.
-    pub(crate) fn time_of_batch(&self, mut now: Timestamp, history: &RunHistory) -> Timestamp {
-        if self.unclaimed.first().is_some() {
-            let unasked = self.unclaimed.all().into_iter().map(|it| history.step(it));
-            let taken: VecSet<_> =
-                unasked.filter(|it| it.is_open()).map(|it| it.planned_at).collect();
-            while taken.contains(&now) {
-                now = Timestamp::from_millis(now.as_millis() + 1);
-            }
-        }
-        now
-    }
-
-    /// True if `request` may be the step `number`, which the function has not asked for. `is_midway` is true if it has
-    /// not asked for an open step either.
-    fn may_be(
+    /// Tries the unclaimed steps that are most like the new `request`, and fails if the request may be one of them.
+    fn check_new_request(
         &self,
         request: &StepRequest,
-        number: u32,
-        is_midway: bool,
-        history: &RunHistory,
-    ) -> bool {
-        let step = history.step(number);
-        let plan = &step.plan;
-        let is_same_kind = has_same_kind(request, &step.plan);
-        let precedes = |result| step.completion.as_ref().is_some_and(|it| Some(it.order) < result);
-        let is_passed = !is_midway && precedes(self.latest_result);
-        !step.is_skipped
-            && match request.action {
-                Action::Command(_) if has_same_input(request, plan) => true,
-                // It has another input and another place.
-                Action::Command(_) if precedes(self.result_before_new) => false,
-                Action::Call | Action::Command(_) => {
-                    plan.has_effect() && !is_passed && (is_same_kind || step.has_succeeded())
-                }
-                Action::Event(_) if has_other_event(request, plan) => {
-                    !is_passed && step.has_succeeded()
-                }
-                Action::Timer(_) | Action::Event(_) => {
-                    let are_named = request.name.is_some() && plan.name.is_some();
-                    are_named && !is_passed && has_same_input(request, plan)
-                }
-                Action::Compensation(_) => {
-                    let is_other_command = is_same_kind && plan.operation != request.operation;
-                    is_other_command
-                        && plan.digest == request.digest
-                        && step.compensation.is_none()
-                        && self.stand_ins.place.has_passed(number, history)
-                }
-                Action::Again(_) | Action::Keep(_) | Action::Deadline(_) => false,
-            }
-    }
-
-    /// Runs a trial as far as it gets. None if the function does not accept `result`, which is then of another step.
-    fn try_result(
-        &self,
-        request: &StepRequest,
-        result: &StepResult,
-        history: &RunHistory,
-    ) -> Option<Trial> {
-        let mut trial = self.trial(history).ok()?;
-        trial.deliver_results(history).ok()?;
-        let is_request = |it: &StepRequest| {
-            (it.operation, it.digest, &it.name)
-                == (request.operation, request.digest, &request.name)
-        };
-        // Names are unique.
-        let open = trial.open.iter().find(|(_, (_, it))| request.name.is_some() && is_request(it));
-        trial.new.extend(open.map(|(step, _)| *step).and_then(|step| trial.open.remove(&step)));
-        let last = *trial.new.last_key_value()?.0;
-        let id = *trial.new.iter().find(|(_, it)| is_request(it))?.0;
-        trial.new.remove(&id);
-        trial.driver.deliver(id, result.clone(), history.began_at);
-        if let Some(Err(_)) = trial.driver.poll() {
-            return None;
-        }
-        let mut has_later_steps = false;
-        let fired = StepResult::Reply(Default::default());
-        // An event is no reply, so the steps that follow it get the most common one.
-        let is_event = matches!(result, StepResult::Event(_));
-        let reply = if is_event { unit_reply() } else { result.clone() };
-        let mut waits = Vec::new();
-        for _ in 0..TRIAL_STEPS_MAX {
-            if !matches!(trial.deliver_results(history), Ok(None)) {
-                break;
-            }
-            let mut timers =
-                trial.open.iter().filter(|(_, (_, it))| matches!(it.action, Action::Timer(_)));
-            let timer = timers.next().map(|(step, _)| *step);
-            let next = trial.new.pop_first().or_else(|| trial.open.remove(&timer?));
-            let Some((id, next)) = next else {
-                // Last, so that a made-up event wins no `select`.
-                let Some((id, event)) = waits.pop() else { break };
-                trial.driver.deliver(id, event, history.began_at);
-                continue;
-            };
-            match next.action {
-                Action::Call | Action::Command(_) => {
-                    has_later_steps |= id > last;
-                    trial.driver.deliver(id, reply.clone(), history.began_at);
-                }
-                Action::Event(_) if is_event => {
-                    let mut event = result.clone();
-                    rename_event(&mut event, &next);
-                    waits.push((id, event));
-                }
-                Action::Timer(_) => trial.driver.deliver(id, fired.clone(), history.began_at),
-                _ => {}
-            }
-        }
-        Some(Trial { function: trial, has_later_steps })
-    }
-
-    /// Fails if the compensation of a recorded step could also revert the new step `request`.
-    fn check_compensation(
-        &self,
-        request: &StepRequest,
+        search: &mut RenameSearch,
         history: &RunHistory,
     ) -> Result<(), Blocker> {
-        if let Some(name) = &request.name
-            && let Some(number) = self.unclaimed.with_compensation(request, history)
-        {
-            let reason = format!(
-                "the new step `{name}` has the same compensation as the recorded step `{}`, so compensating \
-                     that step could also revert the new one; run `sagas accept` if the step was renamed, \
-                     or `sagas skip` to run it as a separate step",
-                history.step(number).plan.label()
-            );
-            return Err(Blocker {
-                name: Some(name.clone()),
-                ..Blocker::by_code(reason).at(number)
+        let RenameSearch { unclaimed, has_open_step, asked_later, in_doubt, trial_count } = search;
+        let is_candidate = |number: &u32| self.may_be(request, *number, *has_open_step, history);
+        let mut candidates: Vec<_> = in_doubt.iter().copied().filter(is_candidate).collect();
+        sort_by_key(&mut candidates, |number| differences(request, &history.step(*number).plan));
+
+        for number in candidates.into_iter().take(CANDIDATES_MAX) {
+            // The trial for an earlier candidate may have cleared this one, or may have been the last trial allowed.
+            if asked_later.contains(&number) || *trial_count == TRIALS_MAX {
+                continue;
+            }
+
+            let step = history.step(number);
+            let Some(mut result) = result_for_trial(self.catalog(), step) else {
+                // Without a result, no trial is possible.
+                if self.is_unsafe_to_repeat(step, request) {
+                    return Err(renamed_step(number, &step.plan, request));
+                }
+                continue;
+            };
+            let is_other_event = has_other_event(request, &step.plan);
+            if is_other_event {
+                rename_event(&mut result, request);
+            }
+
+            *trial_count += 1;
+            // If the function does not accept the result, the request is another step.
+            let Some(trial) = self.try_result(request, &result, history) else { continue };
+            trial.function.check_shift(request, history)?;
+
+            let is_claimed = |other: &&u32| !trial.function.unclaimed.contains(**other, history);
+            asked_later.extend(unclaimed.iter().filter(is_claimed).copied());
+            in_doubt.retain(|other| !asked_later.contains(other));
+            // The function asks for the recorded step too, so the request is an added step.
+            if asked_later.contains(&number) {
+                continue;
+            }
+
+            // Suppose `a` and `b` are recorded, `b` is this step, and the function asks for the request and then for
+            // `a`. The request is not in the place of `b` then. So it counts as added, unless it has the input of `b`
+            // and no other new call or command follows it.
+            let mut earlier = unclaimed.iter().take_while(|other| **other < number);
+            let is_elsewhere =
+                earlier.any(|other| asked_later.contains(other) && is_candidate(other));
+            if is_elsewhere && (trial.has_later_steps || !has_same_input(request, &step.plan)) {
+                continue;
+            }
+
+            return Err(if is_other_event {
+                renamed_event(number, &step.plan, request)
+            } else {
+                renamed_step(number, &step.plan, request)
             });
         }
         Ok(())
     }
+
+    /// True if running `request` could do the work of `step` a second time, although `step` has no result. Any other
+    /// step without a result would be attempted again anyway, so its rename does no harm.
+    fn is_unsafe_to_repeat(&self, step: &RecordedStep, request: &StepRequest) -> bool {
+        let kind = step.plan.kind();
+        let begins_second_child =
+            kind == StepKind::Child && self.catalog().is_saga(request.operation);
+        // With another id, the external system could not tell that the new step repeats the open one.
+        let has_other_id = kind.is_external() && self.ids.in_place_of(&step.plan.ids).is_some();
+
+        begins_second_child || has_other_id || step.is_remote() || kind == StepKind::Compensation
+    }
+
+    /// True if `request` may be the unclaimed step `number` under another name or command. `has_open_step` is true if
+    /// any unclaimed step is open.
+    fn may_be(
+        &self,
+        request: &StepRequest,
+        number: u32,
+        has_open_step: bool,
+        history: &RunHistory,
+    ) -> bool {
+        let step = history.step(number);
+        // An operator has said that the step is separate from the request that conflicted with it.
+        if step.is_skipped {
+            return false;
+        }
+
+        let plan = &step.plan;
+        let is_same_kind = has_same_kind(request, plan);
+        let has_ended_before = |order: Option<u32>| {
+            step.completion.as_ref().is_some_and(|completion| Some(completion.order) < order)
+        };
+        // The function has got a later result without asking for this step, so the release has probably removed the
+        // step. While an open step is unclaimed, the function has not caught up with the history, and may still ask.
+        let is_passed = !has_open_step && has_ended_before(self.latest_result);
+
+        match request.action {
+            Action::Command(_) if has_same_input(request, plan) => true,
+            // The request has another input than the step, and the function makes it at a later point of the run.
+            Action::Command(_) if has_ended_before(self.result_before_new) => false,
+            Action::Call | Action::Command(_) => {
+                plan.has_effect() && !is_passed && (is_same_kind || step.has_succeeded())
+            }
+            Action::Event(_) if has_other_event(request, plan) => {
+                !is_passed && step.has_succeeded()
+            }
+            Action::Timer(_) | Action::Event(_) => {
+                let are_named = request.name.is_some() && plan.name.is_some();
+                are_named && !is_passed && has_same_input(request, plan)
+            }
+            // The release may have renamed the command of a `saga.compensate`, and kept its input.
+            Action::Compensation(_) => {
+                let is_other_command = is_same_kind && plan.operation != request.operation;
+                is_other_command
+                    && plan.digest == request.digest
+                    && step.compensation.is_none()
+                    && self.stand_ins.progress.has_passed(number, history)
+            }
+            Action::Again(_) | Action::Keep(_) | Action::Deadline(_) => false,
+        }
+    }
+
+    /// Fails if the function asks again for an open step, although another release has run a step in its place.
+    ///
+    /// Suppose `hotel` was open when a release renamed it to `room`, and `room` has succeeded. After a downgrade, the
+    /// function asks for `hotel` again. That would book a second time, and the later steps have used the result of
+    /// `room`.
+    fn check_replaced_open_steps(&self, history: &RunHistory) -> Result<(), Blocker> {
+        let unclaimed = self.unclaimed.all();
+        for open in &self.resumed {
+            let Some(OpenRequest { request, .. }) = self.open.get(open) else { continue };
+            let batch = PlanBatch::of(*open, history);
+            let may_have_replaced_it = |number: &&u32| {
+                let step = history.step(**number);
+                // A function plans all steps that follow one result at once. So a step that follows the same result,
+                // but has another time, was planned by another release.
+                let is_in_same_place =
+                    step.after == batch.after && step.planned_at != batch.planned_at;
+                is_in_same_place
+                    && step.plan.has_effect()
+                    && has_same_kind(request, &step.plan)
+                    && step.has_succeeded()
+                    && !step.is_skipped
+            };
+
+            for number in unclaimed.iter().filter(may_have_replaced_it).take(CANDIDATES_MAX) {
+                let step = history.step(*number);
+                let trial = result_for_trial(self.catalog(), step)
+                    .and_then(|result| self.try_result(request, &result, history));
+                if trial.is_some_and(|trial| trial.function.unclaimed.contains(*number, history)) {
+                    return Err(renamed_step(*number, &step.plan, request));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The time to record in the next plans: `now`, or a few milliseconds later.
+    ///
+    /// Steps with the same time count as planned together, which `check_replaced_open_steps` relies on. So the time
+    /// must differ from that of each open step that only another release has asked for. `now` alone does not ensure
+    /// that, since the clocks of two nodes may show the same time one after the other.
+    pub(crate) fn time_of_batch(&self, mut now: Timestamp, history: &RunHistory) -> Timestamp {
+        if self.unclaimed.first().is_none() {
+            return now;
+        }
+
+        let unclaimed = self.unclaimed.all().into_iter().map(|number| history.step(number));
+        let taken: VecSet<_> =
+            unclaimed.filter(|step| step.is_open()).map(|step| step.planned_at).collect();
+        while taken.contains(&now) {
+            now = Timestamp::from_millis(now.as_millis() + 1);
+        }
+        now
+    }
 }
 
-/// Fails if the step `number` has the name of `request`, and another command, event or stream.
-pub(super) fn check_message(
-    request: &StepRequest,
-    number: u32,
-    history: &RunHistory,
-) -> Result<(), Blocker> {
-    let step = history.step(number);
-    let Some(name) = request.name.as_ref().filter(|_| has_other_message(request, step)) else {
-        return Ok(());
-    };
-    let recorded = &step.plan.operation;
-    let asked = request.operation;
-    let Blocker { reason, .. } = Blocker::by_code(match &request.action {
-        Action::Event(matcher) if step.plan.target != matcher.stream.as_str() => format!(
-            "step `{name}` is recorded with another stream; give each wait its former name, or run `sagas accept` to \
-             keep the recorded wait, or `sagas skip` to wait for an event that the saga has not got yet: \
-             `{recorded}` of {} is recorded, and the function asks for `{asked}` of {}",
-            step.plan.target, matcher.stream
-        ),
-        _ => format!(
-            "step `{name}` is recorded as `{recorded}`, and the function asks for `{asked}`; run `sagas accept` if \
-             that was renamed, or `sagas skip` to run it as a separate step"
-        ),
-    });
-    Err(Blocker { reason, ..renamed(number, &step.plan, request) })
-}
-
-/// True if both wait for one stream, and the event of `request` has never had the recorded name.
+/// True if `request` and `plan` wait for the same stream, but the requested event has never had the recorded name.
 fn has_other_event(request: &StepRequest, plan: &Plan) -> bool {
     let Action::Event(matcher) = &request.action else { return false };
     plan.kind() == StepKind::Event
@@ -329,20 +264,8 @@ fn has_other_event(request: &StepRequest, plan: &Plan) -> bool {
         && matcher.names.iter().all(|name| *name != plan.operation)
 }
 
-/// Gives the event in `result` the name and the version that `wait` asks for.
-fn rename_event(result: &mut StepResult, wait: &StepRequest) {
-    if let (StepResult::Event(event), Action::Event(matcher)) = (result, &wait.action) {
-        (event.name, event.schema) = (wait.operation.into(), (matcher.shape)().version);
-    }
-}
-
-/// The reply `()` in MessagePack.
-fn unit_reply() -> StepResult {
-    StepResult::Reply(bytes::Bytes::from_static(&[0xc0]))
-}
-
-/// Sorts the steps that are most like `request` first.
-fn unlikeness(request: &StepRequest, plan: &Plan) -> [bool; 3] {
+/// Whether the kind, the input and the operation differ. As a sort key, it puts the steps most like `request` first.
+fn differences(request: &StepRequest, plan: &Plan) -> [bool; 3] {
     [
         !has_same_kind(request, plan),
         plan.digest != request.digest,
@@ -350,18 +273,16 @@ fn unlikeness(request: &StepRequest, plan: &Plan) -> [bool; 3] {
     ]
 }
 
-/// The result that a step has, or that a timer will have.
-fn result_of(catalog: &Catalog, step: &RecordedStep) -> Option<StepResult> {
+/// The result that `step` has, or that it will have if it is a timer. None if this build cannot read the result.
+fn result_for_trial(catalog: &Catalog, step: &RecordedStep) -> Option<StepResult> {
     match step.result() {
         Some(result) => current_result(catalog, &step.plan, result).ok(),
-        None => {
-            (step.plan.kind() == StepKind::Timer).then(|| StepResult::Reply(Default::default()))
-        }
+        None => (step.plan.kind() == StepKind::Timer).then(fired_timer),
     }
 }
 
-/// Pauses a saga whose step `number` may be `request`.
-fn renamed(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
+/// The blocker for a saga whose recorded step `number` may be the same step as `request`.
+pub(super) fn renamed_step(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
     let reason = format!(
         "the function asks for the new step `{}` and has not asked for the recorded step `{}`; run `sagas accept` \
          if the step was renamed, or `sagas skip` to run it as a separate step",
@@ -369,19 +290,28 @@ fn renamed(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
         plan.label()
     );
     let blocker = Blocker { name: request.name.clone(), ..Blocker::by_code(reason).at(number) };
-    let kind = match kind_of(request) {
-        _ if has_same_input(request, plan) && request.name.is_some() => return blocker,
-        _ if has_same_kind(request, plan) => plan.kind(),
-        Some(StepKind::Call) => StepKind::Call,
-        _ => StepKind::PlainCommand,
+    // If only the name differs, `sagas accept` needs nothing but that name.
+    if has_same_input(request, plan) && request.name.is_some() {
+        return blocker;
+    }
+
+    // Otherwise `sagas accept` plans the step again, with the kind, the operation and the digest of the request.
+    let kind = if has_same_kind(request, plan) {
+        plan.kind()
+    } else if kind_of(request) == Some(StepKind::Call) {
+        StepKind::Call
+    } else {
+        StepKind::PlainCommand
     };
     let asked =
         Plan { kind: kind.into(), operation: request.operation.to_owned(), ..Plan::default() };
     Blocker { digest: Some(request.digest), asked: Some(Box::new(asked)), ..blocker }
 }
 
-/// Pauses a saga whose wait `number` may have got the event of `request` under a former name. Only a past schema reads
-/// that event, so the blocker has no digest to accept.
+/// The blocker for a saga whose wait `number` may have received the event of `request` under a former name.
+///
+/// The function can read that event only if the program declares a past schema. So the blocker has no digest, and
+/// `sagas accept` is refused.
 fn renamed_event(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
     let reason = format!(
         "the function waits for `{}` and has not asked for the recorded event `{}`; declare that name in a `Past` \

@@ -1,7 +1,12 @@
-//! Finds a step that has moved to another name, as when steps are named by their index in a list that has changed.
+//! Finds steps whose names have shifted, so that a name would get the result of another step.
 //!
-//! A command is known by its input, a timer by its time, and a call by its compensation. A closure alone has nothing to
-//! compare. A wait pauses at [any change](super::renames::check_message).
+//! Suppose a function names its steps by their index in a list, and has reserved tea as `item-0`. A release puts coffee
+//! first in the list. By name, coffee would get the result for tea, and tea would be reserved again as `item-1`. The
+//! sign of this is that a request has the recorded input of a step whose name is requested with another input.
+//!
+//! A command is recognized by its input, a timer by its time, and a call by its compensation. A call without a
+//! compensation has nothing to compare. A wait for an event needs no such check, since
+//! [any change](super::mismatches::check_message) of it pauses the saga.
 
 use catga_core::payload_hash;
 use catga_core::saga::{Action, StepRequest};
@@ -15,95 +20,94 @@ use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::records::upcast::may_be_same;
 use crate::sagas::replay::unclaimed::Likeness;
 
-/// The named commands and timers that the function has asked for with another input than the recorded one, and the calls that
-/// have another compensation.
+/// The steps that a request has claimed by name although it has another input. For a call, the compensation counts as
+/// the input.
 #[derive(Default)]
 pub(super) struct ChangedInputs {
-    /// Their recorded digests and their steps.
+    /// The digest of the recorded input, and the number of the step.
     recorded: VecSet<(u64, u32)>,
-    asked: Vec<StepRequest>,
+    /// The requests that have claimed these steps.
+    requests: Vec<StepRequest>,
 }
 
 impl ChangedInputs {
     pub(super) const fn is_empty(&self) -> bool {
-        self.asked.is_empty()
+        self.requests.is_empty()
     }
 
-    /// Notes that `request` gets the step `number`, which is recorded with one of `digests`.
+    /// Notes a command or a named timer that claims the step `number`, unless it has one of the step's `digests`.
     pub(super) fn note(&mut self, request: &StepRequest, number: u32, digests: &[u64]) {
         let is_named_timer = matches!(request.action, Action::Timer(_)) && request.name.is_some();
-        if (is_named_timer || matches!(request.action, Action::Command(_)))
-            && !digests.contains(&request.digest)
-        {
+        let is_command = matches!(request.action, Action::Command(_));
+        if (is_named_timer || is_command) && !digests.contains(&request.digest) {
             self.recorded.extend(digests.iter().map(|digest| (*digest, number)));
-            self.asked.push(request.clone());
+            self.requests.push(request.clone());
         }
     }
 
-    /// Notes that the call `request` gets the step `number`.
+    /// Notes a call that claims the step `number`, unless it has the same compensation as the step's `plan`.
     pub(super) fn note_call(&mut self, request: &StepRequest, number: u32, plan: &Plan) {
-        let recorded = plan.compensation.as_ref().map(|it| (&*it.name, &*it.payload));
-        let asked = request.compensation.as_ref().map(|it| (&*it.name, &*it.payload));
-        if recorded != asked {
-            self.recorded.extend(recorded.map(|it| (digest_of(it), number)));
-            self.asked.push(request.clone());
+        let recorded =
+            plan.compensation.as_ref().map(|command| (&*command.name, &*command.payload));
+        let asked =
+            request.compensation.as_ref().map(|command| (&*command.name, &*command.payload));
+        if recorded == asked {
+            return;
+        }
+
+        if let Some((name, payload)) = recorded {
+            self.recorded.insert((compensation_digest(name, payload), number));
+        }
+        self.requests.push(request.clone());
+    }
+
+    /// The noted steps whose recorded input has `digest`.
+    fn recorded_with(&self, digest: u64) -> impl Iterator<Item = u32> {
+        let first = self.recorded.partition_point(|(other, _)| *other < digest);
+        let same = self.recorded[first..].iter().take_while(move |(other, _)| *other == digest);
+        same.map(|(_, number)| *number)
+    }
+
+    /// True if the call with `plan` was noted only because its compensation has another encoding, such as a set in
+    /// another order.
+    fn has_kept_compensation(&self, catalog: &Catalog, plan: &Plan) -> bool {
+        let is_its_request = |request: &&StepRequest| {
+            matches!(request.action, Action::Call) && request.name == plan.name
+        };
+        let Some(request) = self.requests.iter().find(is_its_request) else { return false };
+        match (&plan.compensation, &request.compensation) {
+            (Some(recorded), Some(asked)) => may_be_same(catalog, recorded, asked),
+            _ => false,
         }
     }
-
-    /// True if the compensation of a noted call has only another encoding, such as a set in another order.
-    fn has_kept_compensation(&self, catalog: &Catalog, plan: &Plan) -> bool {
-        let is_call = |it: &&StepRequest| matches!(it.action, Action::Call) && it.name == plan.name;
-        let asked = self.asked.iter().find(is_call).and_then(|it| it.compensation.as_ref());
-        plan.compensation
-            .as_ref()
-            .zip(asked)
-            .is_some_and(|(it, asked)| may_be_same(catalog, it, asked))
-    }
-}
-
-fn digest_of((command, payload): (&str, &[u8])) -> u64 {
-    payload_hash(command.as_bytes()) ^ payload_hash(payload)
-}
-
-/// Unrelated timers often have one time. So the names must differ only in a number, and another build must have planned
-/// the `timer`.
-fn may_have_moved(request: &StepRequest, timer: &Plan, build: Option<u64>) -> bool {
-    let [asked, recorded] =
-        [request.label(), timer.label()].map(|name| name.bytes().filter(|it| !it.is_ascii_digit()));
-    asked.eq(recorded) && (build.is_none() || timer.build != build)
 }
 
 impl Function {
-    /// Fails if a new or changed step is recorded under a name that now has another input.
+    /// Applies [`check_shift`](Self::check_shift) to each request that has a changed input or is new.
     pub(super) fn check_shifts(&self, history: &RunHistory) -> Result<(), Blocker> {
-        let mut requests = self.changed.asked.iter().chain(self.new.values().map(|it| &**it));
+        let new = self.new.values().map(|request| &**request);
+        let mut requests = self.changed_inputs.requests.iter().chain(new);
         requests.try_for_each(|request| self.check_shift(request, history))
     }
 
-    /// The same for one request.
+    /// Fails if `request` has the recorded input of a step whose name the function has used with another input.
     pub(super) fn check_shift(
         &self,
         request: &StepRequest,
         history: &RunHistory,
     ) -> Result<(), Blocker> {
-        let (digest, what) = match (&request.action, &request.compensation) {
-            (Action::Command(_), _) => (request.digest, "the command and the input"),
-            (Action::Call, Some(it)) => (digest_of((&it.name, &it.payload)), "the compensation"),
-            (Action::Timer(_), _) => (request.digest, "the time"),
-            _ => return Ok(()),
-        };
-        let first = self.changed.recorded.partition_point(|it| it.0 < digest);
-        let same = self.changed.recorded[first..].iter().take_while(|it| it.0 == digest);
-        let found = same.map(|it| it.1).find(|number| {
+        let Some((digest, what)) = recognized_by(request) else { return Ok(()) };
+        let shifted = self.changed_inputs.recorded_with(digest).find(|number| {
             let step = history.step(*number);
             !step.is_skipped
                 && step.plan.operation == request.operation
                 && (step.plan.kind() != StepKind::Timer
-                    || may_have_moved(request, &step.plan, self.stand_ins.build()))
+                    || may_be_shifted_timer(request, &step.plan, self.stand_ins.build()))
                 && self.unclaimed.likeness(history, *number, request) != Likeness::Other
-                && !self.changed.has_kept_compensation(self.catalog(), &step.plan)
+                && !self.changed_inputs.has_kept_compensation(self.catalog(), &step.plan)
         });
-        let Some(number) = found else { return Ok(()) };
+        let Some(number) = shifted else { return Ok(()) };
+
         let plan = &history.step(number).plan;
         let reason = format!(
             "step `{}` has {what} of the recorded step `{}`, which now has another input; give \
@@ -111,9 +115,37 @@ impl Function {
             request.label(),
             plan.label()
         );
-        // With `asked` and no digest, `accept` is refused: the recorded step cannot serve both names.
+        // With `asked` and no digest, `sagas accept` is refused: the recorded step cannot serve both names.
         let name = plan.name.clone();
         let asked = Some(Box::default());
         Err(Blocker { name, asked, ..Blocker::by_code(reason).at(number) })
     }
+}
+
+/// The digest by which the step of `request` can be recognized under another name, and what the blocker's text calls
+/// that part of the step.
+fn recognized_by(request: &StepRequest) -> Option<(u64, &'static str)> {
+    match (&request.action, &request.compensation) {
+        (Action::Command(_), _) => Some((request.digest, "the command and the input")),
+        (Action::Call, Some(command)) => {
+            Some((compensation_digest(&command.name, &command.payload), "the compensation"))
+        }
+        (Action::Timer(_), _) => Some((request.digest, "the time")),
+        _ => None,
+    }
+}
+
+fn compensation_digest(name: &str, payload: &[u8]) -> u64 {
+    payload_hash(name.as_bytes()) ^ payload_hash(payload)
+}
+
+/// True if `request` may be the recorded `timer` under a shifted name.
+///
+/// Unrelated timers often have the same time, so more evidence is needed. The names must differ only in their digits,
+/// as `reminder-1` and `reminder-2` do. And the timer must not be known to come from this `build`.
+fn may_be_shifted_timer(request: &StepRequest, timer: &Plan, build: Option<u64>) -> bool {
+    let is_no_digit = |byte: &u8| !byte.is_ascii_digit();
+    let asked = request.label().bytes().filter(is_no_digit);
+    let recorded = timer.label().bytes().filter(is_no_digit);
+    asked.eq(recorded) && (build.is_none() || timer.build != build)
 }

@@ -1,6 +1,10 @@
-//! Reports the possible renames that do not pause a saga.
+//! Warns about changes of a saga's function that may be renames, but that do not pause the saga.
+//!
+//! A release that adds one step and removes another looks the same as one that renames a step. Where the checks of a
+//! replay let such a saga go on, a rehearsal warns beforehand. When the function ends, a finding reports a step that
+//! may have run twice.
 
-use catga_core::saga::Action;
+use catga_core::saga::{Action, StepRequest};
 
 use super::Function;
 use crate::FindingCode;
@@ -8,47 +12,54 @@ use crate::base::context::NodeContext;
 use crate::sagas::records::run_history::{RecordedStep, RunHistory};
 
 impl Function {
-    /// Reports a step that the ended function has never asked for, if a later one may have repeated it. Before the end,
-    /// that later step may be an added one.
+    /// Raises a finding for the first recorded step that the function has never asked for, and that a later step may
+    /// have repeated.
+    ///
+    /// Call this only after the function has ended. Until then, the function may still ask for the recorded step, which
+    /// would show the later step to be an added one.
     pub(crate) fn report_repeated(&self, node: &NodeContext, history: &RunHistory) {
-        let has_run = |step: &RecordedStep| {
-            step.plan.has_effect() && step.has_succeeded() && !step.is_skipped
-        };
-        for number in self.unclaimed.all().into_iter().filter(|it| has_run(history.step(*it))) {
-            let former = &history.step(number).plan;
-            let mut lowest = u32::MAX;
-            let repeats = self.numbers.values().rev().find(|later| {
-                lowest = lowest.min(**later);
-                let step = history.step(**later);
-                let is_inserted = lowest < **later;
-                let is_similar =
-                    step.plan.operation == former.operation && step.after != Some(number);
-                **later > number && has_run(step) && (is_inserted || is_similar)
-            });
-            let Some(later) = repeats else { continue };
-            let message = format!(
-                "saga {} has run `{}` and no longer asks for its recorded step `{}`; if a release has renamed that \
-                 step, it ran twice: restore its name",
-                self.stream,
-                history.step(*later).plan.label(),
-                former.label()
-            );
-            let finding = FindingCode::StepInDoubt.finding(message);
-            return node.findings.warn(finding.with("command", &history.began.input.name));
+        for number in self.unclaimed.all() {
+            let former = history.step(number);
+            if has_run(former)
+                && let Some(later) = self.find_repetition(number, history)
+            {
+                let message = format!(
+                    "saga {} has run `{}` and no longer asks for its recorded step `{}`; if a release has renamed \
+                     that step, it ran twice: restore its name",
+                    self.stream,
+                    history.step(later).plan.label(),
+                    former.plan.label()
+                );
+                let finding = FindingCode::StepInDoubt.finding(message);
+                return node.findings.warn(finding.with("command", &history.began.input.name));
+            }
         }
     }
 
-    /// Describes suspected renames after a replay. They are only warnings: an added or removed step or id looks the
-    /// same.
+    /// A step of the function that has run after the unclaimed step `former`, and may have done the same work.
+    fn find_repetition(&self, former: u32, history: &RunHistory) -> Option<u32> {
+        let operation = &history.step(former).plan.operation;
+        // The loop goes from the function's last request to its first. This is the lowest step that it has seen.
+        let mut lowest = u32::MAX;
+
+        for &number in self.numbers.values().rev() {
+            lowest = lowest.min(number);
+            let step = history.step(number);
+            // The function asks for an older step after this one, so a release has inserted this one.
+            let is_inserted = lowest < number;
+            // A step that was planned upon the result of `former` is its successor, and not its replacement.
+            let is_similar = step.plan.operation == *operation && step.after != Some(former);
+            if number > former && has_run(step) && (is_inserted || is_similar) {
+                return Some(number);
+            }
+        }
+        None
+    }
+
+    /// The warnings of a rehearsal after a replay: steps and ids that may be renamed, and a list in another order. They
+    /// are no errors, since an added or removed step or id looks the same.
     pub(crate) fn suspected_renames(&self, history: &RunHistory) -> Vec<String> {
-        let steps = self.new.values().filter_map(|request| {
-            let name = request.name.as_ref().filter(|_| matches!(request.action, Action::Call | Action::Command(_)))?;
-            let recorded = history.step(self.unclaimed.named_like(request, history)?).plan.label();
-            Some(format!(
-                "the function asks for the new step `{name}` and has not asked for the recorded step `{recorded}`; \
-                 if that was renamed, it runs again"
-            ))
-        });
+        let steps = self.new.values().filter_map(|request| self.suspected_rename(request, history));
         let id = self.renamed_id(history).map(|(_, warning)| warning);
         let reordered = self.reordered.map(|number| {
             format!(
@@ -58,4 +69,24 @@ impl Function {
         });
         steps.chain(id).chain(reordered).collect()
     }
+
+    /// A warning if the new `request` is a named call or command, and an unclaimed step has the same operation.
+    fn suspected_rename(&self, request: &StepRequest, history: &RunHistory) -> Option<String> {
+        if !matches!(request.action, Action::Call | Action::Command(_)) {
+            return None;
+        }
+        let name = request.name.as_ref()?;
+        let number = self.unclaimed.named_with_operation(request, history)?;
+
+        let recorded = history.step(number).plan.label();
+        Some(format!(
+            "the function asks for the new step `{name}` and has not asked for the recorded step `{recorded}`; \
+             if that was renamed, it runs again"
+        ))
+    }
+}
+
+/// True for a call, command or child that has succeeded, unless an operator has skipped it.
+fn has_run(step: &RecordedStep) -> bool {
+    step.plan.has_effect() && step.has_succeeded() && !step.is_skipped
 }

@@ -17,7 +17,7 @@ use crate::base::error_texts::shortened;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::people::keys::{
-    OF_FAILED_MESSAGE, RecordedPerson, key_record, people_added, person_erased,
+    FAILED_MESSAGE_PREFIX, RecordedPerson, key_record, people_added, person_erased,
 };
 
 /// The name of the event that keeps a failed message.
@@ -108,7 +108,7 @@ impl FailedMessage {
 
         let high = commands.node.host.random();
         let low = commands.node.host.random();
-        let id = person_id(&format!("{OF_FAILED_MESSAGE}{high:016x}{low:016x}"));
+        let id = person_id(&format!("{FAILED_MESSAGE_PREFIX}{high:016x}{low:016x}"));
 
         let to_fault = |error| Fault::internal(format!("cannot encrypt a failed message: {error}"));
         let key = cipher.create_key(&id).map_err(to_fault)?;

@@ -17,16 +17,16 @@ use super::failed_message::{FAILED, FailedMessage};
 use super::intake::{InboxTarget, Intake};
 use super::rerun::DeadLetterRerun;
 use crate::base::context::Feature;
+use crate::base::dead_letter::own_event;
 use crate::base::race::{race, unless};
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
-use crate::subscribers::cursors::progress::{SubscriberProgress, read_progress};
+use crate::subscribers::cursors::progress::{RecordedProgress, SubscriberProgress, read_progress};
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::dead_letters::queue::{FailedEvent, QueueChange};
-use crate::subscribers::dead_letters::requests::own_event;
 use crate::subscribers::delivery::outcome::{DeliveryOutcome, StopReason};
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::delivery::target::DeliveryError;
@@ -39,7 +39,7 @@ const SETTLED: &str = "catga.inbox.settled";
 /// the epoch has ended, once the intake has stopped too.
 ///
 /// The epoch signals `names_checked` when it has a cursor, and has checked the inbox against its possible former names.
-pub(crate) async fn beside_intake(
+pub(crate) async fn run_with_intake(
     owner: &Owner,
     target: &InboxTarget,
     names_checked: &Watermark,
@@ -87,7 +87,7 @@ pub(crate) async fn dead_letter_failed_message(
     }
 
     let (attempts, error) = attempts_and_error(event);
-    recorder.dead_letter(event, (attempts, &error), next).await
+    recorder.dead_letter(event, attempts, &error, next).await
 }
 
 /// Makes one attempt at the failed message that `event` keeps. On success, the same effect records `next` as the
@@ -121,7 +121,7 @@ pub(crate) async fn retry_failed_message(
         Err(error) => {
             let error = error.cleaned(&node.error_texts, watch);
             // Only an unavailable journal or view is worth another attempt without a new request of an operator.
-            let error = if error.hints.is_awaited() {
+            let error = if error.hints.is_node_outage() {
                 DeliveryError::Failed(error)
             } else {
                 DeliveryError::Permanent(error)
@@ -175,8 +175,8 @@ pub(crate) async fn forget_settled(
     // this function is called again once the new message is settled.
     let version = last_failed.meta.version;
     writes.conditions.push(Condition::StreamAt { stream: stream.clone(), version });
-    let caused = (recorder.owner.wall_time(), &NO_CONTEXT, None);
-    recorder.commit(writes, caused, progress.clone()).await.map(drop)
+    let now = recorder.owner.wall_time();
+    recorder.commit(writes, now, &NO_CONTEXT, None, progress.clone()).await.map(drop)
 }
 
 /// Returns the last failed message in `stream`, and the writes that let the journal forget it and all before it.
@@ -209,7 +209,7 @@ async fn forgetting_writes(
 pub(crate) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writes, Fault> {
     let journal = &*commands.node.journal;
     let progress = match read_progress(journal, inbox).await {
-        Ok(stored) => stored.map(|(_, progress)| progress).unwrap_or_default(),
+        Ok(stored) => stored.map(|recorded| recorded.progress).unwrap_or_default(),
         // It must be possible to remove a subscriber whose records are unreadable.
         Err(fault) if fault.code() == FaultCode::Unreadable => SubscriberProgress::default(),
         Err(fault) => return Err(fault),
@@ -240,7 +240,7 @@ pub(crate) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writ
 
 /// The dead letters that `inbox` has yet to make, of its failed messages after `cursor`. In a handover, the successor
 /// of the inbox adds them to its own queue.
-pub(crate) async fn unlisted_failures(
+pub(crate) async fn pending_dead_letters(
     journal: &dyn Journal,
     inbox: &str,
     cursor: Cursor,
@@ -289,7 +289,9 @@ pub(crate) async fn is_settled(
     inbox: &str,
     offset: Offset,
 ) -> Result<bool, Fault> {
-    let Some((_, progress)) = read_progress(journal, inbox).await? else { return Ok(false) };
+    let Some(RecordedProgress { progress, .. }) = read_progress(journal, inbox).await? else {
+        return Ok(false);
+    };
     let position = EventPosition { offset, index: 0 };
     // Until the cursor passes the event, the queue lacks it only because it is not a dead letter yet.
     Ok(progress.cursor.is_past(position) && progress.queue().get(position).is_none())

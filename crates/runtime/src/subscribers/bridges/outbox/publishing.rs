@@ -188,7 +188,7 @@ impl<'o> Publishing<'o> {
                     let error = self.owner.commands.node.error_texts.clean(watch, error);
                     let attempts = 1;
                     let next = recorder.progress.after(position);
-                    recorder.dead_letter(event, (attempts, &error), next).await?
+                    recorder.dead_letter(event, attempts, &error, next).await?
                 }
                 PublishState::Unreadable(error) if !is_blocked => {
                     self.unreadable = Some(((*event).clone(), error.clone()));
@@ -312,7 +312,7 @@ impl<'o> Publishing<'o> {
 
             // An unavailable journal or view is awaited without a limit. Any other retryable fault may concern this
             // event alone, and must not stop the outbox for ever.
-            let is_awaited = error.hints.is_awaited();
+            let is_awaited = error.hints.is_node_outage();
             let is_overdue = host.now() >= give_up_at && !is_awaited;
             if is_overdue || retried.as_ref().is_some_and(RetriedItem::is_skipped) {
                 return Ok(PublishState::Failed(error.text));

@@ -86,7 +86,7 @@ impl SubscriberProgress {
 
     /// Notes that this owner will pass over already processed events up to `end`. No range of parked events grows over
     /// that part of the journal, since it might then include a delivered event.
-    pub(crate) fn skips_until(&mut self, end: Cursor) {
+    pub(crate) fn note_skipped_until(&mut self, end: Cursor) {
         self.unbroken_from = self.unbroken_from.max(end);
     }
 

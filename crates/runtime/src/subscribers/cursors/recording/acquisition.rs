@@ -37,7 +37,7 @@ impl<'o> Recorder<'o> {
         let lineage = Lineage::read(journal).await?;
         *subscription.lineage.lock() = lineage;
 
-        let (fence, progress) = loop {
+        let recorded = loop {
             match read_progress(journal, subscription.name).await {
                 // A newer build may have written the records. They are read again each time an operator resumes.
                 Err(fault) if fault.code() == FaultCode::Unreadable => {
@@ -46,11 +46,12 @@ impl<'o> Recorder<'o> {
                     let why = fault.message().to_owned();
                     race(owner.stopped(), subscription.pause(work, why)).await?;
                 }
-                read => break read?.unzip(),
+                read => break read?,
             }
         };
+        let fence = recorded.as_ref().map(|recorded| recorded.cursor_at);
         let is_first_owner = fence.is_none();
-        let progress = progress.unwrap_or_else(|| {
+        let progress = recorded.map(|recorded| recorded.progress).unwrap_or_else(|| {
             SubscriberProgress::beginning(subscription.beginning(head_at_start).upto)
         });
 

@@ -123,7 +123,7 @@ impl MessageRetries {
     /// An unavailable journal or view is awaited without a limit, and restarts the period. Any other retryable fault
     /// may concern this message alone, and must not stop the inbox for ever.
     fn note_outage(&mut self, error: &WorkError, now: Duration, retry_period: Duration) -> bool {
-        if error.hints.is_awaited() {
+        if error.hints.is_node_outage() {
             self.outage_since = None;
             return false;
         }

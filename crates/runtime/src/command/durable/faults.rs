@@ -1,10 +1,17 @@
+//! Builds the faults that end a command while it runs, or while its answer is decoded.
+//!
+//! The functions are `#[cold]`, which keeps the formatting of their messages out of the path of a successful command.
+
 use catga_core::{DecodeError, Fault, FaultCode, Offset, Outcome, ReadBackError};
 use catga_journal::RecordedOutcome;
 
 use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
 
-/// A recorded command never gets the outcome `NotExecuted`.
+/// The fault for an answer that this node cannot decode.
+///
+/// If the answer is recorded, the command has been executed. The fault then has the outcome `Unknown`, because
+/// `NotExecuted` would invite the caller to send the command again.
 #[cold]
 pub(super) fn unreadable_outcome(
     name: &str,
@@ -24,11 +31,12 @@ pub(super) fn unreadable_outcome(
     Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)
 }
 
-/// The payload of a command cannot be decoded. A forwarded command may come from another release.
+/// The fault for a command whose payload cannot be decoded for an attempt. If a peer has forwarded the command, the
+/// peer may run another release.
 #[cold]
 pub(super) fn undecodable(name: &str, call: &AdmittedCommand<'_>, error: DecodeError) -> Fault {
     if call.forwarded.is_none() {
-        // With peers, the command would have been rejected before it ran.
+        // This is a rerun on a node without peers. With peers, the command would have been rejected before it ran.
         let error = ReadBackError::Unreadable(error);
         return error.fault(format_args!("command `{name}` has to run again, and"));
     }
@@ -36,6 +44,7 @@ pub(super) fn undecodable(name: &str, call: &AdmittedCommand<'_>, error: DecodeE
     Fault::new(FaultCode::InvalidMessage, message)
 }
 
+/// The fault for a handler that begins a stream without loading it, although the stream exists since the offset `at`.
 #[cold]
 pub(super) fn emitted_without_load(name: &str, at: Offset) -> Fault {
     Fault::new(
@@ -47,11 +56,13 @@ pub(super) fn emitted_without_load(name: &str, at: Offset) -> Fault {
     )
 }
 
+/// The fault for a reply or a rejection that cannot be encoded and read back unchanged.
 #[cold]
 pub(super) fn unreadable_answer(name: &str, error: &ReadBackError) -> Fault {
     error.fault(format_args!("the answer of `{name}`"))
 }
 
+/// The fault for a command that has conflicted in its first attempt and in all its `limits.reruns`.
 #[cold]
 pub(super) fn contention(name: &str, node: &NodeContext) -> Fault {
     let message = format!(
@@ -61,7 +72,7 @@ pub(super) fn contention(name: &str, node: &NodeContext) -> Fault {
     Fault::new(FaultCode::Contention, message)
 }
 
-/// The fault of a command that has conflicted, and whose payload is not decoded as the same command.
+/// The fault for a command that has conflicted and cannot run again, since its payload decodes to a different command.
 #[cold]
 pub(super) fn not_repeatable(command: &str) -> Fault {
     let message = format!(
@@ -69,4 +80,22 @@ pub(super) fn not_repeatable(command: &str) -> Fault {
          `Some(None)` as `None`: use an enum for such a field"
     );
     Fault::new(FaultCode::Unreadable, message)
+}
+
+/// The fault for a command whose wait for the offset `wanted` has timed out. The node has applied up to `applied`. If
+/// that is far enough, a view lags.
+#[cold]
+pub(super) fn position_not_reached(wanted: Offset, applied: Offset) -> Fault {
+    let message = if applied < wanted {
+        format!(
+            "this node did not apply offset {wanted} in time, on which the command may \
+             depend; try again"
+        )
+    } else {
+        format!(
+            "a view or table of the command's service did not reach offset {wanted} in time; try \
+             again, and see whether `/health` reports a full disk or a database that is down"
+        )
+    };
+    Fault::new(FaultCode::PositionNotReached, message)
 }

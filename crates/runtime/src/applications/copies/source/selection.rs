@@ -1,0 +1,198 @@
+//! Picks the events that one read of an importer wants from the history, and fills a page with them.
+//!
+//! A page has the events of the wanted types, the ends of their streams, and the erasures if the read asks for them.
+//! If the history has none of these yet, the read waits for new effects.
+
+use bytes::Bytes;
+use catga_core::{Boundary, Fault, FaultCode, MessageId, Offset, RecordedEvent};
+use catga_journal::{ErasedPeople, Filter};
+use prost::Message;
+
+use super::{POLL_TIME, Source, place_at};
+use crate::applications::copies::cursor;
+use crate::applications::copies::event_type::EventType;
+use crate::applications::copies::page::{
+    CopiedEffect, CopiedEvent, PART_BYTES, Page, Read, STREAM_ENDED, SourcePlace,
+};
+use crate::base::context::NodeContext;
+use crate::base::race::unless;
+use crate::command::people::keys::person_of;
+use crate::command::sends::PassedCause;
+use crate::command::stored::StoredContext;
+use crate::scheduler::Scheduler;
+
+/// How many events are read from the journal at a time, and so about the most events of a page.
+const PAGE_EVENTS: usize = 1000;
+
+/// The most bytes of effects in a page that has several effects. Such a page then always fits into one part.
+const PAGE_BYTES: usize = PART_BYTES - (16 << 10);
+
+/// What one read asks for, of all that the source exports.
+pub(super) struct Selection<'a> {
+    types: Vec<WantedType<'a>>,
+    /// The stream categories of `types`. The ends of those streams are copied too.
+    categories: Vec<String>,
+    has_erasures: bool,
+}
+
+struct WantedType<'a> {
+    /// The index in [`Read::events`] at which the read asks for this type.
+    index: u32,
+    exported: &'a EventType,
+}
+
+impl<'a> Selection<'a> {
+    /// Fails if `read` asks for anything that `source` does not export.
+    pub(super) fn of(source: &'a Source, read: &Read) -> Result<Self, Fault> {
+        let not_exported = |what: &str| {
+            Fault::new(FaultCode::NoHandler, format!("the source does not export {what}"))
+        };
+        if read.has_erasures && !source.has_people {
+            return Err(not_exported("its erasures: add `.people()` to its export"));
+        }
+
+        let mut types = Vec::new();
+        for (names, index) in read.events.iter().zip(0..) {
+            let count_before = types.len();
+            let matching = source.events.0.iter().filter(|exported| exported.has_one_of(names));
+            types.extend(matching.map(|exported| WantedType { index, exported }));
+            if types.len() == count_before {
+                let current_name = names.split(' ').next().unwrap_or_default();
+                return Err(not_exported(&format!("the event `{current_name}`")));
+            }
+        }
+
+        let categories = types.iter().map(|wanted| wanted.exported.stored_category()).collect();
+        Ok(Self { types, categories, has_erasures: read.has_erasures })
+    }
+
+    /// False if the read asks for no events, but at most for erasures.
+    pub(super) fn has_types(&self) -> bool {
+        !self.types.is_empty()
+    }
+
+    /// The index in [`Read::events`] of the type of `event`; none if the read does not ask for that type.
+    pub(super) fn index_of(&self, event: &RecordedEvent) -> Option<u32> {
+        self.types.iter().find(|wanted| (wanted.exported.is)(event)).map(|wanted| wanted.index)
+    }
+
+    /// Builds the page that follows the place `after`. The page is empty if no wanted event is found within
+    /// [`POLL_TIME`].
+    pub(super) async fn page(
+        &self,
+        scheduler: &Scheduler,
+        after: SourcePlace,
+    ) -> Result<Page, Fault> {
+        let node = &scheduler.node;
+        let releases = &scheduler.commands.releases;
+        let mut page = Page::default();
+        let mut bytes = 0;
+        let mut upto = Offset(after.offset);
+        let until = node.host.now() + POLL_TIME;
+
+        loop {
+            let history = releases.page(&*node.journal, upto, &Filter::All, PAGE_EVENTS).await?;
+            // The events of one effect share their position.
+            let by_effect =
+                history.events.chunk_by(|one, next| one.meta.position == next.meta.position);
+            for events in by_effect {
+                let Some(mut effect) = self.copy_of_effect(events) else {
+                    // An effect that moves a cursor of this application does not count. Otherwise two applications
+                    // that import each other would make each other record new cursors for ever.
+                    page.has_passed_events |= !events.iter().any(cursor::is_cursor);
+                    continue;
+                };
+                effect.cause =
+                    PassedCause::for_copy(&*node.journal, &events[0].meta).await?.map(Box::new);
+
+                bytes += effect.encoded_len();
+                // The first effect is included whatever its size, and is then sent in several parts if need be.
+                if bytes <= PAGE_BYTES || page.effects.is_empty() {
+                    page.effects.push(effect);
+                }
+                // The page is full. The read for each part builds the page anew, and must get the same bytes. So a full
+                // page ends at its last effect, however far the history has grown.
+                if bytes > PAGE_BYTES {
+                    let upto = page.effects.last().expect("the first effect always fits").place;
+                    return Ok(Page { upto, has_passed_events: false, ..page });
+                }
+            }
+            upto = history.upto;
+
+            // The search ends once the page has an effect, the time is over, or the node drains. Until then, it goes on
+            // whenever the journal has more effects.
+            let more = unless(scheduler.draining(), node.journal.applied().reach(upto.next()));
+            if !page.effects.is_empty()
+                || node.host.now() >= until
+                || node.deadlines.by(until, more).await != Ok(Some(true))
+            {
+                if page.effects.is_empty() {
+                    check_connected(node)?;
+                }
+                return Ok(Page { upto: place_at(scheduler, upto).await?, ..page });
+            }
+        }
+    }
+
+    /// The copy of the effect that has these `events`; none if the importer wants nothing of that effect.
+    fn copy_of_effect(&self, events: &[RecordedEvent]) -> Option<CopiedEffect> {
+        let is_wanted_erasure =
+            |event: &&RecordedEvent| self.has_erasures && &*event.name == ErasedPeople::EVENT;
+        let erasures = events.iter().filter(is_wanted_erasure);
+        let erased: Vec<_> = erasures.filter_map(person_of).map(str::to_owned).collect();
+        let meta = &events.first()?.meta;
+        let events: Vec<_> = events.iter().filter_map(|event| self.copy_of_event(event)).collect();
+        if events.is_empty() && erased.is_empty() {
+            return None;
+        }
+
+        Some(CopiedEffect {
+            place: SourcePlace::new(meta.position.offset.0, meta.message_id),
+            at_ms: meta.at.as_millis(),
+            // The context has no message id, since an id means nothing in another journal.
+            context: StoredContext::new(&meta.context(), MessageId::default()),
+            events,
+            erased,
+            cause: None,
+        })
+    }
+
+    /// The copy of `event`; none if the importer does not get that event.
+    fn copy_of_event(&self, event: &RecordedEvent) -> Option<CopiedEvent> {
+        let stream = &event.meta.stream;
+        if let Some(index) = self.index_of(event) {
+            return Some(CopiedEvent {
+                stream: stream.to_string(),
+                name: event.name.to_string(),
+                schema: event.schema,
+                payload: event.payload.clone(),
+                tags: event.tags.iter().map(|tag| tag.as_str().to_owned()).collect(),
+                asked_as: Some(index),
+            });
+        }
+
+        // The importer must learn that a copied stream has ended, even if the last event is not wanted or not exported.
+        // It gets a stand-in that reveals nothing of that event.
+        let ends_copied_stream = event.boundary() == Some(Boundary::End)
+            && self.categories.iter().any(|category| category == stream.category());
+        ends_copied_stream.then(|| CopiedEvent {
+            stream: stream.to_string(),
+            name: STREAM_ENDED.to_owned(),
+            schema: 1,
+            payload: Bytes::from_static(b"{}"),
+            tags: vec![Boundary::End.tag().as_str().to_owned()],
+            asked_as: None,
+        })
+    }
+}
+
+/// Fails if this node is cut off from its log. Such a node sees no new events, and must not claim that there are none.
+fn check_connected(node: &NodeContext) -> Result<(), Fault> {
+    let has_no_leader = node.peers.is_some() && node.journal.leadership().leader.is_none();
+    let why = match node.journal.unavailable() {
+        Some(why) => why,
+        None if has_no_leader => "it knows no leader".to_owned(),
+        None => return Ok(()),
+    };
+    Err(Fault::new(FaultCode::LogUnavailable, format!("this node of the source may lag: {why}")))
+}

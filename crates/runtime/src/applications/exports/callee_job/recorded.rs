@@ -1,0 +1,189 @@
+//! Reads the state of another application's job from the journal, and writes effects under the keys of that job.
+//!
+//! The state is the first effect with the job's key. That effect either comes from a handler with a `Tx`, or has a
+//! [`JobMark`] that says what it means. Two requests may write under one key at once. So a request never assumes that
+//! its own write has won, and always reads the answer back.
+
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode, MessageId, NO_CONTEXT, Offset, Outcome};
+use catga_engine::{Lookup, RecordedAnswer};
+
+use super::{CalleeJob, KEY_RETENTION};
+use crate::applications::exports::exported::for_caller;
+use crate::calls::answer::{CallAnswer, Said};
+use crate::command::admission::job_keys::{JobMark, OWNER, job_key};
+use crate::command::sends::GotEvents;
+use crate::node::NodeInner;
+use crate::sagas::JoinedSaga;
+
+/// What the journal has under one key of a job.
+enum Recorded {
+    /// The job has ended with this answer, in the effect at this offset.
+    Answer(Said, Offset),
+    /// A handler without a `Tx` may have run. Its answer belongs under the second key.
+    HandlerBegun,
+    /// The saga of the job has begun. Its answer is in the stream of that saga.
+    SagaBegun,
+}
+
+impl CalleeJob<'_> {
+    /// Records `answer` with `mark`, unless the key already has an effect. Returns the answer that the key has
+    /// afterwards, which may come from another request.
+    pub(super) async fn record(
+        mut self,
+        mark: JobMark,
+        answer: RecordedAnswer,
+    ) -> Result<CallAnswer, Fault> {
+        claim_key(self.node, self.message.message.name, self.key(), mark, answer, None).await?;
+        self.recorded_answer().await?.ok_or_else(answer_not_visible)
+    }
+
+    /// The answer of the job, as far as this node has applied the journal; none if the job has no answer yet.
+    ///
+    /// If the job has begun a saga, this [joins](Self::join_saga) the saga. If a handler without a `Tx` has begun, this
+    /// sets `is_external`, and switches the job to its second key.
+    pub(super) async fn recorded_answer(&mut self) -> Result<Option<CallAnswer>, Fault> {
+        // The loop repeats only to read the second key.
+        loop {
+            match self.read_key().await? {
+                None => return Ok(None),
+                Some(Recorded::Answer(said, offset)) => {
+                    return self.answer_at(said, offset).map(Some);
+                }
+                Some(Recorded::SagaBegun) => {
+                    return self.join_saga().await?.ok_or_else(answer_not_visible).map(Some);
+                }
+                Some(Recorded::HandlerBegun) => {
+                    self.context.key = Some(format!("{}/answer", self.key()).into());
+                    self.is_external = true;
+                }
+            }
+        }
+    }
+
+    /// Reads the effect under the current key; none if this node has applied no such effect.
+    async fn read_key(&self) -> Result<Option<Recorded>, Fault> {
+        let node = &self.node.context;
+        let key = job_key(self.message.message.name, self.key());
+        let Some((offset, _)) = node.journal.recorded(MessageId::default(), Some(&key)).await?
+        else {
+            return Ok(None);
+        };
+
+        // A mark is stored in place of the payload hash, so a lookup with the hash of a mark tests for that mark.
+        let has_mark = |mark: JobMark| -> Result<bool, Fault> {
+            let lookup = node.journal.lookup_key(&key, mark.hashes().exact)?;
+            Ok(matches!(lookup, Lookup::Known { .. }))
+        };
+        if has_mark(JobMark::SagaBegun)? {
+            return Ok(Some(Recorded::SagaBegun));
+        }
+        if has_mark(JobMark::HandlerBegun)? {
+            return Ok(Some(Recorded::HandlerBegun));
+        }
+
+        let said = if has_mark(JobMark::Withdrawn)? {
+            Said::Withdrawn
+        } else if has_mark(JobMark::Failed)? {
+            Said::Fault(recorded_fault(&node.outcome(offset).await?.payload))
+        } else {
+            match (self.message.recorded)(&node.outcome(offset).await?, offset) {
+                // This release cannot decode the answer. That is a failure of this request, and does not end the job.
+                Said::Fault(unreadable) => return Err(for_caller(unreadable)),
+                said => said,
+            }
+        };
+        Ok(Some(Recorded::Answer(said, offset)))
+    }
+
+    /// Returns the answer of the job's saga; none if this node knows no such saga. A withdrawal first cancels the saga.
+    ///
+    /// The answer is the fault `saga-running` if the saga has not ended by the time that this request stops waiting.
+    pub(super) async fn join_saga(&self) -> Result<Option<CallAnswer>, Fault> {
+        let is_withdrawal = self.headers.is_withdrawal;
+        let saga = self.saga();
+        let schemas = &self.message.schemas;
+        let until = if self.waits_for_saga() { self.until } else { Duration::ZERO };
+        let Some(JoinedSaga { result, offset, got }) =
+            saga.join(schemas, is_withdrawal, until).await?
+        else {
+            return Ok(None);
+        };
+
+        let said = match Said::from(result) {
+            Said::Fault(fault) if is_withdrawal && fault.code() == FaultCode::SagaCancelled => {
+                Said::Withdrawn
+            }
+            Said::Fault(fault) => Said::Fault(for_caller(fault)),
+            said => said,
+        };
+        // A withdrawn saga may have received events without using them. So the caller is told that it is unknown which
+        // events its later sagas must skip.
+        let got = if is_withdrawal && !got.is_empty() { GotEvents::unknown() } else { got };
+        Ok(Some(CallAnswer { got, ..self.answer_at(said, offset)? }))
+    }
+
+    /// Builds the answer for the caller from what the journal has recorded at `offset`.
+    fn answer_at(&self, said: Said, offset: Offset) -> Result<CallAnswer, Fault> {
+        let said = match said {
+            // The reply has the current schema, which a caller with an older version may be unable to decode.
+            Said::Reply(_) if self.headers.version < self.message.description.version => {
+                self.message.check_version(self.headers.version)?;
+                said
+            }
+            // `Withdrawn` would promise that the job has had no effect, and the caller would not compensate it.
+            Said::Withdrawn if self.is_external => Said::Fault(Fault::new(
+                FaultCode::StepTimedOut,
+                "the job was withdrawn after its handler had begun",
+            )),
+            said => said,
+        };
+        Ok(CallAnswer {
+            recorded_at: Some(self.node.context.position(offset)),
+            is_external: self.is_external,
+            ..CallAnswer::unrecorded(said)
+        })
+    }
+}
+
+/// Tries to commit an effect with `mark` and `answer` under `key`. If the answer is a rejection, `code` is its code.
+///
+/// Returns once this node has applied an effect with `key`. That effect may come from another request.
+pub(super) async fn claim_key(
+    node: &NodeInner,
+    command: &str,
+    key: &str,
+    mark: JobMark,
+    answer: RecordedAnswer,
+    code: Option<&str>,
+) -> Result<(), Fault> {
+    let commands = &node.commands;
+    let mut context = NO_CONTEXT.clone();
+    context.key = Some(key.into());
+    context.key_owner = Some(OWNER.into());
+    context.key_retention = Some(KEY_RETENTION);
+
+    let mut call = commands.admission.admit(command, &[], mark.hashes(), &context).await?;
+    match commands.committer.append_answer(&mut call, answer, code, &context).await {
+        // A different effect has taken the key first. Wait until this node has applied that effect.
+        Err(fault) if fault.code() == FaultCode::PayloadMismatch => {
+            commands.node.confirmed_head(commands.node.limits.deadline).await.map(drop)
+        }
+        // The caller would take this code to mean that the job itself has expired.
+        Err(fault) if fault.code() == FaultCode::Expired => Err(answer_not_visible()),
+        appended => appended,
+    }
+}
+
+/// The fault of a job that has failed permanently. The journal has only the `code` of the original fault.
+fn recorded_fault(code: &[u8]) -> Fault {
+    let code = FaultCode::parse(&String::from_utf8_lossy(code));
+    Fault::new(code.unwrap_or(FaultCode::InvalidMessage), "an earlier attempt has failed for good")
+}
+
+/// The fault that makes the caller ask again, because the job may have an answer that this node cannot read yet.
+pub(super) fn answer_not_visible() -> Fault {
+    Fault::new(FaultCode::InDoubt, "this node cannot read the answer of the job yet")
+        .with_outcome(Outcome::Unknown)
+}

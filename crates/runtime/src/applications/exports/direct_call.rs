@@ -1,0 +1,63 @@
+//! Answers a direct call: a command or a query that code of another application has sent, and waits for.
+//!
+//! The caller repeats the request until its deadline. The idempotency key makes that safe for a handler with a `Tx` or
+//! a `Saga`. Any other handler of a command does not run for a repeated request.
+
+use bytes::Bytes;
+use catga_core::{Fault, SideEffects};
+
+use super::exported::ExportedMessage;
+use crate::base::context::check_incarnation;
+use crate::calls::answer::{CallAnswer, Said};
+use crate::calls::origin;
+use crate::calls::request::CallHeaders;
+use crate::command::catalog::Handler;
+use crate::command::sends::GotEvents;
+use crate::node::NodeInner;
+
+/// Runs the `message` that is encoded in `body`.
+pub(super) async fn answer(
+    node: &NodeInner,
+    message: &ExportedMessage,
+    headers: &CallHeaders,
+    body: Bytes,
+) -> Result<CallAnswer, Fault> {
+    let journal = &*node.context.journal;
+    if let Some(known) = headers.incarnation {
+        origin::check_descends(journal, known).await?;
+    }
+    // A handler without a `Tx` records nothing, so this node cannot know whether an earlier request has run it.
+    let entry = node.jobs.calls.catalog.get(message.message.name);
+    let is_external = entry.is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)));
+    if headers.is_repeated && is_external {
+        return Ok(CallAnswer::unrecorded(Said::NotRepeated));
+    }
+
+    let payload = message.payload(&node.context, headers, body)?;
+    let mut context = headers.context.clone();
+    // The caller may have seen its position before a restore. Such a position is ignored, and does not fail the call.
+    context.after.take_if(|seen| check_incarnation(journal, *seen).is_err());
+    let job = message.job_of(node, headers);
+    if let Some(job) = &job {
+        context.job = job.handle();
+    }
+
+    // Without a key, the next request of the caller would not find the saga, and would begin a second one.
+    let is_brief = headers.is_brief
+        && context.key.is_some()
+        && node.jobs.calls.catalog.is_saga(message.message.name);
+    let (answer, side_effects) = if is_brief {
+        SideEffects::of(Box::pin(message.run_briefly(node, &payload, context, headers))).await
+    } else {
+        SideEffects::of(message.run(node, &payload, context, headers)).await
+    };
+
+    // The caller must not take a failed command for "not executed" if the handler has already changed something.
+    let has_side_effects =
+        side_effects > 0 && message.is_command && !matches!(answer.said, Said::Reply(_));
+    let got = match job {
+        Some(job) => job.got(journal).await.unwrap_or_else(|_| GotEvents::unknown()),
+        None => GotEvents::default(),
+    };
+    Ok(CallAnswer { is_external, has_side_effects, got, ..answer })
+}

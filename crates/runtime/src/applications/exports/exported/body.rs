@@ -1,0 +1,79 @@
+//! Converts the body of a request into the payload that the handler of its message decodes.
+//!
+//! A node of Catga sends a message in the message's own format, whereas a script may send JSON. Either caller may have
+//! an older version of the message. The payload always has the message's own format and current version.
+
+use bytes::Bytes;
+use catga_core::secret_fields::with_passwords;
+use catga_core::{Fault, FaultCode, Format, Request, encoded, read_back};
+use catga_journal::failpoints::Failpoint;
+use serde_json::Value;
+
+use crate::base::context::NodeContext;
+use crate::base::typed_json;
+use crate::calls::request::CallHeaders;
+use crate::command::releases::peer_fields;
+use crate::command::schemas::CommandSchemas;
+
+/// Converts `body`, whose format and version the `headers` name, into a payload of the current `M`.
+pub(super) fn to_payload<M: Request>(
+    node: &NodeContext,
+    headers: &CallHeaders,
+    mut body: Bytes,
+) -> Result<Bytes, Fault> {
+    let is_current = headers.version == M::VERSION || Failpoint::CallNotUpcast.is_active();
+    if !is_current && M::past_command(headers.version).is_none() {
+        let message = format!(
+            "the callee has no past schema for `{}` in version {}",
+            M::NAME,
+            headers.version
+        );
+        return Err(Fault::new(FaultCode::UpgradePending, message));
+    }
+
+    if headers.is_json {
+        let json = json_text(&body);
+        body = if is_current {
+            from_json::<M>(json)?
+        } else {
+            // A past version is no `M`. So only its format changes here, and the upcast below converts its fields.
+            let value: Value =
+                serde_json::from_slice(json).map_err(|error| malformed::<M>(&error))?;
+            encoded::<M::Format, _>(&value).map_err(|error| malformed::<M>(&error))?
+        };
+    }
+    if !is_current {
+        let upcast = CommandSchemas::of::<M>().command.upcast(Some(headers.version), &body);
+        return upcast.map_err(|error| malformed::<M>(&error));
+    }
+
+    // Decoded only as a check, so that a malformed request fails before anything is recorded under its key.
+    M::Format::decode_stored::<M>(&body).map_err(|error| malformed::<M>(&error))?;
+    // In JSON, an unknown field has already failed the request. Otherwise it is ignored and reported.
+    if !headers.is_json {
+        peer_fields::check_command::<M>(node, &body);
+    }
+    Ok(body)
+}
+
+/// The JSON in `body`, without a byte order mark. An empty body stands for a message without fields.
+fn json_text(body: &[u8]) -> &[u8] {
+    let without_mark = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    match without_mark.trim_ascii() {
+        [] => b"{}",
+        text => text,
+    }
+}
+
+/// Converts the JSON of the current version of `M` into the format of `M`.
+fn from_json<M: Request>(json: &[u8]) -> Result<Bytes, Fault> {
+    let message = typed_json::decode::<M>(json).map_err(|error| malformed::<M>(&error))?;
+    // The payload is on its way to the handler, so it keeps the passwords of the message.
+    let read = with_passwords(|| read_back::<M::Format, M>(&message));
+    read.map(|read| read.bytes).map_err(|error| error.fault(format_args!("`{}`", M::NAME)))
+}
+
+/// The fault for a body that cannot be decoded as an `M`.
+pub(super) fn malformed<M: Request>(why: &dyn std::fmt::Display) -> Fault {
+    Fault::invalid(format!("cannot decode the body as `{}`: {why}", M::NAME))
+}

@@ -1,0 +1,141 @@
+//! Admits the requests of other applications, and spawns a task for each.
+//!
+//! A *medium* is one way by which requests arrive: a transport such as NATS, or the HTTP server. Several exports may
+//! share a medium, and the name of the caller then selects the export. A request is refused if its caller is unknown,
+//! if the node serves too many requests, or if the node shuts down.
+
+use std::future::ready;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use catga_calls::{CallHandler, CallRequest, CallResponse, header};
+use catga_core::{CatchPanic, Fault, FaultCode, Outcome};
+use catga_host::{BoxFuture, Host};
+use tokio::sync::oneshot;
+
+use super::audience::Audience;
+use super::name_claim::NameClaim;
+use super::server::{IN_FLIGHT_MAX, SET};
+use crate::applications::copies::page;
+use crate::base::lifecycle::shutting_down;
+use crate::base::race::unless;
+use crate::calls::answer::CallAnswer;
+use crate::command::catalog::Handler;
+use crate::node::NodeInner;
+
+const LOG_TARGET: &str = "catga_runtime::node::applications::server";
+
+/// Handles the requests that arrive on one transport, or over HTTP.
+pub(super) struct Medium {
+    /// Weak, so that a transport does not keep the node alive.
+    pub(super) node: Weak<NodeInner>,
+    /// The identity of the transport; none for HTTP.
+    pub(super) name: Option<String>,
+    /// None for HTTP, and if several journals may serve the exports of this medium.
+    pub(super) claim: Option<NameClaim>,
+}
+
+impl CallHandler for Medium {
+    fn handle(
+        &self,
+        caller: &str,
+        request: CallRequest,
+    ) -> BoxFuture<'static, Option<CallResponse>> {
+        match self.admit_and_spawn(caller, request) {
+            Ok(response) => Box::pin(async { response.await.ok() }),
+            Err(fault) => Box::pin(ready(Some(fault_response(fault)))),
+        }
+    }
+
+    fn answer_claim(&self, claim: &[u8]) -> Option<Bytes> {
+        let own = self.claim.as_ref()?;
+        // A node that was dropped no longer defends the name.
+        if self.node.strong_count() == 0 {
+            return None;
+        }
+        own.answer(claim)
+    }
+
+    fn host(&self) -> Option<Arc<dyn Host>> {
+        Some(self.node.upgrade()?.context.host.clone())
+    }
+}
+
+impl Medium {
+    /// Admits `request`, and spawns the task that answers it. The receiver gets no response if the node stops first.
+    fn admit_and_spawn(
+        &self,
+        caller: &str,
+        mut request: CallRequest,
+    ) -> Result<oneshot::Receiver<CallResponse>, Fault> {
+        let node = self.node.upgrade().ok_or_else(shutting_down)?;
+        let denied =
+            || Fault::denied(format!("the application `{caller}` is no caller of an export here"));
+        let server = node.applications.server.clone().ok_or_else(denied)?;
+        let admits_caller = |audience: &Audience| {
+            audience.medium == self.name && audience.callers.contains_key(caller)
+        };
+        let audience_index = server.audiences.iter().position(admits_caller).ok_or_else(denied)?;
+
+        let permit = server.in_flight.clone().try_acquire_owned().map_err(|_| overloaded())?;
+        // A shutdown waits neither for the long poll of a copy nor for the end of a saga. Another node can answer both.
+        let entry = node.jobs.scheduler.catalog.get(&request.name);
+        let is_saga = entry.is_ok_and(|entry| matches!(entry.handler, Handler::Saga(_)));
+        let delays_shutdown = !is_saga && request.name != page::NAME;
+        let awaited = delays_shutdown.then(|| server.awaited.clone().try_acquire_owned());
+        // This check follows the permit, so that a shutdown waits for each request that passes the check.
+        if server.draining.get() >= SET {
+            return Err(shutting_down());
+        }
+
+        // Callers that wait for slow sagas must not take all permits. Once half are taken, such a caller is told after
+        // a moment that its saga still runs.
+        if is_saga
+            && server.in_flight.available_permits() < IN_FLIGHT_MAX / 2
+            && caller_asks_again(&request)
+        {
+            request.headers.set(header::BRIEF, true);
+        }
+
+        let (sender, receiver) = oneshot::channel();
+        let host = node.context.host.clone();
+        let caller = caller.to_owned();
+        let task = async move {
+            let audience = &server.audiences[audience_index];
+            let respond =
+                CatchPanic::new(audience.respond(node, &server.running, &caller, request));
+            let Some(response) = unless(server.stopped.reach(SET), respond).await else {
+                return;
+            };
+            let response = response.unwrap_or_else(|panic| {
+                tracing::error!(target: LOG_TARGET, caller, panic, "decoding or encoding a call has panicked");
+                Err(Fault::new(FaultCode::Panicked, "the request was not completed")
+                    .with_outcome(Outcome::Unknown))
+            });
+
+            // The permits are released last, so that a shutdown goes on only after the response is passed on.
+            let _ = sender.send(response.unwrap_or_else(fault_response));
+            drop(awaited);
+            drop(permit);
+        };
+        drop(host.spawn("call", Box::pin(task)));
+        Ok(receiver)
+    }
+}
+
+/// True if the caller repeats `request` after the answer that its saga still runs. Every job does so. A direct call
+/// does so if it has the header `BRIEF`, with either value.
+fn caller_asks_again(request: &CallRequest) -> bool {
+    request.headers.get(header::JOB_SINCE).is_some() || request.headers.get(header::BRIEF).is_some()
+}
+
+fn overloaded() -> Fault {
+    let message = format!("this node serves {IN_FLIGHT_MAX} calls; try again later");
+    Fault::new(FaultCode::Overloaded, message)
+}
+
+fn fault_response(fault: Fault) -> CallResponse {
+    // A fault is always written as JSON. The flag only selects the format of a reply or a rejection.
+    let is_json = false;
+    CallAnswer::from(fault).into_response(is_json, None)
+}

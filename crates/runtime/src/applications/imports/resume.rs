@@ -1,0 +1,90 @@
+//! Lets an import go on after its callee was restored from a backup, or has a new journal.
+//!
+//! The record of an import names the incarnation of the callee's journal. If the callee has another incarnation, it may
+//! have lost steps that it has answered, and events that were copied from it. So the jobs and the copy of the import
+//! wait. `imports lost` lists the losses, and `imports resume` accepts them by recording the new incarnation.
+
+use catga_core::Fault;
+use catga_host::BoxFuture;
+use serde::Serialize;
+
+use crate::applications::CheckedImport;
+use crate::applications::copies::resumption::Resumption;
+use crate::calls::{Calls, ImportRecord};
+use crate::command::commit::Writes;
+use crate::sagas::{LostStep, lost_steps};
+use crate::scheduler::conflicts::Conflicts;
+
+const LOG_TARGET: &str = "catga_runtime::node::applications::import_handle";
+
+/// The work that this application knows of, and that an imported application has lost, such as by a restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Lost {
+    /// The steps and compensations whose answers the imported application has lost, up to 10,000. Sends and direct
+    /// calls are not listed, since they leave no record in this application.
+    pub steps: Vec<LostStep>,
+    /// The number of lost effects whose events this application has copied.
+    pub copied_effects: u64,
+}
+
+/// The result of comparing this journal with the present journal of a callee.
+pub(super) struct Comparison {
+    pub(super) lost: Lost,
+    /// The writes that let the import go on. They conflict if the record of the import has changed meanwhile.
+    writes: Writes,
+}
+
+impl Comparison {
+    pub(super) fn of<'a>(
+        import: &'a CheckedImport,
+        calls: &'a Calls,
+    ) -> BoxFuture<'a, Result<Self, Fault>> {
+        Box::pin(async move {
+            let link = &import.link;
+            let journal = calls.commands.node.current_journal().await?;
+            let (offset, mut record) = ImportRecord::bound(link, calls).await?;
+            let description = link.describe(calls).await?;
+
+            let incarnation = description.position.incarnation;
+            let known = record.incarnation.replace(incarnation);
+            let former = known.filter(|known| *known != incarnation);
+            // The last offset that the callee's two incarnations share; none if the incarnation has not changed.
+            let common = former.map(|former| description.common_offset(former));
+            let mut lost = Lost::default();
+            if let Some(common) = common {
+                lost.steps = lost_steps(journal, &link.application, incarnation, common).await?;
+            }
+
+            // To resume also means to accept that the copy lacks the events that the callee has forgotten.
+            record.missed_upto = description.forgotten_upto;
+            let mut writes = record.writes(link, Some(offset));
+            if let Some(copier) = &import.copy {
+                let common = common.unwrap_or(u64::MAX);
+                let resumption =
+                    Resumption::find(copier, calls, incarnation, common, record.begins_after)
+                        .await?;
+                lost.copied_effects = resumption.lost;
+                writes.events.extend(resumption.event);
+            }
+            Ok(Self { lost, writes })
+        })
+    }
+}
+
+/// Binds `import` to the present journal of its callee, and returns what the callee has lost.
+pub(super) async fn resume(import: &CheckedImport, calls: &Calls) -> Result<Lost, Fault> {
+    let mut conflicts = Conflicts::default();
+    let lost = loop {
+        let Comparison { lost, writes } = Comparison::of(import, calls).await?;
+        if !conflicts.must_repeat(calls.commands.request_writes(writes).await)? {
+            break lost;
+        }
+    };
+
+    let application = &import.link.application;
+    let steps = lost.steps.len();
+    tracing::info!(target: LOG_TARGET, application, steps, lost.copied_effects, "resumed an import");
+    Ok(lost)
+}

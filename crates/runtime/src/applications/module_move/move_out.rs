@@ -1,0 +1,218 @@
+//! Runs `imports hand-over` in the monolith: marks the open jobs of a module, makes a backup, and ends the marked jobs.
+//!
+//! The order of these steps lets each job run on exactly one side. A marked job does not run, so the backup has the
+//! job's last state. The monolith ends its copy of the job only after the backup is recorded. The command may be
+//! interrupted after any step, and can then be repeated.
+
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode};
+use catga_host::BoxFuture;
+use catga_journal::Journal;
+
+use super::jobs::{OpenJob, OpenJobs};
+use super::{HandedOver, backup_name};
+use crate::calls::{Calls, HandOverRecord, ImportRecord, Link};
+use crate::command::catalog::{Catalog, Handler};
+use crate::command::forward::{ReleaseAnswer, release_of};
+use crate::maintenance::backups::BackupMaker;
+use crate::maintenance::rehearsal::rehearse_again;
+use crate::scheduler::listing::ScannedRecord;
+use crate::scheduler::restore::{HANDED_OVER, Move};
+use crate::{BackupError, Backups};
+
+const LOG_TARGET: &str = "catga_runtime::upkeep::hand_over";
+
+/// Moves a module to the callee of `link`, by way of a backup that is written to `destination`.
+///
+/// The jobs that move are those that this application can neither run nor call, and the sends whose names begin with
+/// one of `send_prefixes`.
+pub(crate) fn move_out<'a>(
+    calls: &'a Calls,
+    link: &'a Link,
+    backups: &'a Arc<BackupMaker>,
+    destination: Backups,
+    send_prefixes: &'a [&'a str],
+) -> BoxFuture<'a, Result<HandedOver, BackupError>> {
+    Box::pin(async move {
+        let commands = &*calls.commands;
+        let scheduler = &calls.scheduler;
+        let application = &link.application;
+        if link.shard.is_some() {
+            let why = "a module moves into one application, and not into shards";
+            return Err(refused(why.to_owned()));
+        }
+
+        let journal = commands.node.current_journal().await?;
+        let (offset, mut record) = ImportRecord::of(link, commands).await?;
+        if let Some(number) = record.hand_over.as_ref().and_then(|hand_over| hand_over.backup) {
+            // The earlier command may have been interrupted before its last step.
+            end_marked_jobs(calls, application).await?;
+            let backup = backup_name(number);
+            return Err(refused(format!(
+                "the module was handed over to `{application}` before, in {backup}"
+            )));
+        }
+        if record.incarnation.is_some() {
+            return Err(refused(format!(
+                "`{application}` has already answered, so it has a journal of its own"
+            )));
+        }
+        check_members(calls).await?;
+        check_other_imports(calls, link).await?;
+
+        let jobs = OpenJobs::read(scheduler).await?;
+        let moves = |job: &OpenJob| job.is_foreign(scheduler) || job.has_name_in(send_prefixes);
+        jobs.check_children(scheduler).await?;
+        jobs.change(scheduler, &moves, Move::Mark(HANDED_OVER, application)).await?;
+
+        // The move is recorded before the backup, so that the new application finds the record in its journal.
+        let hand_over = record_of_move(journal, &calls.catalog, application);
+        let marked_at = hand_over.marked_at;
+        record.hand_over = Some(hand_over);
+        // Both journals have the events up to here, so the copy must not fetch them again.
+        record.begins_after = marked_at;
+        commands.request_writes(record.writes(link, Some(offset))).await?;
+
+        let backup = backups.make(destination).await?;
+        // A node that starts with the module changes `marked_at`. The backup may then lack the work of that node.
+        let (offset, mut record) = ImportRecord::of(link, commands).await?;
+        let hand_over = record.hand_over.as_mut();
+        let Some(hand_over) = hand_over.filter(|hand_over| hand_over.marked_at == marked_at) else {
+            return Err(refused("a release with the module has started meanwhile".to_owned()));
+        };
+        hand_over.backup = Some(backup.number);
+        commands.request_writes(record.writes(link, Some(offset))).await?;
+
+        // The list is read again, since the earlier one does not show the marks.
+        let jobs = OpenJobs::read(scheduler).await?;
+        let (sagas, sends) =
+            jobs.change(scheduler, &OpenJob::is_marked, Move::End(application)).await?;
+        rehearse_again(scheduler).await;
+        tracing::info!(target: LOG_TARGET, application, sagas, sends, backup = backup.number, "handed a module over");
+
+        let named_sends_left = jobs.named_sends_to(scheduler, application);
+        Ok(HandedOver { backup, sagas, sends, named_sends_left })
+    })
+}
+
+/// Creates the record of a move to `application` whose jobs have just been marked.
+///
+/// The record lists the commands of both sides. By those lists, a node later tells which of the two programs it runs.
+fn record_of_move(journal: &dyn Journal, catalog: &Catalog, application: &str) -> HandOverRecord {
+    let mut hand_over = HandOverRecord {
+        incarnation: journal.incarnation(),
+        marked_at: journal.applied().get().0,
+        ..HandOverRecord::default()
+    };
+    for (name, handler) in catalog.handlers() {
+        match handler {
+            Handler::Imported(imported) if imported.application == application => {
+                hand_over.commands_moved.push(name.to_owned());
+            }
+            Handler::Imported(_) => {}
+            _ => hand_over.commands_left.push(name.to_owned()),
+        }
+    }
+    hand_over
+}
+
+/// Makes the operator choose which named sends move, since the new application cannot replace or remove those that
+/// stay.
+///
+/// Fails if this application has named sends of the module's commands, and `prefixes` is empty or has a prefix that
+/// matches no send.
+pub(crate) async fn check_named_sends(
+    calls: &Calls,
+    link: &Link,
+    prefixes: &[&str],
+) -> Result<(), BackupError> {
+    let (_, record) = ImportRecord::of(link, &calls.commands).await?;
+    let jobs = OpenJobs::read(&calls.scheduler).await?;
+    let left = jobs.named_sends_to(&calls.scheduler, &link.application);
+
+    let has_chosen =
+        !prefixes.is_empty() && prefixes.iter().all(|prefix| jobs.has_name_with(prefix));
+    // The choice was made when the move began. If the callee has answered, `move_out` refuses with a better reason.
+    let is_too_late = record.hand_over.is_some() || record.incarnation.is_some();
+    if has_chosen || left.is_empty() || is_too_late {
+        return Ok(());
+    }
+    Err(refused(format!(
+        "the named sends {left:?} would stay here, and `{}` could neither replace nor remove them; move its own with \
+         `--with-sends PREFIX`, where each prefix matches a send, or keep all with `--with-sends none`",
+        link.application
+    )))
+}
+
+/// Ends the marked jobs of an interrupted move, once the callee of `link` has answered from the backup of that move.
+pub(crate) async fn finish_interrupted(calls: &Calls, link: &Link) -> Result<(), Fault> {
+    for other in &calls.links.0 {
+        // A mark does not say which module its job belongs to. While any callee has never answered, some marked jobs
+        // may be waiting for the move to that callee.
+        if ImportRecord::has_never_answered(calls.journal(), &other.application).await? {
+            return Ok(());
+        }
+    }
+    end_marked_jobs(calls, &link.application).await
+}
+
+/// Ends every job that is still marked, as a job that goes on in `application`.
+pub(super) async fn end_marked_jobs(calls: &Calls, application: &str) -> Result<(), Fault> {
+    let jobs = OpenJobs::read(&calls.scheduler).await?;
+    jobs.change(&calls.scheduler, &OpenJob::is_marked, Move::End(application)).await?;
+    rehearse_again(&calls.scheduler).await;
+    Ok(())
+}
+
+/// Fails unless every member has the same commands as this node. A member that still had the module would go on
+/// recording the module's events after the backup.
+async fn check_members(calls: &Calls) -> Result<(), BackupError> {
+    let node = &calls.node;
+    let own = &calls.commands.releases.own;
+    let Some(peers) = &node.peers else { return Ok(()) };
+
+    for member in peers.members().into_iter().filter(|member| member.name != node.name) {
+        let why = match release_of(&**peers, &member.name).await {
+            ReleaseAnswer::Announced { release, .. } if release.has_commands_of(own) => continue,
+            ReleaseAnswer::Announced { .. } | ReleaseAnswer::FormerBuild => {
+                "has other commands than this node"
+            }
+            ReleaseAnswer::Silent | ReleaseAnswer::Stopping => "does not answer",
+        };
+        let name = member.name;
+        return Err(refused(format!(
+            "{name} {why}, so it may still have the module; finish the release, or remove it"
+        )));
+    }
+    Ok(())
+}
+
+/// Fails if another import may have replaced a module too. The jobs of the two modules could not be told apart.
+async fn check_other_imports(calls: &Calls, link: &Link) -> Result<(), BackupError> {
+    // An earlier release may have moved a module under another name, to an application that has not started yet.
+    for ScannedRecord { name: application, record, .. } in
+        ImportRecord::of_former_imports(calls).await?
+    {
+        if let Some(number) = record.awaited_hand_over().and_then(|hand_over| hand_over.backup) {
+            return Err(refused(format!(
+                "a module was handed over to `{application}` in backup {number}; start it from there, under any name"
+            )));
+        }
+    }
+
+    for other in calls.links.0.iter().filter(|other| other.application != link.application) {
+        let (_, record) = ImportRecord::of(other, &calls.commands).await?;
+        if record.incarnation.is_none() && record.hand_over.is_none() {
+            return Err(refused(format!(
+                "`{}` has never answered either, so some jobs may be its own; start it, or move one module in each release",
+                other.application
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn refused(why: String) -> BackupError {
+    Fault::new(FaultCode::WrongState, format!("cannot hand over: {why}")).of_call().into()
+}

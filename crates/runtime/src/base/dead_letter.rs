@@ -1,0 +1,124 @@
+//! A dead letter as operators see it, and their requests to retry or discard one.
+//!
+//! Subscribers and tables each store their dead letters in their own way. Both list them as [`DeadLetter`], and check a
+//! request against [`ExpectedDeadLetter`] before they record it as an event.
+
+use bytes::Bytes;
+use catga_core::{Fault, FaultCode, NewEvent, Position, StreamName, Timestamp};
+
+use super::error_cause::cause;
+
+/// The most times that a dead letter is checked for one request. The check is repeated whenever another request for the
+/// same subscriber or table is recorded between the check and the append.
+pub(crate) const CHECKS_MAX: usize = 100;
+
+/// An event that a subscriber with `each = "cluster"` failed to process in all attempts, or that a table could not
+/// store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeadLetter {
+    /// The name of the event.
+    pub event: String,
+    /// The position of the event's effect.
+    pub position: Position,
+    /// The index of the event within that effect, from 0.
+    pub index: u32,
+    /// The stream of the event.
+    pub stream: StreamName,
+    /// The number of attempts.
+    pub attempts: u32,
+    /// The first 500 characters of the last error.
+    pub error: String,
+    /// The wall time of the last attempt.
+    pub at: Timestamp,
+    /// The number of later events of the stream that wait behind this one.
+    pub parked: usize,
+    /// True if an attempt may be running. Either a requested retry has not ended, or the subscriber attempts this event
+    /// to find out whether an outage is over.
+    pub is_retried: bool,
+    /// The request of an operator that the owner has not finished yet.
+    pub(crate) request: Option<DeadLetterRequest>,
+}
+
+impl DeadLetter {
+    /// True from the request for a retry until that retry has used all its attempts. The attempts that a subscriber
+    /// makes by itself during an outage do not count.
+    pub fn has_attempts_left(&self) -> bool {
+        self.request == Some(DeadLetterRequest::Retry)
+    }
+
+    /// The error without its numbers, ids and quoted parts, so that dead letters of one cause can be counted and
+    /// retried together.
+    ///
+    /// `connection refused (os error 111)` becomes `connection refused (os error #)`.
+    pub fn cause(&self) -> String {
+        cause(&self.error)
+    }
+}
+
+/// What an operator wants done with a dead letter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DeadLetterRequest {
+    /// Give the event a full set of attempts again.
+    Retry,
+    /// Remove the event from the queue without delivering it.
+    Discard,
+}
+
+/// The precondition of a request: the dead letter is idle, and is still as the operator has seen it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ExpectedDeadLetter {
+    /// The number of attempts that the operator has seen. With none, the dead letter only has to be idle.
+    pub(crate) attempts: Option<u32>,
+}
+
+impl ExpectedDeadLetter {
+    /// Checks that `request` may be recorded for `letter`, which is none if the event is not listed as a dead letter.
+    pub(crate) fn check(
+        self,
+        letter: Option<&DeadLetter>,
+        request: DeadLetterRequest,
+    ) -> Result<(), Fault> {
+        match self.obstacle(letter, request) {
+            None => Ok(()),
+            Some(why) => Err(Fault::new(FaultCode::WrongState, why).of_call()),
+        }
+    }
+
+    /// Why `request` must be rejected, if it must.
+    fn obstacle(
+        self,
+        letter: Option<&DeadLetter>,
+        request: DeadLetterRequest,
+    ) -> Option<&'static str> {
+        // A missing or discarded dead letter is an obstacle only if the operator has seen it in another state.
+        let was_seen = self.attempts.is_some();
+        let Some(letter) = letter else {
+            let why = "the event is no longer a dead letter: it was delivered or discarded";
+            return was_seen.then_some(why);
+        };
+        if letter.request == Some(DeadLetterRequest::Discard) {
+            return was_seen.then_some("a discard of the dead letter is recorded already");
+        }
+
+        if letter.is_retried && request == DeadLetterRequest::Discard {
+            Some(
+                "the dead letter is being retried, so an attempt may be running. Wait until the retry has ended, or \
+                 use `letters NAME discard --force`, after which the attempt may still complete",
+            )
+        } else if letter.request.is_some() {
+            Some("the dead letter is being retried already")
+        } else if self.attempts.is_some_and(|seen| seen != letter.attempts) {
+            Some(
+                "the dead letter has another number of attempts: it was retried, and has failed again",
+            )
+        } else {
+            None
+        }
+    }
+}
+
+/// Creates an event that Catga itself records, with schema version 1 and no tags.
+pub(crate) fn own_event(stream: StreamName, name: &'static str, payload: Bytes) -> NewEvent {
+    NewEvent { stream, name: name.into(), schema: 1, tags: Vec::new(), payload }
+}

@@ -1,0 +1,82 @@
+//! Relates the first calls of a link to the copy of the callee's events.
+//!
+//! A copy must not repeat events that this journal has from before the import. And a job must not run before a copy
+//! `.from_now()` has begun, or the copy would miss the events of that job.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Fault, FaultCode, Offset};
+use catga_journal::{Filter, Journal};
+
+use super::Link;
+use crate::base::context::{NodeContext, last_event};
+use crate::base::race::yield_now;
+
+impl Link {
+    /// Fails if a copy from the callee's first event would repeat events of this journal. That happens if a module has
+    /// moved without `imports hand-over`.
+    pub(crate) async fn check_first_copy(&self, journal: &dyn Journal) -> Result<(), Fault> {
+        let Some(name) = self.first_own_event(journal).await? else { return Ok(()) };
+        let message = format!(
+            "this journal has events `{name}` from before the import, which the copy may repeat; move the module with \
+             `imports hand-over`; only if its data and jobs are to stay here, import them `.from_now()`"
+        );
+        Err(Fault::new(FaultCode::DependencyUnavailable, message))
+    }
+
+    /// The name of an event in this journal that a copy from the callee's first event would repeat.
+    pub(crate) async fn first_own_event(
+        &self,
+        journal: &dyn Journal,
+    ) -> Result<Option<Arc<str>>, Fault> {
+        // Events of the copied types may be copies from another shard.
+        if let Some(shard) = &self.shard
+            && shard.has_any_answered(journal).await?
+        {
+            return Ok(None);
+        }
+        // A copy `.from_now()` repeats nothing.
+        if self.first_read.is_some() {
+            return Ok(None);
+        }
+
+        for names in &self.copied {
+            let mut after = Offset::ZERO;
+            let end = journal.applied().get();
+            while after < end {
+                let page = journal.page(after, &Filter::Names(names), 1).await?;
+                if let Some(event) = page.events.first() {
+                    return Ok(Some(event.name.clone()));
+                }
+                after = page.upto;
+                yield_now().await;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Waits until a copy `.from_now()` has recorded where it begins. Otherwise a saga could miss the event that its own
+    /// step has caused at the callee.
+    pub(crate) async fn wait_for_first_read(
+        &self,
+        node: &NodeContext,
+        within: Duration,
+    ) -> Result<(), Fault> {
+        let Some(cursor) = &self.first_read else { return Ok(()) };
+        let until = node.host.now() + within;
+        loop {
+            let applied = node.journal.applied().get();
+            if last_event(&*node.journal, cursor).await?.is_some() {
+                return Ok(());
+            }
+            if node.deadlines.by(until, node.journal.applied().reach(applied.next())).await
+                != Ok(true)
+            {
+                let message =
+                    format!("the copy of the events of `{}` has not begun", self.application);
+                return Err(Fault::new(FaultCode::DependencyUnavailable, message));
+            }
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Declares what the [`Catalog`](super::Catalog) holds for one command: the kind of its handler, its schemas, and the
+//! functions that read its encoded payloads.
+
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use catga_core::saga::{Driver, SagaInfo};
+use catga_core::{Context, EncodedCommand, EncodedRejection, Fault, Offset};
+use catga_host::BoxFuture;
+
+use super::AttemptResult;
+use crate::FindingCode;
+use crate::base::context::NodeContext;
+use crate::base::message_type::without_path;
+use crate::command::releases::renamed_fields::Reader;
+use crate::command::schemas::CommandSchemas;
+use crate::command::sends::CurrentJob;
+use crate::command::views::Views;
+
+/// Makes one attempt with a handler that takes no `Tx`. The arguments are the encoded command, its context, the offset
+/// that the views of the service must reach first, and the job that runs the command.
+type RunPlain =
+    dyn Fn(Bytes, Context, Offset, CurrentJob) -> BoxFuture<'static, AttemptResult> + Send + Sync;
+
+/// Creates the driver of one saga from its encoded command.
+pub(super) type StartSaga = dyn Fn(Bytes, SagaInfo) -> Driver + Send + Sync;
+
+/// How a job runs a command.
+pub(crate) enum Handler {
+    /// A handler with a `Tx`. It runs through a [`JoinedHandler`](super::JoinedHandler), which is not stored here
+    /// because it can be created only once the journal is open.
+    Durable,
+    /// A handler without a `Tx`.
+    Plain(Box<RunPlain>),
+    Saga(SagaHandler),
+    /// The handler is in another application.
+    Imported(ImportedHandler),
+}
+
+/// Encodes the reply of a command from JSON that an operator has entered.
+pub(super) type ReplyFromJson = fn(&str) -> Result<Bytes, Fault>;
+
+/// Returns the application of the shard that runs a command; none if that shard is this application. The argument is
+/// the encoded command, or none if this build cannot read the command.
+pub(super) type ShardOfPayload = dyn Fn(Option<&[u8]>) -> Option<String> + Send + Sync;
+
+/// A command that another application handles.
+pub(crate) struct ImportedHandler {
+    /// The name of that application. For a sharded application, this is the name that all its shards share.
+    pub(crate) application: String,
+    pub(super) reply_from_json: ReplyFromJson,
+}
+
+/// A command that one of several shards handles, depending on its key.
+pub(super) struct ShardedHandler {
+    pub(super) callee: Box<ShardOfPayload>,
+    pub(super) reply_from_json: ReplyFromJson,
+}
+
+/// A command that starts a saga.
+pub(crate) struct SagaHandler {
+    pub(crate) start: Box<StartSaga>,
+    /// The views of the saga's service, which the code in `saga.run` may read.
+    pub(crate) views: Views,
+    /// The name of the format of the results of `saga.run`.
+    pub(super) call_format: &'static str,
+}
+
+/// The handler of one command, and the functions that read its encoded payloads and answers.
+///
+/// The function pointers hide the Rust types, since a job knows its command only by name.
+pub(crate) struct CatalogEntry {
+    pub(crate) handler: Handler,
+    /// Set if shards handle the command. `handler` then runs it only if its key belongs to this application.
+    pub(super) sharded: Option<ShardedHandler>,
+    /// The path of the command's Rust type. It is only compared and shown, and never stored.
+    pub(super) rust_name: &'static str,
+    /// The name of the format of the command and its answers.
+    pub(super) format: &'static str,
+    pub(crate) schemas: CommandSchemas,
+    /// The first version with the current schema of the reply. It is computed lazily and once, since that iterates over
+    /// all past versions.
+    pub(crate) reply_since: LazyLock<u32>,
+    /// Checks that a payload of the current schema can be decoded.
+    pub(super) check: fn(&[u8]) -> Result<(), String>,
+    /// Decodes a command and encodes it again, which reveals the fields that this build ignores. The next two fields do
+    /// the same for a reply and for a rejection.
+    pub(super) reread: Reader,
+    pub(crate) reread_reply: Reader,
+    pub(crate) reread_rejection: Reader,
+    /// The text of an encoded rejection, or the reason why it cannot be decoded.
+    pub(crate) rejection: fn(&EncodedRejection) -> String,
+    /// The code of an encoded rejection; none if it cannot be decoded.
+    pub(crate) rejection_code: fn(&EncodedRejection) -> Option<&'static str>,
+    /// True if an encoded rejection is of the kind `Forbidden`.
+    pub(crate) is_forbidden: fn(&EncodedRejection) -> bool,
+    /// Encodes a command from JSON that an operator has entered.
+    pub(crate) from_json: fn(&str) -> Result<EncodedCommand, Fault>,
+}
+
+impl CatalogEntry {
+    pub(crate) fn is_sharded(&self) -> bool {
+        self.sharded.is_some()
+    }
+
+    /// Raises a finding if `command` has the name of this entry, but seems to be an unrelated Rust type.
+    ///
+    /// Two cases are accepted: a type of the same name in another module, which counts as a copy, and another version
+    /// of the command.
+    pub(crate) fn check_type(&self, node: &NodeContext, command: &EncodedCommand) {
+        let name = &*command.name;
+        let sent = command.rust_name;
+        let handled = self.rust_name;
+        let is_unrelated = sent != handled
+            && command.schema == self.schemas.version
+            && without_path(sent) != without_path(handled);
+        if is_unrelated {
+            let message = format!(
+                "`{sent}` is sent as `{name}`, so the handler of `{handled}` runs it; give each its own `name`, or if \
+                 they are one command, give both types the same name"
+            );
+            node.findings
+                .warn(FindingCode::CommandNameShared.finding(message).with("command", name));
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! The trait through which a job runs a handler that takes a `Tx`. `durable/joined.rs` implements it.
+//!
+//! The job *joins* its own writes to the effect of the command. For example, the record of a send is removed in the
+//! same effect that has the events of the sent command.
+
+use bytes::Bytes;
+use catga_core::sorted::VecMap;
+use catga_core::{Context, Failure, Offset};
+use catga_engine::IdempotencyKey;
+use catga_host::BoxFuture;
+
+use crate::command::admission::PayloadHashes;
+use crate::command::commit::JoinedJob;
+
+/// Runs a handler that takes a `Tx` for a job, and commits the writes of the job in the same effect.
+pub(crate) trait JoinedHandler: Send + Sync + 'static {
+    /// Runs the command in `payload`, and returns the offset of its effect. `key` gives the command an idempotency key,
+    /// such as that of an inbox's message, with the hashes that identify a retry.
+    ///
+    /// # Errors
+    /// When no effect is known to be recorded. The effect may still be recorded afterwards.
+    fn try_joined<'a>(
+        &'a self,
+        payload: &'a Bytes,
+        context: &'a Context,
+        joined: &'a JoinedJob<'a>,
+        key: Option<(IdempotencyKey, PayloadHashes)>,
+    ) -> BoxFuture<'a, Result<Offset, JoinedError>>;
+}
+
+/// Why a joined command has no effect: a fault, or the text of a rejection that is not recorded.
+pub(crate) type JoinedError = Failure<String>;
+
+/// The [`JoinedHandler`] of each command that has a handler with a `Tx`, by the name of the command.
+pub(crate) type JoinedHandlers = VecMap<&'static str, Box<dyn JoinedHandler>>;

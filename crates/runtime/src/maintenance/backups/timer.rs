@@ -1,0 +1,316 @@
+//! The task that makes the scheduled backups. It runs on every node, and only the leader makes backups.
+//!
+//! In each *round*, the task reads the newest backup in the directory or bucket of the schedule. The leader then makes
+//! a new backup if that one is older than the interval, and if the journal has changed since.
+//!
+//! The time of the last backup is stored nowhere but in the directory. So the interval is kept across restarts and
+//! elections. A record in the journal would be worse: writing it would be a change that needs yet another backup.
+//!
+//! The task also notices when two journals use one directory, such as production and a restored copy for a rehearsal.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Fault, Offset};
+use catga_engine::COMPACT_STORAGE;
+use catga_host::{Backoff, timeout};
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Unit;
+
+use super::schedule::BackupSchedule;
+use super::{BackupMaker, on_background_thread};
+use crate::base::context::leadership_changed;
+use crate::base::metrics::gauge_value;
+use crate::base::race::unless;
+use crate::{Backup, FindingCode};
+
+const LOG_TARGET: &str = "catga_runtime::upkeep::backup::schedule";
+
+/// The longest pause after a successful round. Followers run rounds too, so that a follower with wrong credentials for
+/// a bucket reports them before it becomes the leader.
+const ROUND_INTERVAL_MAX: Duration = Duration::from_secs(60);
+
+/// The pauses after failed rounds.
+const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(5));
+
+/// A round raises a finding if it takes longer than both this time and the interval of the schedule. A volume may hang
+/// without ever returning an error.
+const STALL_WAIT: Duration = Duration::from_mins(10);
+
+/// The shortest interval for backups into a directory, as opposed to a bucket, before engine version 6. In that older
+/// format each backup copies the whole growing segment, so frequent backups would fill the volume within a day.
+const FORMER_FORMAT_INTERVAL: Duration = Duration::from_hours(1);
+
+/// The task that follows a [`BackupSchedule`].
+pub(super) struct BackupTimer {
+    maker: Arc<BackupMaker>,
+    schedule: BackupSchedule,
+    /// The time up to which the backups are known to have every effect. While the journal is idle, this time advances
+    /// without new backups.
+    current_until: Gauge,
+    /// True once this process has seen or made a backup of this journal in the directory.
+    had_backups: bool,
+    /// The incarnation of the other journal that this node has last *overtaken*. That journal had the newest backup in
+    /// the directory, and this node then made a newer one.
+    overtaken_journal: Option<u64>,
+}
+
+/// The newest backups in the directory of the schedule.
+struct NewestBackups {
+    /// The newest backup of this journal.
+    own: Option<Backup>,
+    /// The newest backup of all, if another journal has made it, such as a copy for a rehearsal.
+    foreign: Option<Backup>,
+}
+
+impl BackupTimer {
+    pub(super) fn new(maker: Arc<BackupMaker>, schedule: BackupSchedule) -> Self {
+        let help = "Time up to which the scheduled backups are known to have everything";
+        let current_until =
+            maker.metrics.add("backup_current_timestamp", help, Some(Unit::Seconds));
+        Self { maker, schedule, current_until, had_backups: false, overtaken_journal: None }
+    }
+
+    /// Runs rounds until the node shuts down, and raises the finding `backups-failing` while rounds fail.
+    pub(super) async fn run(mut self) {
+        let maker = self.maker.clone();
+        let BackupSchedule { into, every } = self.schedule.clone();
+        let node = &maker.commands.node;
+        let mut failures_in_a_row = 0_u32;
+        let report_failing = |why: &str| {
+            let message = format!("no backups are made in {}: {why}", into.dir().display());
+            node.findings.warn(FindingCode::BackupsFailing.finding(message));
+        };
+        if self.interval() > every {
+            tracing::info!(target: LOG_TARGET,
+                "until engine version 6 is active, the directory gets one backup an hour"
+            );
+        }
+
+        while node.lifecycle.check().is_ok() {
+            // This is read before the round, so that an election during the round also ends the pause after it.
+            let leadership_changes = node.journal.leadership_changes().get();
+
+            // A timeout only raises the finding. The round is not cancelled, and may still succeed.
+            let mut round = Box::pin(self.round());
+            let limit = every.max(STALL_WAIT);
+            let outcome = loop {
+                match timeout(&*node.host, limit, &mut round).await {
+                    Ok(outcome) => break outcome,
+                    Err(_) => {
+                        report_failing(&format!("the last attempt has not ended within {limit:?}"));
+                    }
+                }
+            };
+
+            let pause = match outcome {
+                Ok(time_until_due) => {
+                    failures_in_a_row = 0;
+                    node.findings.clear(FindingCode::BackupsFailing);
+                    time_until_due.min(every).min(ROUND_INTERVAL_MAX)
+                }
+                Err(why) => {
+                    // The first failure raises no finding. Its cause may be an election, or a backup that an operator
+                    // is making on another node.
+                    if failures_in_a_row > 0 {
+                        report_failing(&why);
+                    }
+                    failures_in_a_row = failures_in_a_row.saturating_add(1);
+                    RETRY.longest(failures_in_a_row - 1).min(every)
+                }
+            };
+
+            // An election ends the pause, since this node may have become the leader. So does a requested backup, since
+            // that is how an operator corrects several of the failures.
+            let election = leadership_changed(&*node.journal, leadership_changes);
+            let waiting = unless(election, node.host.sleep(pause));
+            drop(round);
+            unless(maker.made_on_request.notified(), waiting).await;
+        }
+    }
+
+    /// Makes a backup if this node leads and a backup is due. Returns the time until the next backup may be due, or the
+    /// reason for a failure.
+    async fn round(&mut self) -> Result<Duration, String> {
+        let maker = self.maker.clone();
+        let every = self.interval();
+        let node = &maker.commands.node;
+
+        let newest = self.read_newest_backups().await;
+        // Only on the leader does this failure prevent a backup.
+        if newest.is_err() && node.runs_here() {
+            maker.failures.inc();
+        }
+        let NewestBackups { own, foreign } = newest?;
+        if !node.runs_here() {
+            return Ok(ROUND_INTERVAL_MAX);
+        }
+        if let Some(own) = &own
+            && let Err(why) = self.check_journal_continues(own).await
+        {
+            maker.failures.inc();
+            return Err(why);
+        }
+
+        let backed_up_to = own.as_ref().map_or(Offset::ZERO, |backup| backup.position.offset);
+        let is_current = node.journal.applied().get() <= backed_up_to;
+        if is_current {
+            self.advance_current_until(node.host.wall_ms());
+        }
+        let foreign_journal = foreign.as_ref().map(|backup| backup.position.incarnation);
+        if let Some(foreign) = &foreign {
+            self.report_foreign_backup(foreign);
+        }
+
+        let time_until_due_after = |backup: &Backup| {
+            // `abs_diff`, so that a backup from a clock that was far ahead counts as old and cannot stop the schedule.
+            let age_ms = node.host.wall_ms().abs_diff(backup.at.as_millis());
+            every.saturating_sub(Duration::from_millis(age_ms))
+        };
+        let time_until_due = own.as_ref().map_or(Duration::ZERO, time_until_due_after);
+
+        // While a copy has the newest backup, `restore` takes that copy for the successor of this journal. So this
+        // journal makes a backup at once, but only once for each other journal. Otherwise two running journals would
+        // overtake each other every minute.
+        let must_overtake = foreign_journal.is_some() && foreign_journal != self.overtaken_journal;
+        if !must_overtake {
+            if !time_until_due.is_zero() {
+                return Ok(time_until_due);
+            }
+            // The newest backup is this journal's, and has every effect.
+            if is_current && foreign_journal.is_none() {
+                return Ok(every);
+            }
+        }
+
+        let _no_requested_backup = maker.schedule_lock.write().await;
+        let made = maker.make_now(self.schedule.into.clone().thinned()).await;
+        let made = made.map_err(|error| error.to_string())?;
+        self.note_own_backup(&made);
+        self.overtaken_journal = foreign_journal.or(self.overtaken_journal);
+
+        // Even a backup that took the whole interval is followed by a pause, since old files cannot be removed while a
+        // backup runs.
+        Ok(time_until_due_after(&made).max(every / 10))
+    }
+
+    /// Raises the finding `backups-shared` about the backup of another journal.
+    ///
+    /// The other journal is usually a copy, but it may also be the successor of this journal. That happens if the
+    /// machines of a lost zone return after their journal was restored elsewhere. The message covers both cases.
+    fn report_foreign_backup(&self, foreign: &Backup) {
+        let message = format!(
+            "another journal has made backup {} of {} in {}, so `restore` needs `--which`. If that is a copy, remove \
+             its `[backup]`, BACKUP_DIR and BACKUP_EVERY. If it has replaced this journal, stop these nodes, and keep \
+             their data",
+            foreign.number,
+            foreign.at,
+            self.schedule.into.dir().display()
+        );
+        self.maker.commands.node.findings.warn(FindingCode::BackupsShared.finding(message));
+    }
+
+    /// Fails unless this journal has the last effect of `backup`.
+    ///
+    /// The same incarnation does not prove that. A copy of a data directory has the incarnation of its original, and
+    /// may have fewer or other effects.
+    async fn check_journal_continues(&self, backup: &Backup) -> Result<(), String> {
+        let node = &self.maker.commands.node;
+        let end = backup.position.offset;
+        let to_text = |fault: Fault| fault.to_string();
+
+        // This node may only lag: another node may have become the leader, and made that backup. So the cluster is
+        // asked for the end of the journal before the journal counts as too short.
+        let is_long_enough = node.journal.applied().get() >= end
+            || node.confirmed_head(node.limits.deadline).await.map_err(to_text)?.offset >= end;
+        // The stamp identifies the effects up to `end`. A backup without a stamp is checked only by its length.
+        if is_long_enough
+            && (backup.stamp.is_none()
+                || backup.stamp == node.journal.stamp(end).map_err(to_text)?)
+        {
+            return Ok(());
+        }
+
+        Err(format!(
+            "its newest backup, {} of {}, has effects that this journal lacks, so this node runs on an older copy of \
+             its data, or a copy has made that backup. Stop all nodes, and restore a backup. If its data is the right \
+             one, run `backup` once. If this is a trial, remove `[backup]`, BACKUP_DIR and BACKUP_EVERY",
+            backup.number, backup.at
+        ))
+    }
+
+    /// The interval of the schedule, or [`FORMER_FORMAT_INTERVAL`] if that applies and is longer.
+    fn interval(&self) -> Duration {
+        let every = self.schedule.every;
+        let has_former_format = self.maker.commands.node.journal.engine().active < COMPACT_STORAGE;
+        if has_former_format && !self.is_bucket() {
+            FORMER_FORMAT_INTERVAL.max(every)
+        } else {
+            every
+        }
+    }
+
+    /// True if the backups go to an object store, and not to a directory of the file system.
+    fn is_bucket(&self) -> bool {
+        self.schedule.into.objects().is_some()
+    }
+
+    /// Reads the newest backups in the directory of the schedule.
+    ///
+    /// # Errors
+    /// When the directory cannot be read, or when it is not safe to add a backup there.
+    async fn read_newest_backups(&mut self) -> Result<NewestBackups, String> {
+        let node = self.maker.commands.node.clone();
+        let incarnation = node.journal.incarnation();
+        let backups = self.schedule.into.clone();
+        let files = node.host.files();
+        let read = async move {
+            match backups.newest(&files)? {
+                Some(foreign) if foreign.position.incarnation != incarnation => {
+                    let own = backups.newest_of(&files, incarnation)?;
+                    Ok(NewestBackups { own, foreign: Some(foreign) })
+                }
+                own => Ok(NewestBackups { own, foreign: None }),
+            }
+        };
+        let newest =
+            on_background_thread(&*node.host, read).await.map_err(|error| error.to_string())?;
+
+        match (&newest.own, &newest.foreign) {
+            (Some(own), _) => self.note_own_backup(own),
+            // The nodes may have started without their data. A backup of their empty journal would then become the
+            // newest one, and hide the backups that have the data.
+            (None, Some(foreign)) => {
+                return Err(format!(
+                    "its newest backup, {} of {}, is of another journal. If this journal has replaced that one, as \
+                     after a restore, run `backup` once. If this is a copy, remove `[backup]`, BACKUP_DIR and \
+                     BACKUP_EVERY. If the nodes have started without their data, stop them and restore that backup",
+                    foreign.number, foreign.at
+                ));
+            }
+            // The volume may no longer be mounted. A new backup would then land on the wrong disk.
+            (None, None) if self.had_backups && !self.is_bucket() => {
+                let why = "it has lost its backups; mount its volume again, or restart this node if they were \
+                           removed on purpose";
+                return Err(why.to_owned());
+            }
+            (None, None) => {}
+        }
+        Ok(newest)
+    }
+
+    /// Notes that `backup` is the newest backup of this journal, and updates the metrics.
+    fn note_own_backup(&mut self, backup: &Backup) {
+        self.had_backups = true;
+        self.maker.set_last_backup_time(backup.at.as_millis());
+        self.advance_current_until(backup.at.as_millis());
+    }
+
+    /// Notes that the backups have every effect up to the wall time `at_ms`.
+    fn advance_current_until(&self, at_ms: u64) {
+        let now = gauge_value(self.maker.commands.node.host.wall_ms() / 1000);
+        let latest = self.current_until.get().max(gauge_value(at_ms / 1000));
+        // The gauge never shows a time in the future, although a backup may come from a clock that was ahead.
+        self.current_until.set(latest.min(now));
+    }
+}

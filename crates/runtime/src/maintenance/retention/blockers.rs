@@ -1,0 +1,164 @@
+//! Decides whether the events of a due entry must still be kept, and gives the reason in words for an operator.
+//!
+//! For example, the events of a closed order are kept while a subscriber has a dead letter for one of them, or while a
+//! table on some member has not stored them. [`Blockers`] has the facts that the leader reads once for all entries.
+//! [`blocked_by_saga`] and [`blocked_by_database`] are the two checks that need a lookup for each entry.
+
+use catga_core::sorted::{VecMap, VecSet};
+use catga_core::{Fault, StreamName};
+use catga_engine::FORGETS_EVENTS;
+use catga_journal::KeptFrom;
+
+use super::progress::{ReaderProgress, report_key};
+use super::queue::RetentionEntry;
+use super::readers::Readers;
+use crate::base::context::Feature;
+use crate::command::commit::Writes;
+use crate::command::streams::retention_queue::RetentionQueue;
+use crate::sagas::{SagaRuntime, saga_needing};
+use crate::scheduler::Scheduler;
+use crate::scheduler::held_time::HeldTime;
+use crate::subscribers::{recorded_subscribers, streams_with_dead_letters};
+
+/// The facts about the cluster that may keep a due entry from being forgotten, as they were at the start of a pass.
+pub(super) struct Blockers {
+    /// True if the active engine version can forget events.
+    can_forget: bool,
+    /// True if jobs may be held, as after a restore. That blocks all entries: a saga protects an event only by waiting
+    /// for it, and a held saga cannot begin its next wait.
+    has_held_jobs: bool,
+    /// For how long jobs were held in the past. Entries wait that much longer.
+    held_time: HeldTime,
+    /// All members, beginning with this node.
+    members: Vec<MemberProgress>,
+    /// The conditions that the reports of the other members are unchanged. An effect that forgets events needs them,
+    /// since a member that restarts withdraws its report and may need old events again.
+    pub(super) reports_unchanged: Writes,
+    /// The streams with a dead letter or a parked event, each with the name of one subscriber that has such an event.
+    dead_letters: VecMap<StreamName, String>,
+}
+
+/// How far the readers of one member have read.
+struct MemberProgress {
+    name: String,
+    progress: ReaderProgress,
+}
+
+impl Blockers {
+    /// Reads the facts from the journal. `own_progress` takes the place of a report of this node.
+    pub(super) async fn read(
+        scheduler: &Scheduler,
+        own_progress: &ReaderProgress,
+    ) -> Result<Self, Fault> {
+        let commands = &*scheduler.commands;
+        let node = &commands.node;
+        let journal = &*node.journal;
+
+        let mut members =
+            vec![MemberProgress { name: node.name.to_string(), progress: own_progress.clone() }];
+        let cluster = node.peers.as_ref().map(|peers| peers.members()).unwrap_or_default();
+        let mut reports_unchanged = Writes::default();
+        for member in cluster.iter().filter(|member| member.name != node.name) {
+            let (offset, progress) =
+                ReaderProgress::reported_by(commands, member.name.as_str()).await?;
+            reports_unchanged.require(report_key(member.name.as_str()), offset);
+            members.push(MemberProgress { name: member.name.to_string(), progress });
+        }
+
+        // The dead letters are read after the progress. The effect that moves a cursor past a failed event also records
+        // the dead letter, so each failed event that the progress has passed is found here.
+        let recorded = recorded_subscribers(journal).await?;
+        let reported = members.iter().flat_map(|member| &member.progress.subscribers);
+        let subscribers: VecSet<_> = reported.chain(&recorded).collect();
+        let mut dead_letters = Vec::new();
+        for subscriber in subscribers {
+            let streams = streams_with_dead_letters(journal, subscriber).await?;
+            dead_letters.extend(streams.into_iter().map(|stream| (stream, subscriber.clone())));
+        }
+
+        Ok(Self {
+            can_forget: node.has(Feature::Forgetting),
+            has_held_jobs: scheduler.may_hold_jobs(),
+            held_time: HeldTime::read(journal).await?,
+            members,
+            reports_unchanged,
+            dead_letters: VecMap::from_iter(dead_letters),
+        })
+    }
+
+    /// True if `node` was a member of the cluster when these facts were read.
+    pub(super) fn is_member(&self, node: &str) -> bool {
+        self.members.iter().any(|member| member.name == node)
+    }
+
+    /// Returns why `entry` must wait at the journal time `now_ms`; none if these facts do not block the entry.
+    pub(super) fn why_blocked(&self, entry: &RetentionEntry, now_ms: u64) -> Option<String> {
+        if !self.can_forget {
+            return Some(format!(
+                "engine version {FORGETS_EVENTS} is not active; upgrade all members"
+            ));
+        }
+        if self.has_held_jobs {
+            let why = "jobs are held, and a saga may still need it; run `resume`, or start without CATGA_HOLD_JOBS";
+            return Some(why.to_owned());
+        }
+        let delayed_due_ms = entry.due_ms.saturating_add(self.held_time.delay_ms(entry.offset));
+        if now_ms < delayed_due_ms {
+            return Some("the time in which jobs were held does not count".to_owned());
+        }
+        if let Some(subscriber) = self.dead_letters.get(&entry.stream) {
+            return Some(format!(
+                "subscriber `{subscriber}` has a dead letter of it; retry or discard that"
+            ));
+        }
+        self.members.iter().find_map(|member| member.why_blocking(entry))
+    }
+}
+
+impl MemberProgress {
+    /// Returns why `entry` must wait for this member; none if the member's readers no longer need its events.
+    fn why_blocking(&self, entry: &RetentionEntry) -> Option<String> {
+        let Self { name: node, progress } = self;
+        // A report counts only if it was made after the entry became due.
+        let is_too_old = progress.at_ms < entry.due_ms;
+        let is_behind = progress.upto < entry.offset.0;
+        if !is_too_old && !is_behind {
+            return None;
+        }
+
+        // If a report is behind and names no slow reader, the member's check has not included this entry.
+        if is_too_old || progress.slowest.is_empty() {
+            return Some(format!(
+                "node {node} has not reported how far it has read; start it or remove it"
+            ));
+        }
+        Some(format!(
+            "{} on node {node} has stored nothing after offset {}",
+            progress.slowest, progress.upto
+        ))
+    }
+}
+
+/// Returns why `entry` must wait for a saga; none if no saga waits for one of the events that would be forgotten.
+pub(super) async fn blocked_by_saga(
+    sagas: &SagaRuntime,
+    entry: &RetentionEntry,
+) -> Result<Option<String>, Fault> {
+    // The other queue has the streams of ended sagas, and their answers are kept anyway.
+    if entry.queue != RetentionQueue::Streams {
+        return Ok(None);
+    }
+    let kept = KeptFrom { version: entry.version, offset: entry.offset };
+    let saga = saga_needing(sagas, &entry.stream, kept).await?;
+    Ok(saga.map(|saga| {
+        format!("saga {saga} waits for an event that it may have; let the saga go on or cancel it")
+    }))
+}
+
+/// Returns why `entry` must wait for the checkpoint in the database; none if it need not. If it must wait, this also
+/// requests a new checkpoint.
+pub(super) fn blocked_by_database(readers: &Readers, entry: &RetentionEntry) -> Option<String> {
+    let coverage = readers.checkpoint_coverage.as_ref()?;
+    let view = coverage.request(&entry.stream, entry.offset)?;
+    Some(format!("the checkpoint in the database has no copy of {view} that includes it"))
+}

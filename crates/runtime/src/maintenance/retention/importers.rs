@@ -1,0 +1,130 @@
+//! Records in the journal of a source how far each importer has copied.
+//!
+//! The source forgets no event after the lowest of these cursors. It learns of an importer at the importer's first
+//! read, and keeps the cursor until an operator removes the importer. For a copy with `from_now`, the source also
+//! records where the copy has started.
+
+use std::time::Duration;
+
+use catga_core::sorted::VecMap;
+use catga_core::{Fault, FaultCode, Offset, StreamName};
+use catga_journal::Journal;
+use parking_lot::Mutex;
+use prost::Message;
+
+use crate::command::Commands;
+use crate::command::commit::Writes;
+use crate::command::stored::{encode, read};
+use crate::scheduler::listing::{RecordScan, ScannedRecord};
+
+/// The prefix of the records that hold the cursor of each importer.
+const CURSORS: &str = "catga.agenda/importer/";
+
+/// The prefix of the records that hold a [`Start`].
+const STARTS: &str = "catga.agenda/copy-start/";
+
+/// How often a cursor that advances is recorded, since each record costs an effect.
+pub(crate) const RECORD_INTERVAL: Duration = Duration::from_secs(60);
+
+/// For each importer, the time at which this node last recorded its cursor. The map needs no limit, since only the
+/// callers that the program names can be importers.
+#[derive(Debug, Default)]
+pub(crate) struct Importers(Mutex<VecMap<String, Duration>>);
+
+/// Where a copy with `from_now` has started.
+#[derive(Clone, PartialEq, Message)]
+struct Start {
+    /// The id of the copy; zero if the importer has sent none.
+    #[prost(fixed64, tag = "1")]
+    copy: u64,
+    /// The offset after which the copy begins.
+    #[prost(uint64, tag = "2")]
+    offset: u64,
+}
+
+fn cursor_key(importer: &str) -> StreamName {
+    StreamName::from_stored([CURSORS, importer].concat())
+}
+
+fn start_key(importer: &str) -> StreamName {
+    StreamName::from_stored([STARTS, importer].concat())
+}
+
+/// Returns the offset after which the copy with `copy_id` begins. That is the `head` of the journal at the first read
+/// of the copy, which this function records.
+///
+/// An importer repeats its first read if it is restored from a backup that was made before that read. It must then get
+/// the same offset, or it would miss the events of the steps that it has sent since.
+pub(crate) async fn start_of(
+    commands: &Commands,
+    importer: &str,
+    copy_id: u64,
+    head: Offset,
+) -> Result<Offset, Fault> {
+    let key = start_key(importer);
+    let mut writes = Writes::default();
+    let known = read::<Start>(&*commands.node.journal, &key).await?;
+    if let Some((_, start)) = &known
+        && start.copy == copy_id
+        && copy_id != 0
+    {
+        return Ok(Offset(start.offset));
+    }
+
+    writes.require(key.clone(), known.map(|(offset, _)| offset));
+    writes.put(key, encode(&Start { copy: copy_id, offset: head.0 }));
+    commands.request_writes(writes).await.map(|()| head)
+}
+
+impl Importers {
+    /// Notes that `importer` has `stored` its cursor at this offset.
+    ///
+    /// A cursor that advances is recorded at most once in [`RECORD_INTERVAL`], since an old record only keeps events
+    /// for longer. The cursor of a new importer, or a cursor that has moved back, is recorded at once.
+    pub(crate) async fn note(
+        &self,
+        commands: &Commands,
+        importer: &str,
+        stored: u64,
+    ) -> Result<(), Fault> {
+        let now = commands.node.host.now();
+        let known = read::<u64>(&*commands.node.journal, &cursor_key(importer)).await?;
+        let is_recent = self.0.lock().get(importer).is_some_and(|at| now < *at + RECORD_INTERVAL);
+        if let Some((_, recorded)) = known
+            && (recorded == stored || (recorded < stored && is_recent))
+        {
+            return Ok(());
+        }
+
+        let mut writes = Writes::default();
+        writes.put(cursor_key(importer), encode(&stored));
+        commands.request_writes(writes).await?;
+        self.0.lock().insert(importer.to_owned(), now);
+        Ok(())
+    }
+}
+
+/// The name and the recorded cursor of each importer.
+pub(crate) async fn all(journal: &dyn Journal) -> Result<Vec<(String, Offset)>, Fault> {
+    let mut scan = RecordScan::new(journal, CURSORS, "");
+    let mut all = Vec::new();
+    while let Some(ScannedRecord { name, record, .. }) = scan.next::<u64>().await? {
+        all.push((name, Offset(record)));
+    }
+    Ok(all)
+}
+
+/// Removes the records of `importer`, so that the source may forget the events that `importer` has not copied.
+pub(crate) async fn forget(commands: &Commands, importer: &str) -> Result<(), Fault> {
+    let importers = all(commands.node.current_journal().await?).await?;
+    if importers.iter().all(|(name, _)| name != importer) {
+        let names: Vec<_> = importers.into_iter().map(|(name, _)| name).collect();
+        let message = format!("`{importer}` copies no events; the importers are {names:?}");
+        return Err(Fault::new(FaultCode::NotFound, message));
+    }
+
+    let mut writes = Writes::default();
+    writes.delete(cursor_key(importer));
+    writes.delete(start_key(importer));
+    commands.request_writes(writes).await
+}

@@ -1,0 +1,136 @@
+//! Passes a command or a query from its caller to its handler.
+//!
+//! Before a handler starts, the node checks that it still accepts calls. A read first waits until this node is as
+//! current as the caller demands: a caller that has seen position 42 gets no answer from a view at position 40.
+
+use std::any::{Any, TypeId};
+use std::pin::Pin;
+use std::task;
+use std::task::Poll;
+
+use catga_core::{Answer, Envelope, Failure, Fault, ReadLevel, Request, Slot};
+use catga_host::timeout;
+
+use super::NodeInner;
+use super::call::future::CallFuture;
+use crate::applications::{self, shards};
+use crate::base::context::{check_incarnation, not_reached};
+
+impl NodeInner {
+    /// Starts the handler of `message` and polls it once. If the handler is still pending, `slot` holds its future.
+    #[inline]
+    pub(crate) fn start<'a, M: Request>(
+        &'a self,
+        message: M,
+        envelope: Option<Box<Envelope>>,
+        slot: Pin<&mut Slot<'a, Answer<M::Reply, M::Error>>>,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Answer<M::Reply, M::Error>> {
+        if self.context.lifecycle.is_running() {
+            self.registry.start(message, envelope, slot, cx)
+        } else {
+            self.start_in_shutdown(message, envelope, slot, cx)
+        }
+    }
+
+    /// As [`start`](Self::start), once the shutdown has begun. Only the work in flight may still call the node then.
+    ///
+    /// This is a separate function, so that the fast path of a running node need not save its arguments across the
+    /// call of `check_call`.
+    #[cold]
+    #[inline(never)]
+    fn start_in_shutdown<'a, M: Request>(
+        &'a self,
+        message: M,
+        envelope: Option<Box<Envelope>>,
+        slot: Pin<&mut Slot<'a, Answer<M::Reply, M::Error>>>,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Answer<M::Reply, M::Error>> {
+        match self.context.lifecycle.check_call() {
+            Ok(()) => self.registry.start(message, envelope, slot, cx),
+            Err(fault) => Poll::Ready(Err(Failure::Fault(fault))),
+        }
+    }
+
+    /// Handles a read once this node has reached the position that the caller has seen. A linearizable read also waits
+    /// for all acknowledged writes.
+    pub(crate) async fn read<M: Request>(
+        &self,
+        message: M,
+        mut envelope: Option<Box<Envelope>>,
+        level: ReadLevel,
+    ) -> Answer<M::Reply, M::Error> {
+        let level = self.local_level(&message, &mut envelope, level);
+        self.wait_for_level(TypeId::of::<M>(), envelope.as_deref(), level).await?;
+        CallFuture::new(self, message, envelope).await
+    }
+
+    /// Returns the read level that this node itself must reach, if the caller asks for `level`.
+    ///
+    /// If another application or another shard answers the query, this node has nothing to wait for. The level is then
+    /// put into `envelope`, for the application that answers.
+    fn local_level(
+        &self,
+        message: &dyn Any,
+        envelope: &mut Option<Box<Envelope>>,
+        level: ReadLevel,
+    ) -> ReadLevel {
+        let own_shard = self.applications.shard.as_ref();
+        let is_answered_elsewhere = self.applications.imported.contains(&(*message).type_id())
+            || own_shard.is_some_and(|own_shard| {
+                let asked_shard = envelope.as_ref().and_then(|envelope| envelope.shard);
+                own_shard.passes_on(message, asked_shard)
+            });
+        if is_answered_elsewhere {
+            return applications::pass_level(envelope.get_or_insert_default(), level);
+        }
+
+        // On a shard, the position that the caller has seen may belong to the journal of another shard.
+        if own_shard.is_some()
+            && let Some(envelope) = envelope
+        {
+            return shards::read_level(envelope, level, self.context.journal.incarnation());
+        }
+        level
+    }
+
+    /// Waits until the journal and the views that the handler of `message_type` reads are current enough for the call.
+    ///
+    /// This function is not generic, so that a program has one copy of its code for all messages.
+    async fn wait_for_level(
+        &self,
+        message_type: TypeId,
+        envelope: Option<&Envelope>,
+        level: ReadLevel,
+    ) -> Result<(), Fault> {
+        // A caller can shorten the deadline of the node, but cannot extend it.
+        let call_context = envelope.map(|envelope| &envelope.context);
+        let limit = call_context
+            .and_then(|context| context.deadline)
+            .unwrap_or(self.context.limits.deadline)
+            .min(self.context.limits.deadline);
+
+        let mut wanted = call_context.and_then(|context| context.after);
+        if let Some(seen) = wanted {
+            check_incarnation(&*self.context.journal, seen)?;
+        }
+        if level == ReadLevel::Linearizable {
+            let head = self.context.confirmed_head(limit).await?;
+            wanted = Some(wanted.map_or(head, |seen| seen.max(head)));
+        }
+
+        if let Some(position) = wanted {
+            let views = self.views.get(&message_type);
+            let reached = async {
+                self.context.journal.applied().reach(position.offset).await;
+                if let Some(views) = views {
+                    views.reach(position.offset).await;
+                }
+            };
+            timeout(&*self.context.host, limit.min(self.context.limits.visible_wait), reached)
+                .await
+                .map_err(|_| not_reached(&format!("position {position}")))?;
+        }
+        Ok(())
+    }
+}

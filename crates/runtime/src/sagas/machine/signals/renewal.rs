@@ -1,0 +1,44 @@
+//! Rewrites the records of a saga's waits that another build has made.
+//!
+//! The record of a wait names the awaited events, but another build may call them differently. So the record of another
+//! build wakes the saga for each event of the stream. Renewing the record with the names of this build ends that.
+
+use catga_core::Fault;
+
+use super::matcher_of;
+use crate::command::stored::{encode, read};
+use crate::sagas::SagaRuntime;
+use crate::sagas::records::event::StepKind;
+use crate::sagas::records::instance::Instance;
+use crate::sagas::replay::function::Function;
+use crate::sagas::waits::event_waits::{WaitRecord, build_of_waits, wait_key};
+
+/// Adds the renewed records to the saga's next effect. Returns true if the function holds one of the renewed waits.
+pub(super) async fn renew_waits(
+    sagas: &SagaRuntime,
+    saga: &mut Instance,
+    function: Option<&mut Function>,
+) -> Result<bool, Fault> {
+    let Instance { id, history, pending, has_former_waits, .. } = saga;
+    // The flag is cleared, so that not every read checks the records. A run with an outcome has removed its waits.
+    if !std::mem::take(has_former_waits) || history.outcome.is_some() {
+        return Ok(false);
+    }
+
+    let journal = sagas.scheduler.journal();
+    let mut holds_renewed_wait = false;
+    for (step, number) in history.steps.iter().zip(0..) {
+        if step.plan.kind() != StepKind::Event || !step.is_open() {
+            continue;
+        }
+        let key = wait_key(&step.plan.target, number, id);
+        let Some((offset, record)) = read::<WaitRecord>(journal, &key).await? else { continue };
+
+        let matcher = matcher_of(function.as_deref(), number);
+        if let Some(renewed) = record.renewed(offset, matcher, build_of_waits(sagas)) {
+            pending.put(key, encode(&renewed));
+            holds_renewed_wait |= matcher.is_some();
+        }
+    }
+    Ok(holds_renewed_wait)
+}

@@ -1,0 +1,155 @@
+//! Counts the open sagas by command and state, and groups the blocked and failing sagas by their cause.
+//!
+//! Here the **cause** is the text of an error without the parts that differ between sagas, such as ids. For example, if
+//! an outage of a bank has paused a thousand orders, they form one group, and an operator can retry them all at once.
+
+use std::cmp::Reverse;
+
+use catga_core::sorted::{VecMap, sort_by_key};
+use catga_core::{Fault, Timestamp};
+use serde::Serialize;
+
+use super::search::IsSpent;
+use super::summary::Trouble;
+use crate::sagas::{SagaFilter, SagaId, SagaRecord, SagaState, SagaSummary, Sagas, SagasSeen};
+
+/// The most groups that a scan keeps in memory.
+const CAUSES_MAX: usize = 10_000;
+
+/// The most groups that are returned.
+const GROUPS_MAX: usize = 100;
+
+/// The open sagas, counted by state and grouped by cause.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct SagaGroups {
+    /// The number of sagas for each command and state.
+    pub counts: Vec<SagaCount>,
+    /// At most 100 groups. Paused and stuck sagas come before failing ones, and then larger groups before smaller ones.
+    pub groups: Vec<SagaGroup>,
+    /// False if the time ran out or groups are left out. Each count is then a lower bound.
+    pub complete: bool,
+}
+
+/// The number of sagas of one command in one state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct SagaCount {
+    /// The name of the command.
+    pub command: String,
+    /// The state of the counted sagas.
+    pub state: SagaState,
+    /// The number of sagas.
+    pub count: u64,
+}
+
+/// The sagas of one command that are blocked, or keep failing, for the same cause.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct SagaGroup {
+    /// Selects the sagas of this group, as the value of [`SagaFilter::cause`].
+    pub id: String,
+    /// The moment at which the group was read, as the value of [`SagaFilter::seen`]. A repair of the group needs it,
+    /// since other sagas may join the group later.
+    pub seen: SagasSeen,
+    /// The name of the command.
+    pub command: String,
+    /// `paused`, `stuck`, or `failing` while a step is still retried.
+    pub state: &'static str,
+    /// The text of the error, without numbers, ids and quoted parts.
+    pub cause: String,
+    /// The code of the rejection or the fault.
+    pub code: Option<String>,
+    /// The number of sagas.
+    pub count: u64,
+    /// The earliest time at which a saga of the group was blocked.
+    pub since: Option<Timestamp>,
+    /// One saga of the group.
+    pub example: SagaSummary,
+}
+
+/// The groups by their ids.
+type Groups = VecMap<String, Box<SagaGroup>>;
+
+impl Sagas<'_> {
+    /// Counts and groups the open sagas that pass `filter`, until `is_spent` returns true.
+    ///
+    /// This reads what this node has applied. Call [`catch_up`](Self::catch_up) first to see the latest state.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn groups(
+        self,
+        filter: &SagaFilter,
+        is_spent: IsSpent<'_>,
+    ) -> Result<SagaGroups, Fault> {
+        let texts = &self.0.scheduler.node.error_texts;
+        let seen = SagasSeen::now(&self.0.scheduler.commands);
+        let mut counts = Vec::new();
+        let mut groups = Groups::new();
+        let mut has_too_many_causes = false;
+        let mut visit = |job: &str, record: &SagaRecord| {
+            add_to_counts(&mut counts, job, record.state());
+            if record.has_trouble() {
+                // Whether the saga is held after a restore does not change its group, so that is not looked up.
+                let is_held = false;
+                let saga = SagaSummary::of(&SagaId::of_job(job), record, is_held, texts);
+                has_too_many_causes |= !add_to_group(&mut groups, saga, seen);
+            }
+            true
+        };
+        let end = self.scan_records(filter, "", is_spent, &mut visit).await?;
+
+        let mut groups: Vec<_> = groups.into_values().map(|group| *group).collect();
+        sort_by_key(&mut groups, |group| (group.state == "failing", Reverse(group.count)));
+        let complete = end.next.is_none() && !has_too_many_causes && groups.len() <= GROUPS_MAX;
+        groups.truncate(GROUPS_MAX);
+
+        // The scan has compared the commands in their escaped form. They are unescaped only here, once for each count.
+        for counted in &mut counts {
+            counted.command = SagaId::of_job(&counted.command).parts().command;
+        }
+        Ok(SagaGroups { counts, groups, complete })
+    }
+}
+
+/// Counts the saga with the name `job`. The sagas must be counted in the order of their names.
+fn add_to_counts(counts: &mut Vec<SagaCount>, job: &str, state: SagaState) {
+    let command = job.split('/').next().unwrap_or_default();
+    // The names are sorted by command, so the counts of this command are the last ones.
+    let mut of_command = counts.iter_mut().rev().take_while(|counted| counted.command == command);
+    match of_command.find(|counted| counted.state == state) {
+        Some(counted) => counted.count += 1,
+        None => counts.push(SagaCount { command: command.to_owned(), state, count: 1 }),
+    }
+}
+
+/// Adds `saga` to the group of its cause. Returns false if that would take a new group, and there is no room for one.
+fn add_to_group(groups: &mut Groups, saga: SagaSummary, seen: SagasSeen) -> bool {
+    let Some(id) = saga.cause.clone() else { return true };
+    if let Some(group) = groups.get_mut(&id) {
+        group.count += 1;
+        // The earlier of the two times, either of which may be unknown.
+        group.since = group.since.into_iter().chain(saga.blocked).min();
+        return true;
+    }
+    if groups.len() == CAUSES_MAX {
+        return false;
+    }
+
+    if let Some(Trouble { state, cause }) = saga.trouble() {
+        let group = SagaGroup {
+            id: id.clone(),
+            seen,
+            command: saga.command.clone(),
+            state,
+            cause,
+            code: saga.code.clone(),
+            count: 1,
+            since: saga.blocked,
+            example: saga,
+        };
+        groups.insert(id, Box::new(group));
+    }
+    true
+}

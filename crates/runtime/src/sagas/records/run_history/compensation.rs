@@ -1,0 +1,100 @@
+//! Decides which steps of a run are compensated, and in which order.
+//!
+//! Compensations run one at a time, from the last step to the first, once the run has its outcome.
+//! `docs/reference/saga-rules.md` lists which steps need one. A compensation has these states:
+//!
+//! | state | when | next state |
+//! |---|---|---|
+//! | `Recorded` | the run has its outcome, and the step must be reverted | `Due` |
+//! | `Recorded` | `saga.keep()` covers the step, or the outcome leaves nothing to revert | `NotNeeded` |
+//! | `Due` | the command succeeds | `Done` |
+//! | `Due` | the command is rejected, or cannot be run | `Stuck` |
+//! | `Stuck` | the saga is retried, or an operator replaces the command | `Due` |
+//! | `Stuck` | an operator skips the compensation | `Skipped` |
+//!
+//! [`RecordedStep::compensation`] holds only `Done`, `Skipped` and the `NotNeeded` of a `keep`. The status for
+//! operators derives the other states.
+
+use catga_journal::failpoints::Failpoint;
+use serde::Serialize;
+
+use super::{RecordedStep, RunHistory};
+use crate::command::stored::StoredCommand;
+use crate::sagas::records::event::{ResultKind, StepKind, StoredResult};
+
+/// The state of the compensation of a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum CompensationState {
+    /// The outcome of the saga decides whether it runs.
+    Recorded,
+    /// It has to run.
+    Due,
+    /// It has run.
+    Done,
+    /// An operator has skipped it.
+    Skipped,
+    /// It never runs.
+    NotNeeded,
+    /// It has to run, and waits for an operator.
+    Stuck,
+}
+
+impl RunHistory {
+    /// The step to compensate next, and its compensation.
+    ///
+    /// None if no compensation is left. Also none until the function and all children have ended, and all remote steps
+    /// that are not detached are settled.
+    pub(crate) fn next_compensation(&self) -> Option<(u32, &StoredCommand)> {
+        let holds_up = |number: &u32| {
+            self.step(*number).remote.as_ref().is_some_and(|remote| remote.holds_up())
+        };
+        if self.outcome.is_none()
+            || !self.children.is_empty()
+            || self.unsettled.iter().any(holds_up)
+        {
+            return None;
+        }
+
+        let is_due = |step| self.needs_compensation(step);
+        let number = if Failpoint::CompensationInOrder.is_active() {
+            self.steps.iter().position(is_due)?
+        } else {
+            let end = self.last_compensated.unwrap_or(self.steps.len());
+            self.steps[..end].iter().rposition(is_due)?
+        };
+        Some((number as u32, self.steps[number].plan.compensation.as_ref()?))
+    }
+
+    /// True if the outcome of the run requires the compensation of `step`, and the compensation has not run yet.
+    pub(crate) fn needs_compensation(&self, step: &RecordedStep) -> bool {
+        let result = step.completion.as_ref().map(|completion| &completion.result);
+        if Failpoint::RejectedStepStands.is_active()
+            && result.is_some_and(|result| result.kind() == ResultKind::Rejection)
+        {
+            return false;
+        }
+
+        let kind = step.plan.kind();
+        // A `saga.compensate` has no result. It counts as a step that has succeeded.
+        let has_succeeded = step.has_succeeded()
+            || kind == StepKind::Compensation
+            || (Failpoint::TimedOutStepStands.is_active()
+                && result.is_some_and(StoredResult::is_timeout));
+        // Even without a success, an external system, a late child or another application may have done the work.
+        let may_have_effect = has_succeeded
+            || kind.is_external()
+            || step.has_child_replied
+            || step.remote.as_ref().is_some_and(|remote| remote.has_run)
+            || (Failpoint::UncountedTxCompensated.is_active() && kind == StepKind::Command);
+        // A success stays in effect if the saga replies or calls `again`.
+        let stays_in_effect = has_succeeded && self.answer().is_none_or(StoredResult::is_success);
+
+        step.plan.compensation.is_some()
+            && step.compensation.is_none()
+            && may_have_effect
+            && step.remote.as_ref().is_none_or(|remote| !remote.is_unsettled)
+            && !stays_in_effect
+    }
+}

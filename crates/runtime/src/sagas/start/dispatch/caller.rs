@@ -1,0 +1,323 @@
+//! Runs one call of a saga, from its admission to its answer.
+//!
+//! | phase | what happens | the call ends here if |
+//! |---|---|---|
+//! | admit | the key and the load of the node are checked | the key is too long, or the node is overloaded or stops |
+//! | begin | the first effect is committed, unless the saga exists | the key was used with another payload or tenant |
+//! | wait | the call waits for the recorded answer | the deadline passes or the node drains: `saga-running` |
+//! | show | the call waits briefly until the views have the saga's effects | always, with the answer |
+//!
+//! Once the saga has begun, it runs to its end whatever happens to the call.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catga_core::{Context, EncodedCommand, Fault, FaultCode, MessageId, Outcome, Report, Request};
+use catga_engine::IdempotencyKey;
+use catga_host::BoxFuture;
+use catga_journal::failpoints::Failpoint;
+
+use super::progress::{Input, Progress};
+use super::{KEY_BYTES_MAX, called_by_job};
+use crate::base::context::{Feature, check_incarnation};
+use crate::base::race::unless;
+use crate::command::admission::call_context::{check_tenant, tenant_outside_key_scope};
+use crate::command::admission::job_keys::{JobMark, is_job};
+use crate::command::admission::{AdmittedCommand, PayloadHashes, saga_keys};
+use crate::command::commit::Writes;
+use crate::command::schemas::CommandSchemas;
+use crate::command::sends::{Cause, CurrentJob};
+use crate::command::stored::{StoredContext, read};
+use crate::command::views::Views;
+use crate::sagas::machine::Machine;
+use crate::sagas::records::event::{RunStart, StoredResult};
+use crate::sagas::records::instance::Instance;
+use crate::sagas::start::local_start::{AnswerWithOffset, Offer};
+use crate::sagas::{SagaId, SagaRecord, SagaRuntime};
+use crate::scheduler::time::Now;
+
+/// One call of a saga, without the type of its command.
+pub(super) struct Caller<'a> {
+    pub(super) sagas: &'a Arc<SagaRuntime>,
+    /// The views that should show the saga's effects when the call returns.
+    views: &'a Views,
+    pub(super) context: &'a Context,
+    /// Where the call leaves its id and, once it has the answer, the position of that answer.
+    report: &'a mut Option<Report>,
+    /// The schemas of the caller's command. The catalog of this node may lack them.
+    pub(super) schemas: CommandSchemas,
+}
+
+impl<'a> Caller<'a> {
+    pub(super) fn new<M: Request>(
+        sagas: &'a Arc<SagaRuntime>,
+        views: &'a Views,
+        context: &'a Context,
+        report: &'a mut Option<Report>,
+    ) -> Self {
+        Self { sagas, views, context, report, schemas: CommandSchemas::of::<M>() }
+    }
+
+    /// Begins or joins the saga of `command`, and waits for its answer. `order` is described at [`Input::order`].
+    ///
+    /// The future is boxed, so that it is compiled once in this crate and not in each program.
+    pub(super) fn call(
+        self,
+        command: EncodedCommand,
+        order: u64,
+    ) -> BoxFuture<'a, Result<StoredResult, Fault>> {
+        Box::pin(async move {
+            let commands = &self.sagas.scheduler.commands;
+            let context = self.context;
+            let digest = (self.schemas.digest)(&command.payload);
+            let input = Input { payload: &command.payload, digest, order };
+            self.check_context()?;
+            // If an attempt of a job makes this call, the guard keeps sagas running during a drain.
+            let _awaited = self.sagas.scheduler.admit_caller()?;
+
+            // The saga's own stream detects a repeated call. So the effect has no idempotency key and no payload hash.
+            let hashes = PayloadHashes::default();
+            // A call that only joins a saga is not rejected for overload, since the saga may have run already.
+            if let Some(overload) =
+                commands.admission.reason_to_shed_call(&command.name, hashes, context)
+                && self.would_begin_saga(&command.name, input).await?
+            {
+                return Err(commands.admission.reject(&command.name, overload));
+            }
+            let mut call =
+                commands.admission.admit(&command.name, &command.payload, hashes, context).await?;
+            let key = call.key.take();
+            if is_job(context) && !Failpoint::SagaWithoutJobKey.is_active() {
+                // The job of another application is the exception. Its withdrawal has the same key, so the engine
+                // commits either the start of the saga or the withdrawal.
+                call.key = key.clone();
+                call.hashes = JobMark::SagaBegun.hashes();
+            }
+            let mut report = Report::new(call.id);
+            let until = call.until;
+            *self.report = Some(report);
+
+            let id = self.saga_id(&command.name, call.id).await?;
+            let journal = &*commands.node.journal;
+            let job = CurrentJob::of_call(journal, context);
+            let mut offer = None;
+            let cause = called_by_job::cause(job.as_ref(), journal, &command.name, call.id).await?;
+            // A call with neither a key nor a given id cannot be a retry, which saves a read.
+            let is_first_call = context.key.is_none() && context.message_id.is_none();
+            if is_first_call || matches!(self.progress(&id, input).await?, Progress::Absent) {
+                offer = self.begin(&id, key.as_ref(), &command, input, cause, &mut call).await?;
+            }
+            // If a handler makes this call, it has had a side effect: the steps run even if the call fails from here.
+            catga_core::count_side_effects(1);
+
+            // Without an offer, another call may have begun the saga, and that call may have had another tenant.
+            let may_be_foreign = offer.is_none() && tenant_outside_key_scope(context).is_some();
+            if may_be_foreign {
+                Box::pin(self.check_tenant(&id)).await?;
+            }
+
+            // A waiting caller must not count against `limits.in_flight`, since the steps of its saga need those slots.
+            drop(call);
+            let answered = self.wait_for_answer(&id, input, until, offer).await;
+            // In a cluster, a node of another release may have run the same key as a transaction at the same moment.
+            if let Some(key) = &key
+                && commands.node.peers.is_some()
+                && !is_job(context)
+            {
+                saga_keys::report_overlap(&commands.node, key);
+            }
+            let AnswerWithOffset { answer, offset } = answered?;
+            if may_be_foreign {
+                // At the first check, this node may not have applied the start of the saga yet.
+                Box::pin(self.check_tenant(&id)).await?;
+            }
+            if let Some(job) = &job {
+                Box::pin(called_by_job::note_answer(job, journal, &id)).await?;
+            }
+
+            // These waits let the caller's next command or query see the effects of the saga.
+            commands.balancer.wait_for_leader(offset).await;
+            let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
+            report.position = Some(commands.node.position(offset));
+            report.visible =
+                commands.node.deadlines.by(until, self.views.reach(offset)).await.is_ok();
+            *self.report = Some(report);
+            Ok(answer)
+        })
+    }
+
+    /// Rejects a key that is too long, and a session token of another incarnation of the journal.
+    fn check_context(&self) -> Result<(), Fault> {
+        let Context { key, after, .. } = self.context;
+        let owner = self.context.owner_of_key();
+        let bytes = key.as_deref().map_or(0, str::len) + owner.map_or(0, str::len);
+        if bytes > KEY_BYTES_MAX {
+            return Err(Fault::invalid(format!(
+                "the key and the principal of a saga have {bytes} bytes, and the limit is {KEY_BYTES_MAX}"
+            )));
+        }
+        after.map_or(Ok(()), |seen| check_incarnation(self.sagas.scheduler.journal(), seen))
+    }
+
+    /// True unless this call of `command` repeats a call whose saga is running or has ended.
+    async fn would_begin_saga(&self, command: &str, input: Input<'_>) -> Result<bool, Fault> {
+        let Context { key, message_id, .. } = self.context;
+        if key.is_none() && message_id.is_none() {
+            return Ok(true);
+        }
+        let id = self.saga_id(command, message_id.unwrap_or_default()).await?;
+        Ok(matches!(self.progress(&id, input).await?, Progress::Absent))
+    }
+
+    /// The id of the saga that this call begins or joins. If the call has no key, the key is derived from `call_id`.
+    async fn saga_id(&self, command: &str, call_id: MessageId) -> Result<SagaId, Fault> {
+        let journal = self.sagas.scheduler.journal();
+        let context = self.context;
+        let generated = || SagaId::key_of_call(journal.incarnation(), call_id).into();
+        let key = context.key.clone().unwrap_or_else(generated);
+        if SagaId::has_empty_principal(context) {
+            // An earlier build may have stored such a saga under another id, which takes a read to find out.
+            return Box::pin(SagaId::of_empty_principal(command, &key).stored(journal)).await;
+        }
+        Ok(SagaId::new(command, &key, context.owner_of_key()))
+    }
+
+    /// Rejects the call if the saga `id` belongs to another tenant.
+    async fn check_tenant(&self, id: &SagaId) -> Result<(), Fault> {
+        let saga = Instance::load(self.sagas.scheduler.journal(), id).await;
+        let saga = saga.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
+        let Some(saga) = saga else { return Ok(()) };
+        let tenant = saga.history.began.context.tenant.as_deref();
+        let command = id.parts().command;
+        check_tenant(&self.sagas.scheduler.node, &command, self.context, tenant)
+    }
+
+    /// Commits the effect that begins the saga `id`. It is no error if another call has begun the saga first.
+    ///
+    /// Returns an offer if this call has begun the saga, and has left it in memory for a worker on this node.
+    async fn begin<'i>(
+        &'i self,
+        id: &'i SagaId,
+        key: Option<&IdempotencyKey>,
+        command: &EncodedCommand,
+        input: Input<'_>,
+        cause: Option<Cause>,
+        call: &mut AdmittedCommand<'_>,
+    ) -> Result<Option<Offer<'i>>, Fault> {
+        let commands = &self.sagas.scheduler.commands;
+        // A cluster records no job before all its members can run jobs.
+        commands.node.wait_for(Feature::Jobs, call.until).await;
+        commands.node.check_jobs()?;
+        // A release in which the handler took a `Tx` may have used the key already.
+        let writes_for_key = match key {
+            Some(key) => Some(saga_keys::admit_saga(&*commands.node.journal, key).await?),
+            None => None,
+        };
+
+        let began = RunStart {
+            id_salt: commands.saga_salt.get(&*commands.node.journal).await?,
+            input: command.into(),
+            context: StoredContext::new(self.context, call.id),
+            digest: input.digest,
+            tuple_order: input.order,
+            cause: Some(cause.unwrap_or_default()),
+            ..RunStart::default()
+        };
+        let (mut writes, offer) = self.first_effect(id, began, call.id);
+        if let Some(writes_for_key) = writes_for_key {
+            writes.append(writes_for_key);
+        }
+
+        match commands.committer.append_writes(call, writes, self.context).await {
+            // Another call with the same key has begun the saga.
+            Err(fault) if fault.code() == FaultCode::Contention => Ok(None),
+            appended => appended.map(|_| offer),
+        }
+    }
+
+    /// Returns the writes that begin the saga, which the effect `call_id` will commit. If possible, also offers the
+    /// saga to a worker on this node.
+    fn first_effect<'i>(
+        &'i self,
+        id: &'i SagaId,
+        began: RunStart,
+        call_id: MessageId,
+    ) -> (Writes, Option<Offer<'i>>) {
+        let scheduler = &*self.sagas.scheduler;
+        let commands = &scheduler.commands;
+        let has_function = scheduler.catalog.get(&began.input.name).is_ok();
+        let mut saga = Instance::begin(commands, id.clone(), began);
+
+        // Planning the first steps in the same effect saves an effect. A follower leaves that to the worker, since
+        // only the leader has the exact journal time for the timers of those steps.
+        let can_plan_steps = commands.node.runs_here() && has_function;
+        if !can_plan_steps {
+            return (saga.take_writes(), None);
+        }
+        let mut machine = Machine::new(self.sagas, saga);
+        machine.advance();
+        if machine.run.saga.record.block.is_some() {
+            // The saga is recorded as running. Its worker then runs into the same blocker, and reports it.
+            machine.run.saga.unblock(Now::of(commands));
+        }
+        let writes = machine.run.saga.take_writes();
+
+        // A call with a given id may be a retry. It makes no offer, since the first call may have committed an effect
+        // with the same id, and started a worker.
+        let can_offer = self.context.message_id.is_none()
+            && machine.function.is_some()
+            && machine.run.saga.record.is_running();
+        if !can_offer {
+            return (writes, None);
+        }
+        (writes, self.sagas.local_starts.offer(id, call_id, machine))
+    }
+
+    /// Waits for the answer of the saga `id`. Fails with `saga-running` at `until`, or when callers are released.
+    async fn wait_for_answer(
+        &self,
+        id: &SagaId,
+        input: Input<'_>,
+        until: Duration,
+        offer: Option<Offer<'_>>,
+    ) -> Result<AnswerWithOffset, Fault> {
+        let commands = &self.sagas.scheduler.commands;
+        let answered = async {
+            // A worker that has taken the offer passes the answer in memory. If it stops first, the journal is watched.
+            if let Some(mut offer) = offer
+                && let Some(Some(answer)) =
+                    unless(self.sagas.scheduler.callers_released(), offer.answer()).await
+            {
+                return Ok(Some(answer));
+            }
+
+            // The watch begins before the first read, so that no change between the two is missed.
+            let watch = commands.node.journal.watch_records(id.stream().as_str());
+            loop {
+                match self.progress(id, input).await? {
+                    Progress::Answered(answer) => return Ok(Some(answer)),
+                    // The saga is absent while this node has not applied its first effect.
+                    Progress::Absent | Progress::Open => {}
+                }
+                let changed =
+                    unless(self.sagas.scheduler.callers_released(), watch.changed()).await;
+                if changed.is_none() {
+                    // The node drains, and has released its callers.
+                    return Ok(None);
+                }
+            }
+        };
+        if let Ok(Some(answer_or_fault)) =
+            commands.node.deadlines.by(until, answered).await.map(Result::transpose)
+        {
+            return answer_or_fault;
+        }
+
+        // The state only adds to the message, so a failed read is ignored.
+        let record = read::<SagaRecord>(&*commands.node.journal, id.stream()).await.ok().flatten();
+        let state = record.map_or("running", |(_, record)| record.state().as_str());
+        let message =
+            format!("saga {id} is {state} and has not answered yet; a call with its key joins it");
+        Err(Fault::new(FaultCode::SagaRunning, message))
+    }
+}

@@ -1,0 +1,133 @@
+//! Decides which occurrence a schedule sends next when it is behind, and keeps its record in step with edits and
+//! pauses. It only changes the record in memory; [`firing`](super::firing) commits it.
+//!
+//! Suppose an hourly schedule has fired at 1:00, no node runs until 4:30, and the release that starts then makes the
+//! schedule daily. The hourly expression stays in effect for the time up to 4:30, so that the edit loses no occurrence.
+//! [`Missed`] decides which of 2:00, 3:00 and 4:00 are sent. Only then does the record get the daily expression.
+
+use catga_core::Timestamp;
+
+use super::cron::Cron;
+use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord};
+use crate::Pausable;
+use crate::command::Commands;
+use crate::scheduler::time::Now;
+
+const LOG_TARGET: &str = "catga_runtime::jobs::schedule::firing";
+
+/// The most missed occurrences that are sent late. Older ones are skipped.
+const MISSED_MAX: usize = 100;
+
+/// How far a record may be ahead of this node's wall clock. A record that is further ahead was written by a wrong
+/// clock.
+const AHEAD_MAX_MS: u64 = 3_600_000;
+
+/// The change from the recorded expression of a schedule to the expression of this program. The two may be equal.
+pub(super) struct Edit {
+    /// The recorded expression, if it differs and still has occurrences from before the edit.
+    pub(super) former: Option<Cron>,
+    /// The wall time of the edit, as the record stores it.
+    edited_ms: u64,
+    /// The time from which the expression of this program applies: the time of the edit, but not later than now.
+    pub(super) effective_at: Timestamp,
+}
+
+impl CheckedSchedule {
+    /// Compares the expression in `record` with that of this program.
+    ///
+    /// If the record does not have the time of the edit yet, that time is `started_ms`: when this node began to run the
+    /// schedule.
+    pub(super) fn edit_of(&self, record: &ScheduleRecord, started_ms: u64, now_ms: u64) -> Edit {
+        let edited_ms = record.edited_ms.unwrap_or(now_ms.min(started_ms));
+        let effective_at = Timestamp::from_millis(edited_ms.min(now_ms));
+        let upto = Timestamp::from_millis(record.upto_ms);
+
+        // A new record has an empty expression, which does not parse. So a new schedule has missed nothing.
+        let mut former = None;
+        if record.cron != self.cron.text
+            && let Ok(recorded) = Cron::parse(&record.cron)
+            && recorded.after(upto).is_some_and(|next| next <= effective_at)
+        {
+            former = Some(recorded);
+        }
+        Edit { former, edited_ms, effective_at }
+    }
+
+    /// Makes one change that `record` needs before the next occurrence can be chosen. Returns true if it has made one.
+    pub(super) fn update_record(
+        &self,
+        commands: &Commands,
+        record: &mut ScheduleRecord,
+        edit: &Edit,
+        now_ms: u64,
+    ) -> bool {
+        let edited_ms = edit.former.is_some().then_some(edit.edited_ms);
+        // A node knows only the latest pause. So the record keeps the start of a pause until the schedule has passed
+        // the end of the latest one.
+        let sends_pause = commands.pauses.span_ms(Pausable::Sends, self.command);
+        let is_behind_pause = record.upto_ms < sends_pause.end;
+        let held_ms = is_behind_pause.then(|| record.held_ms.unwrap_or(sends_pause.start));
+
+        if record.upto_ms > now_ms + AHEAD_MAX_MS {
+            // Otherwise the schedule would be silent until the clock has reached the wrong time.
+            let recorded = Timestamp::from_millis(record.upto_ms);
+            tracing::warn!(target: LOG_TARGET, schedule = self.name, %recorded, "a schedule is ahead of this clock; it continues from now");
+            record.upto_ms = now_ms;
+        } else if record.cron != self.cron.text && edit.former.is_none() {
+            // The schedule is new, or its former expression has no occurrence left.
+            record.cron = self.cron.text.clone();
+            record.upto_ms = edit.effective_at.as_millis().max(record.upto_ms);
+            record.edited_ms = None;
+        } else if record.edited_ms != edited_ms || record.held_ms != held_ms {
+            record.edited_ms = edited_ms;
+            record.held_ms = held_ms;
+        } else {
+            return false;
+        }
+        true
+    }
+
+    /// Chooses the next of the occurrences that `cron` has up to `until`, and advances `record` to it.
+    ///
+    /// Returns the time of that occurrence, or `None` if there is none or it is skipped too.
+    pub(super) fn advance(
+        &self,
+        commands: &Commands,
+        cron: &Cron,
+        until: Timestamp,
+        record: &mut ScheduleRecord,
+        now: Now,
+    ) -> Option<Timestamp> {
+        let upto = Timestamp::from_millis(record.upto_ms);
+        let latest_pause = commands.pauses.span_ms(Pausable::Sends, self.command);
+        let sends_pause = record.held_ms.unwrap_or(latest_pause.start)..latest_pause.end;
+        let schedule_pause = commands.pauses.span_ms(Pausable::Schedule, &self.name);
+        // True if an occurrence is sent even though a later one is due too.
+        let is_kept = |ms| match self.missed {
+            // A pause of the command's sends only delays sends, so it loses no occurrence. A pause of the schedule
+            // does.
+            Missed::One => sends_pause.contains(&ms) && !schedule_pause.contains(&ms),
+            Missed::All => true,
+            Missed::None => false,
+        };
+
+        let due = cron.last_between(upto, until, MISSED_MAX);
+        let oldest_kept = due.iter().find(|at| is_kept(at.as_millis()));
+        let at = *oldest_kept.or(due.last())?;
+        record.upto_ms = at.as_millis();
+
+        // If the expression was edited while the schedule was paused, the new expression may have a due occurrence by
+        // now. The last occurrence of the former expression is then not the latest one.
+        let is_overtaken = record.edited_ms.is_some_and(|ms| schedule_pause.contains(&ms))
+            && self.cron.after(until).is_some_and(|next| next <= now.wall);
+        let is_too_late =
+            self.missed == Missed::None && now.wall.as_millis() > at.as_millis() + LATE_MAX_MS;
+        let is_skipped = is_too_late || (is_overtaken && !is_kept(at.as_millis()));
+        if let Some(from) = cron.after(upto)
+            && (is_skipped || from != at)
+        {
+            tracing::warn!(target: LOG_TARGET, schedule = self.name, %from, "a schedule skips missed occurrences");
+        }
+        (!is_skipped).then_some(at)
+    }
+}

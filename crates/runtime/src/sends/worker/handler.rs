@@ -1,0 +1,174 @@
+//! Runs the command of a due send. How the send is then removed depends on the kind of the command's handler:
+//!
+//! | handler | what runs | the send is removed |
+//! |---|---|---|
+//! | takes a `Tx` | the handler | by the handler's own effect, so the handler takes effect exactly once |
+//! | takes no `Tx` | the handler | by a later effect, so the handler may run again after a crash |
+//! | is a saga | nothing yet | by the effect that begins the saga |
+//! | is in another application | a call to that application | by a later effect |
+
+use bytes::Bytes;
+use catga_core::saga::StepResult;
+use catga_core::{Failure, Fault, FaultCode};
+use parking_lot::Mutex;
+
+use super::due_send::DueSend;
+use crate::base::job_error::{JobError, JobErrorKind, OwnError};
+use crate::command::catalog::{AttemptResult, CatalogEntry, Handler};
+use crate::command::commit::{JoinedJob, Writes};
+use crate::command::sends::{CurrentJob, report_forbidden};
+use crate::command::stored::{StoredCommand, StoredContext};
+use crate::sends::remote;
+use crate::sends::saga_start::begin_by_send;
+
+const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
+
+/// The error of a send without a key whose saga exists already.
+const SAGA_EXISTS: &str = "an earlier send has begun its saga, as when an inbox runs a message again after \
+                           `remembered`; discard this send if it is a duplicate, or retry it to begin another saga";
+
+/// The error of a send with a key whose command is no saga.
+const NO_SAGA: &str = "it has a key, and its command is no saga of this application; retry this send to run it \
+                       without the key, or discard it";
+
+/// The result of a handler that has answered a send.
+pub(super) struct Handled {
+    /// The text of the rejection, if the handler has rejected the command.
+    pub(super) rejection: Option<String>,
+    /// The writes that remove the send and must still be committed; `None` if the handler's own effect had them.
+    pub(super) uncommitted: Option<Writes>,
+}
+
+impl DueSend<'_> {
+    /// Runs the command of the send once.
+    pub(super) async fn call_handler(&self) -> Result<Handled, JobError> {
+        let Self { scheduler, context, removal, .. } = self;
+        let record = &self.send.record;
+        let commands = &scheduler.commands;
+        let command = &record.command;
+        // A command that this build cannot decode is a transient error, since another release may be able to.
+        let (entry, payload) =
+            scheduler.catalog.entry_and_payload(command).map_err(JobError::transient_because)?;
+        scheduler.catalog.check_fields(&commands.node, command);
+        if record.key.is_some() && !matches!(entry.handler, Handler::Saga(_)) {
+            return Err(JobError::permanent_because(NO_SAGA.to_owned()).with_own(OwnError::NoSaga));
+        }
+
+        let uncommitted;
+        let answer = match (&record.job, &entry.handler) {
+            (Some(job), _) => {
+                let command =
+                    StoredCommand { schema: entry.schemas.version, payload, ..command.clone() };
+                let calls = &self.sends.calls;
+                let answer = Box::pin(remote::attempt(calls, record, job, command, context)).await;
+                uncommitted = Some(removal.clone());
+                answer
+            }
+            (None, Handler::Imported(_)) => unreachable!("the send has recorded its job"),
+            (None, Handler::Durable) => {
+                // After a conflict the handler runs again, and only its last answer counts.
+                let last_answer = Mutex::new(StepResult::Reply(Bytes::new()));
+                let writes_for = |answer| {
+                    *last_answer.lock() = answer;
+                    Ok(removal.clone())
+                };
+                let cause = record.cause_of_handler();
+                let joined =
+                    JoinedJob { origin: &record.id, cause: Some(&cause), writes: &writes_for };
+                let handler = &scheduler.joined_handlers[command.name.as_str()];
+                let committed = handler.try_joined(&payload, context, &joined, None).await;
+                uncommitted = None;
+                match committed {
+                    Ok(_) => Ok(last_answer.lock().clone()),
+                    Err(Failure::Fault(fault)) if fault.is_permanent() => {
+                        Ok(StepResult::Fault(fault))
+                    }
+                    Err(error) => Err(JobError::transient(error)),
+                }
+            }
+            (None, Handler::Plain(run)) => {
+                let applied = commands.node.journal.applied().get();
+                let job =
+                    CurrentJob::of_handler(&*commands.node.journal, record.cause_of_handler());
+                let answer = run(payload, context.clone(), applied, job).await;
+                uncommitted = Some(removal.clone());
+                answer
+            }
+            (None, Handler::Saga(_)) => {
+                let mut writes = removal.clone();
+                let begin = begin_by_send(commands, record, &entry.schemas, &payload);
+                match Box::pin(begin).await.map_err(error_of_saga_start)? {
+                    Some(saga_start) => writes.append(saga_start),
+                    None => self.accept_existing_saga()?,
+                }
+                uncommitted = Some(writes);
+                Ok(StepResult::Reply(Bytes::new()))
+            }
+        };
+
+        let rejection = self.rejection_in(answer, entry)?;
+        Ok(Handled { rejection, uncommitted })
+    }
+
+    /// Decides whether the send is done although its saga existed before. Fails if an operator must look at it.
+    fn accept_existing_saga(&self) -> Result<(), JobError> {
+        let record = &self.send.record;
+        if record.key.is_some() {
+            self.report_joined();
+            return Ok(());
+        }
+
+        // The send of a schedule has an empty context. A schedule repeats an occurrence, with the same id, if the clock
+        // is set far back.
+        if record.context == StoredContext::default() {
+            return Ok(());
+        }
+        Err(JobError::permanent_because(SAGA_EXISTS.to_owned()).with_own(OwnError::SagaExists))
+    }
+
+    /// Reports that the send begins nothing, since its key has a saga already.
+    ///
+    /// Usually that is intended, because a request was repeated. But if the program reuses a key, for example because a
+    /// sequence of order numbers was reset, this report is the only trace of a new order that never runs.
+    fn report_joined(&self) {
+        self.sends.metrics.joined_sagas.inc();
+        let record = &self.send.record;
+        tracing::info!(target: LOG_TARGET,
+            command = record.command.name.as_str(),
+            key = record.key.as_deref(),
+            correlation_id = self.context.correlation.as_deref(),
+            "a send has joined the earlier saga of its key, and begins no other"
+        );
+    }
+
+    /// The text of the rejection in the handler's `answer`, or `None` for a reply. Fails if the attempt has failed.
+    fn rejection_in(
+        &self,
+        answer: AttemptResult,
+        entry: &CatalogEntry,
+    ) -> Result<Option<String>, JobError> {
+        match answer {
+            Ok(StepResult::Fault(fault)) => {
+                Err(JobError::new(JobErrorKind::Permanent, fault.into()))
+            }
+            Ok(StepResult::Rejection(error)) => {
+                if (entry.is_forbidden)(&error) {
+                    report_forbidden(&self.scheduler.node, &self.send.record.command.name);
+                }
+                Ok(Some((entry.rejection)(&error)))
+            }
+            // A permanent error here means that the handler has answered, but that its answer cannot be recorded. A
+            // send records no answer, so it is done.
+            Ok(_) | Err(JobError { kind: JobErrorKind::Permanent, .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Classifies a fault with which the saga of a send has failed to begin.
+fn error_of_saga_start(fault: Fault) -> JobError {
+    if fault.is_permanent() || fault.code() == FaultCode::WrongState {
+        return JobError::new(JobErrorKind::Permanent, fault.into());
+    }
+    JobError::transient(fault)
+}

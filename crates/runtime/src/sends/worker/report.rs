@@ -1,0 +1,115 @@
+//! Reports the result of an attempt at a send to the log, the metrics and the supervisor.
+//!
+//! The supervisor counts *streaks*: the attempts since the last success, over all sends of a command. A long streak is
+//! a finding even if no single send fails often, as when each failing send is soon replaced by another.
+
+use std::time::Duration;
+
+use catga_core::Context;
+
+use crate::base::supervisor::{Setback, Subject};
+use crate::scheduler::failures::Failures;
+use crate::sends::SendRuntime;
+
+const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
+
+/// What the reports about one attempt need to know of the send. It does not borrow the send's record, since the record
+/// is consumed when a failure is stored.
+pub(super) struct AttemptReport<'a> {
+    pub(super) sends: &'a SendRuntime,
+    /// The name of the send.
+    pub(super) name: &'a str,
+    /// The same name if the program has chosen it; `None` if it is a generated id.
+    pub(super) given_name: Option<&'a str>,
+    /// The name of the send's command.
+    pub(super) command: String,
+    pub(super) context: &'a Context,
+}
+
+impl AttemptReport<'_> {
+    /// Counts an attempt that has ended the send, with a reply or with a `rejection`.
+    pub(super) fn count_success(&self, rejection: Option<&str>) {
+        let outcome = if rejection.is_some() { "rejected" } else { "done" };
+        self.sends.metrics.count_attempt(outcome);
+    }
+
+    /// Logs the `rejection` of the handler, since no caller receives it.
+    pub(super) fn log_rejection(&self, rejection: &str) {
+        tracing::info!(target: LOG_TARGET,
+            send = self.name,
+            command = self.command,
+            rejection,
+            correlation_id = self.context.correlation.as_deref(),
+            "the handler rejected a send"
+        );
+    }
+
+    /// Reports an attempt that was postponed by `wait`.
+    pub(super) fn postponed(&self, failures: &Failures, wait: Duration) {
+        let are_recorded = true;
+        self.extend_streaks(failures.setback(wait, are_recorded));
+        self.sends.metrics.count_attempt("postponed");
+    }
+
+    /// Reports an attempt that has failed with `error`. If `is_retried` is false, the send was given up.
+    ///
+    /// `is_recorded` is false if the send was gone or replaced before the failure could be recorded. The failure then
+    /// counts only in the streaks.
+    pub(super) fn failed(
+        &self,
+        failures: &Failures,
+        error: &str,
+        is_retried: bool,
+        is_recorded: bool,
+    ) {
+        let mut setback = failures.setback(Duration::ZERO, is_recorded);
+        // A dead letter has a finding of its own.
+        setback.is_reported |= is_recorded && !is_retried;
+        self.extend_streaks(setback);
+        if !is_recorded {
+            return;
+        }
+
+        self.sends.metrics.count_attempt("failed");
+        let send = self.name;
+        let command = self.command.as_str();
+        let attempts = failures.attempts;
+        let correlation_id = self.context.correlation.as_deref();
+        if is_retried {
+            tracing::warn!(target: LOG_TARGET,
+                send,
+                command,
+                attempts,
+                error,
+                correlation_id,
+                "a send failed; trying again"
+            );
+        } else {
+            tracing::error!(target: LOG_TARGET,
+                send,
+                command,
+                attempts,
+                error,
+                correlation_id,
+                "a send gave up: it is a dead letter"
+            );
+        }
+    }
+
+    fn extend_streaks(&self, setback: Setback<'_>) {
+        let node = &self.sends.scheduler.commands.node;
+        for subject in streak_subjects(&self.command, self.given_name) {
+            node.supervisor.streaks.extend(subject, setback, node.host.now());
+        }
+    }
+}
+
+/// The streaks in which a send counts: that of all sends of its `command`, and that of the sends with its `name`.
+pub(super) fn streak_subjects<'a>(
+    command: &'a str,
+    name: Option<&'a str>,
+) -> impl Iterator<Item = Subject<'a>> {
+    let of_command = Subject { command, step: None, send: None };
+    let of_name = name.map(|name| Subject { send: Some(name), ..of_command });
+    std::iter::once(of_command).chain(of_name)
+}
