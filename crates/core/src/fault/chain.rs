@@ -15,7 +15,7 @@ use std::iter;
 use crate::Fault;
 
 /// Ends a chain whose errors name each other as their source.
-const CAUSES_MAX: usize = 32;
+const CAUSES_MAX: usize = 1000;
 
 thread_local! {
     static SEARCH: Cell<Search> = const { Cell::new(Search::Idle) };
@@ -35,6 +35,8 @@ enum Search {
 pub struct ErrorChain {
     /// The error and its causes, joined by colons.
     pub text: String,
+    /// How many bytes at the beginning of `text` are the error's own message, without its causes.
+    pub message_bytes: usize,
     /// The fault that the innermost cause is, or prints.
     pub fault: Option<Fault>,
 }
@@ -47,7 +49,8 @@ impl ErrorChain {
 
     /// Reads an error whose sources cannot be reached. With `{:#}`, anyhow and eyre print their causes themselves.
     pub fn of_display(error: &dyn Display) -> Self {
-        Self::with_causes(&format_args!("{error:#}"), None)
+        let message_bytes = error.to_string().len();
+        Self { message_bytes, ..Self::with_causes(&format_args!("{error:#}"), None) }
     }
 
     /// Reads `error`, then `first_cause` and its sources.
@@ -56,13 +59,14 @@ impl ErrorChain {
         let _guard = SearchGuard { outer: replace_search(Search::Running) };
 
         let mut text = error.to_string();
+        let message_bytes = text.len();
         for cause in iter::successors(first_cause, |&cause| cause.source()).take(CAUSES_MAX) {
             // A fault has no source, so only the last link can be one. An earlier link can only mention a fault, as
             // "the fallback has failed too, after {first}" does, and that fault must not decide about a retry.
             replace_search(Search::Running);
             let cause = cause.to_string();
             // Many errors, such as those of sqlx, print their source too.
-            if !text.contains(&cause) {
+            if !contains_words(&text, &cause) {
                 text = format!("{text}: {cause}");
             }
         }
@@ -71,8 +75,17 @@ impl ErrorChain {
             Search::Found(fault) => Some(fault),
             Search::Idle | Search::Running => None,
         };
-        Self { text, fault }
+        Self { text, message_bytes, fault }
     }
+}
+
+/// True if `text` contains `words`, other than as part of a longer word: `order 14042` does not contain `404`.
+fn contains_words(text: &str, words: &str) -> bool {
+    text.match_indices(words).any(|(start, _)| {
+        let before = &text[..start];
+        let after = &text[start + words.len()..];
+        !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric)
+    })
 }
 
 impl Fault {
@@ -129,6 +142,16 @@ mod tests {
 
     fn code_in(error: &dyn Error) -> Option<FaultCode> {
         ErrorChain::of_error(error).fault.map(|fault| fault.code())
+    }
+
+    #[test]
+    fn a_cause_is_left_out_only_if_the_text_has_it_as_whole_words() {
+        let text_with = |cause: &str| {
+            let cause = std::io::Error::other(cause.to_owned());
+            ErrorChain::with_causes(&"cannot fetch order 14042", Some(&cause)).text
+        };
+        assert_eq!(text_with("404"), "cannot fetch order 14042: 404");
+        assert_eq!(text_with("order 14042"), "cannot fetch order 14042");
     }
 
     #[test]

@@ -49,7 +49,7 @@ pub struct FailedAttempt {
 
 impl FailedAttempt {
     fn transient(error: &dyn std::error::Error) -> Self {
-        let ErrorChain { text, fault } = ErrorChain::of_error(error);
+        let ErrorChain { text, fault, .. } = ErrorChain::of_error(error);
         Self { error: AttemptError::Transient(text), fault }
     }
 

@@ -98,7 +98,8 @@ impl From<FailedAttempt> for JobError {
             AttemptError::Postponed { error, wait } => (JobErrorKind::Postponed(wait), error),
             AttemptError::Permanent(text) => (JobErrorKind::Permanent, text),
         };
-        Self::new(kind, ErrorChain { text, fault: failed.fault }.into())
+        let chain = ErrorChain { message_bytes: text.len(), text, fault: failed.fault };
+        Self::new(kind, chain.into())
     }
 }
 

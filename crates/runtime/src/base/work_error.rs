@@ -40,7 +40,14 @@ impl From<ErrorChain> for WorkError {
             Some(fault) => {
                 Self { text: chain.text, hints: RetryHints::of_fault(&fault.unwrapped()) }
             }
-            None => Self::from_text(chain.text),
+            None => {
+                // Only the error's own message can begin with the code of a fault. With its cause appended, the harmless
+                // `.context("starting")` reads like the fault `starting: …`, which would be retried for ever.
+                let message = chain.text.get(..chain.message_bytes).unwrap_or(&chain.text);
+                let mut hints = RetryHints::from_text(&chain.text);
+                hints.code = RetryHints::from_text(message).code;
+                Self { text: chain.text, hints }
+            }
         }
     }
 }

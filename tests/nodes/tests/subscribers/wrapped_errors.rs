@@ -248,6 +248,27 @@ fn a_fault_that_is_only_quoted_is_an_ordinary_failure() {
 }
 
 #[test]
+fn a_context_that_is_spelt_like_a_fault_code_is_an_ordinary_failure() {
+    struct Printer;
+
+    #[service]
+    impl Printer {
+        #[subscriber(name = "printer", each = "cluster", from = "start")]
+        async fn print(&self, _: &Placed) -> anyhow::Result<()> {
+            Err(anyhow::anyhow!("no paper").context("starting"))
+        }
+    }
+
+    run(8, async |host| {
+        let node = place_order(Catga::builder().host(host.clone()).service(|_| Printer)).await;
+        host.sleep(PAUSE).await;
+        let letters = node.dead_letters("printer").await.unwrap();
+        assert_eq!(letters.len(), 1, "an outage would be retried for ever");
+        assert_eq!(letters[0].error, "starting: no paper");
+    });
+}
+
+#[test]
 fn the_wait_survives_a_restart_with_encrypted_errors() {
     run(5, async |host| {
         let server = MailServer::new(&host, busy_and_then_no_mailbox);

@@ -172,18 +172,7 @@ impl<'a> NodeSubscriber<'a> {
         let host = &*commands.node.host;
         let attempts_max = commands.node.limits.delivery_attempts;
 
-        // The loop reads from the earliest cursor of all methods, so the cursor of this event's method may be ahead.
-        let past_name = subscription.past_name_of(event);
-        let stored = subscription.node_cursor_of(past_name);
-        let method_cursor = stored.and_then(|stored| stored.get().ok());
-        if method_cursor.is_some_and(|cursor| cursor.is_past(EventPosition::of(event))) {
-            return Ok(());
-        }
-
-        // The idempotency key derives from the name under which the event may have been attempted first.
-        let former_name = stored.and_then(|stored| stored.former_name_of(event));
-        let key_name = former_name.or(past_name).unwrap_or(subscription.name);
-        let origin = DeliveryOrigin { name: key_name, incarnation: subscription.origin(event) };
+        let Some(origin) = self.origin_if_due(event) else { return Ok(()) };
 
         let mut attempt = 1;
         loop {
@@ -252,6 +241,24 @@ impl<'a> NodeSubscriber<'a> {
             }
             attempt = 1;
         }
+    }
+
+    /// The origin from which the idempotency key of `event` derives. `None` if the event was delivered already.
+    fn origin_if_due(&self, event: &RecordedEvent) -> Option<DeliveryOrigin> {
+        let subscription = &self.subscription;
+
+        // The loop reads from the earliest cursor of all methods, so the cursor of this event's method may be ahead.
+        let past_name = subscription.past_name_of(event);
+        let stored = subscription.node_cursor_of(past_name);
+        let method_cursor = stored.and_then(|stored| stored.get().ok());
+        if method_cursor.is_some_and(|cursor| cursor.is_past(EventPosition::of(event))) {
+            return None;
+        }
+
+        // The idempotency key derives from the name under which the event may have been attempted first.
+        let former_name = stored.and_then(|stored| stored.former_name_of(event));
+        let key_name = former_name.or(past_name).unwrap_or(subscription.name);
+        Some(DeliveryOrigin { name: key_name, incarnation: subscription.origin(event) })
     }
 
     /// Turns a failure that an outage has caused into a postponement, which uses up no attempt.
