@@ -64,7 +64,7 @@ flow('a step is added to a saga of the example', async ({ open }) => {
   assert.deepEqual(await added.allTextContents(), [
     '    saga.sleep(std::time::Duration::from_hours(1)).named("a\\"b <i>").await;',
   ]);
-  await region(page, 'Code').getByText('// the same in every attempt').waitFor();
+  await region(page, 'Code').getByText('// This id is the same in every attempt').waitFor();
   await button(page, 'Revert').click();
   await added.waitFor({ state: 'detached' });
 });

@@ -4,17 +4,19 @@
 //! applications. For example, `orders` imports the command `Charge` and the event `PaymentMade` from `payments`. A saga
 //! of `orders` can then send `Charge` as a step, and a view of `orders` can fold `PaymentMade`.
 //!
-//! [`calls`](crate::calls) defines the requests and the answers, and sends the requests. `docs/reference/calls.md` has
-//! the rules that programs can rely on.
+//! [`calls`](crate::calls) defines the format of requests and answers, and sends the requests.
+//! `docs/reference/calls.md` has the rules that programs can rely on.
 //!
 //! # Modules
 //!
-//! - [`imports`] is the calling side. It makes direct calls, and watches each imported application.
-//! - [`exports`] is the called side. It answers direct calls, and runs or withdraws the jobs of other applications.
+//! - [`imports`] is the calling side. It makes *direct calls*, in which the calling code waits for the answer. It also
+//!   checks that each imported application still exports what this one needs.
+//! - [`exports`] is the called side. It answers direct calls, and runs or cancels the *jobs* (sends and saga steps) of
+//!   other applications.
 //! - [`copies`] copies events from an export into the journal of an importer.
 //! - [`shards`] runs one program as several applications that import each other.
 //! - [`module_move`] moves a module with its data into an application of its own.
-//! - [`metrics`] publishes the counts of calls and the lag of copies.
+//! - [`metrics`] publishes call counts, and how far the copying of events lags behind.
 //! - [`part`] stops the exports when the node shuts down.
 
 pub(crate) mod copies;
@@ -44,8 +46,8 @@ use self::shards::OwnShard;
 use crate::calls::Links;
 use crate::node::NodeInner;
 
-/// A pointer to [`start_tasks`]. The builder creates one only for an import or an export, so a program that has neither
-/// does not link the code of these tasks.
+/// A pointer to [`start_tasks`]. The builder creates this pointer only if the program has an import or an export. In
+/// any other program, the linker can then leave out the code of these tasks.
 type Start = fn(&Arc<NodeInner>) -> BoxFuture<'_, Vec<Task>>;
 
 /// What a node imports and exports.
@@ -55,23 +57,23 @@ pub(crate) struct Applications {
     pub(crate) imports: Vec<Arc<CheckedImport>>,
     /// The types of the imported commands and queries.
     pub(crate) imported: HashSet<TypeId>,
-    /// The name of each message that is imported from shards, with the name of that group of shards.
+    /// A pair of (message name, shard group name) for each message that is imported from a group of shards.
     pub(crate) sharded: Vec<(&'static str, String)>,
     /// Set if this node belongs to a shard.
     pub(crate) shard: Option<Arc<OwnShard>>,
-    /// None if the node has no export.
+    /// `None` if the node has no export.
     pub(crate) server: Option<Arc<ExportServer>>,
-    /// None if the node has neither an import nor an export.
+    /// `None` if the node has neither an import nor an export.
     pub(crate) start: Option<Start>,
 }
 
 impl Applications {
-    /// The link to each imported application.
+    /// The links through which requests are sent, one for each imported application.
     pub(crate) fn links(&self) -> Links {
         Links(self.imports.iter().map(|import| import.link.clone()).collect())
     }
 
-    /// Creates the server for `exports`, unless there are none. [`shard`](Self::shard) must be set before.
+    /// Creates the server for `exports`, unless there are none. [`shard`](Self::shard) must be set first.
     pub(crate) fn set_exports(&mut self, exports: Vec<Export>) {
         self.server = (!exports.is_empty())
             .then(|| Arc::new(ExportServer::new(exports, self.shard.as_ref())));
@@ -86,8 +88,8 @@ pub(crate) async fn start(node: &Arc<NodeInner>) -> Vec<Task> {
     }
 }
 
-/// Starts the tasks of the imports, and serves the exports. Before it returns, it waits briefly for the first attempt
-/// to serve each transport.
+/// Starts the tasks of the imports, and serves the exports. Before returning, it waits briefly until each export
+/// transport has started listening or has failed to.
 pub(crate) fn start_tasks(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<Task>> {
     Box::pin(async move {
         let host = &node.context.host;

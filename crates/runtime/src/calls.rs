@@ -1,16 +1,17 @@
 //! Carries calls from this application (the caller) to another one (the callee), such as from `orders` to `payments`.
 //!
-//! A call is a direct command or query of the program, an attempt of a send or a step (a job), or one of Catga's own
-//! queries. It is repeated until it has an answer or its time is over. The feature `applications` declares imports and
-//! serves exports on top of this one, and `docs/internals/calls.md` has the design.
+//! A call is one of three things: a *direct* command or query, whose answer the calling code awaits; an attempt at a
+//! *job*, which is a send or a saga step; or one of Catga's built-in queries. A call is repeated until it is answered
+//! or its time runs out. The module `applications` builds imports and exports on top of this one, and
+//! `docs/internals/calls.md` has the design.
 //!
-//! - [`request`] and [`answer`] are the format of a call, for both sides. [`description`] and [`decryption`] are the
-//!   formats of two of Catga's own queries.
-//! - A [`link`] sends the calls to one callee. [`permits`] limit its open calls, and [`hedging`] its extra attempts.
-//!   [`seen_position`], [`shard_link`] and [`counts`] are further parts of its state.
-//! - [`job`] makes one attempt of a job, and [`saga_polls`] sends a direct command that may begin a slow saga.
-//! - [`import_record`] is what the journal remembers of a callee, and [`origin`] checks before the first call that the
-//!   two journals fit together.
+//! - [`request`] and [`answer`] define the format of a call, for both sides. [`description`] and [`decryption`] define
+//!   the formats of two built-in queries.
+//! - A [`link`] sends the calls to one callee. [`permits`] limits its open calls, and [`hedging`] the extra attempts
+//!   that it makes when a response is late. [`seen_position`], [`shard_link`] and [`counts`] hold more of its state.
+//! - [`job`] makes one attempt at a job, and [`saga_polls`] sends a direct command that may begin a slow saga.
+//! - [`import_record`] is what the journal remembers about a callee. [`origin`] checks, before the first call, that no
+//!   job would be lost or run twice because a module has moved between the two applications.
 //! - [`span`] traces a call.
 
 pub(crate) mod answer;
@@ -77,7 +78,7 @@ impl Calls {
 pub(crate) struct Links(pub(crate) Vec<Arc<Link>>);
 
 impl Links {
-    /// The names of the events that the program reads, and that no import copies.
+    /// The names of the events that the program reads but that no import copies from another application.
     pub(crate) fn uncopied_events(&self, commands: &Commands) -> Vec<&'static str> {
         let declared = commands.releases.name_collisions.get();
         let mut names = declared.map(|declared| declared.names()).unwrap_or_default();
@@ -93,8 +94,8 @@ impl Links {
     }
 }
 
-/// Fails while the journal was restored from a backup and no operator has run `resume`. Such a journal may be a copy for
-/// tests, which must neither make nor serve calls.
+/// Fails if the journal was restored from a backup and no operator has run `resume` yet. Such a journal may be a test
+/// copy of production, which must neither make nor serve calls.
 pub(crate) async fn check_resumed(scheduler: &Scheduler) -> Result<(), Fault> {
     if !scheduler.awaits_resume().await? {
         return Ok(());

@@ -11,8 +11,9 @@
 //! 5. [`effect`] turns the transaction into events, records and conditions. It lists the rules for every transaction.
 //! 6. [`commit`] proposes the effect, and waits for the verdict of the engine.
 //!
-//! Two fields of the admitted command select the rare branches, which a first reading can skip. `joined` is set if a
-//! job runs the command, and `orderer` is set while the handler runs on a balanced follower.
+//! Two fields of `AdmittedCommand` select the rare branches, which a first reading can skip. `joined` is set if a job,
+//! such as a send or a saga step, runs the command. `orderer` is set while the handler runs on a *balanced* follower:
+//! one that runs handlers itself and sends only their effects to the leader, instead of forwarding the commands.
 //!
 //! The other children serve these steps:
 //!
@@ -85,12 +86,12 @@ use self::sends::{SendCount, SendOrigin, StageSends};
 use self::streams::Streams;
 use crate::base::context::NodeContext;
 
-/// The parts of the path of a command on one node. A part refers only to parts that are listed above it, so they form
-/// no cycle.
+/// The components that one node needs to run commands. Each refers only to components that are listed above it, so they
+/// form no cycle.
 #[derive(Debug)]
 pub(crate) struct Commands {
     pub(crate) node: Arc<NodeContext>,
-    /// The number of waiting sends, which `limits.sends` limits.
+    /// Counts the sends that are waiting to run, to enforce `limits.sends`.
     pub(crate) sends: Arc<SendCount>,
     pub(crate) clock: ClockCheck,
     pub(crate) balancer: Arc<Balancer>,
@@ -110,8 +111,8 @@ pub(crate) struct Commands {
     pub(crate) command_tables: CommandTables,
     /// Set once the handlers are registered.
     pub(crate) catalog: OnceLock<Weak<Catalog>>,
-    /// Builds the records of sends. It is a function pointer, since this module must not depend on the feature that
-    /// runs sends.
+    /// Builds the journal records for a transaction's sends. It is a function pointer, since this module must not
+    /// depend on the top-level `sends` module, which implements it.
     stage_sends: StageSends,
 }
 
@@ -123,7 +124,8 @@ pub(crate) trait Running: Send + Sync {
 impl Commands {
     /// Creates the parts, and opens this node's session in the journal.
     ///
-    /// `announcement` is set only on a balanced node, and `cipher` only if the program has root keys for personal data.
+    /// `announcement` tells the peers what this node can run, and is set only on a balanced node. `cipher` is set only
+    /// if the program has root keys for personal data.
     pub(crate) async fn open(
         node: Arc<NodeContext>,
         announcement: Option<Announcement>,
@@ -201,8 +203,8 @@ impl Commands {
         (self.stage_sends)(self, sends, sender)
     }
 
-    /// Raises a finding if `command`, which is about to be stored, has the name of a handler for an unrelated Rust
-    /// type.
+    /// Checks a `command` that is about to be stored. Its handler will be looked up by name, so this raises a finding
+    /// if that handler takes an unrelated Rust type with the same command name.
     pub(crate) fn check_type(&self, command: &EncodedCommand) {
         if let Some(catalog) = self.catalog.get().and_then(Weak::upgrade)
             && let Ok(entry) = catalog.get(&command.name)
@@ -211,14 +213,14 @@ impl Commands {
         }
     }
 
-    /// How full the bounded tables and queues of the path are.
+    /// The fill levels of the bounded tables and queues that commands use.
     pub(crate) fn held(&self) -> Vec<FillLevel> {
         let NodeContext { journal, limits, peers, .. } = &*self.node;
         let mut held = Vec::from(self.admission.held());
         held.extend([
             FillLevel::within_others("streams in use", self.streams.queues.len()),
-            // The keys may exceed `limits.keys` by the commands in flight, since each of those was checked before the
-            // others were recorded.
+            // The number of keys may exceed `limits.keys` by up to `limits.in_flight`: concurrent commands can all pass
+            // the limit check before any of them is recorded.
             FillLevel::new("keys", journal.keys().count, limits.keys + limits.in_flight),
             FillLevel::within_others("requests gathered", self.forwarder.gathered()),
         ]);

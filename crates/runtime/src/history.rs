@@ -4,7 +4,7 @@
 //! - [`event_lines`]: exports events as JSON lines, and imports such lines, for example from another system.
 //! - [`search`]: finds the first event that matters to a view or a subscriber, such as one that it has not read yet.
 //!
-//! Only an import records anything. This file defines which failed reads of the history every reader retries.
+//! Of these, only an import writes to the journal. This file itself defines which read errors are temporary.
 //! `docs/reference/history-rules.md` has the rules that programs can rely on.
 
 pub(crate) mod event_lines;
@@ -18,8 +18,11 @@ use catga_core::{Fault, FaultCode};
 /// The wait before a failed read of the history [is retried](is_retried_read).
 pub(crate) const HISTORY_RETRY_WAIT: Duration = Duration::from_millis(100);
 
-/// True if every reader retries a read of the history that has failed with `fault`. That is the case while a damaged
-/// segment is being repaired from another node, or while too many files are open.
+/// True if `fault`, from a read of the history, is temporary. That is the case while a damaged segment is being
+/// repaired from another node, or while too many files are open.
+///
+/// The readers that follow the journal (live reads, views and subscribers) retry such a read. A read of a single page
+/// returns the fault to its caller.
 pub(crate) fn is_retried_read(fault: &Fault) -> bool {
     matches!(fault.code(), FaultCode::HistoryDamaged | FaultCode::Overloaded)
 }

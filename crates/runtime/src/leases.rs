@@ -4,8 +4,9 @@
 //! process renews all of its leases at once, by rewriting its holder record. If it stops doing so for
 //! `limits.lease_time`, any node deletes its records, and other processes can acquire the leases.
 //!
-//! For example, `node.lease("printer").acquire()` adds a waiter to the table of this process. The holder task sees the
-//! waiter, writes the record of `printer` once no other process has it, and gives the waiter a [`Lease`].
+//! For example, `node.lease("printer").acquire()` adds a waiter to this process's in-memory table of leases. A
+//! background task, the *holder task*, sees the waiter. Once no other process holds `printer`, the task writes the
+//! lease's record and gives the waiter a [`Lease`].
 //!
 //! What a program uses:
 //! - [`request`]: the request for a lease.
@@ -17,7 +18,8 @@
 //! - [`table`]: the leases that this process holds or waits for, in memory.
 //! - [`holder_record`]: the record by which a process renews its leases.
 //! - [`holder`]: the task that acquires, renews and releases leases, so that the journal agrees with the table.
-//! - [`tokens`]: makes fencing tokens rise, also after a restore.
+//! - [`tokens`]: ensures that each new holder of a lease gets a greater number (its *fencing token*), even after a
+//!   restore.
 //! - [`turns`]: keeps one process from winning a contended lease every time.
 //! - [`expiry`]: the task that ends the leases of processes that no longer renew them.
 //!
@@ -56,8 +58,9 @@ use crate::scheduler::Scheduler;
 /// How long a stopping node waits for the effect that releases its leases.
 const RELEASE_WAIT: Duration = Duration::from_secs(2);
 
-/// The longest time that a stopping node waits for the program to drop its leases. If the
-/// [margin](LeaseTable::margin) is longer, the node may stop before a lease is released, and that lease expires later.
+/// The longest time that a stopping node waits for the program to drop its leases. The program normally gets the
+/// [margin](LeaseTable::margin), a tenth of the lease time, for that. If the margin is longer than this limit, the node
+/// may stop without releasing a lease, which then has to expire.
 const STOP_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// A handle to the leases of one node. Clones share them.
@@ -67,7 +70,8 @@ pub(crate) struct Leases {
     table: Arc<LeaseTable>,
 }
 
-/// Ends all leases of the table, and fails all of its waiters, when the task that renews the leases is dropped.
+/// A guard that the future of [`Leases::run`] owns. On drop, it ends all leases of this process and fails all waiters,
+/// since nothing renews or acquires leases any more.
 struct CloseOnDrop(Arc<LeaseTable>);
 
 impl Leases {
@@ -79,8 +83,8 @@ impl Leases {
     /// Returns the background work of leases, which runs until it is dropped. It acquires, renews and releases the
     /// leases of this process, and ends the leases of processes that no longer renew theirs.
     pub(crate) fn run(self) -> impl Future<Output = ()> + Send {
-        // Both are created outside of the future. The guard must act even if the future is never polled, and the offset
-        // must be read before this process can hold a lease.
+        // Create both values before the `async` block. The guard must close the table even if the future is never
+        // polled, and `started_at` must be read before this process can hold a lease.
         let guard = CloseOnDrop(self.table);
         let started_at = self.scheduler.node.journal.applied().get();
         async move {
@@ -89,13 +93,15 @@ impl Leases {
         }
     }
 
-    /// Waits until this process holds the lease `name`. An impatient caller gets `None` if the lease is already held.
+    /// Waits until this process holds the lease `name`. With [`Patience::Impatient`], as for `try_acquire`, returns
+    /// `None` if the lease is already held.
     async fn acquire(&self, name: &str, patience: Patience) -> Result<Option<Lease>, Fault> {
         let name = checked_name(name)?;
         let node = &self.scheduler.node;
         node.lifecycle.check_call()?;
         if patience == Patience::Impatient {
-            // A node that lags could refuse the caller because of a lease that has already been released.
+            // Catch up with the journal first. A lagging node could still see a released lease as held, and wrongly
+            // return `None`.
             node.confirmed_head(node.limits.deadline).await?;
         }
 
@@ -107,7 +113,8 @@ impl Leases {
         }
     }
 
-    /// Revokes all leases of this process, and waits a bounded time until the journal has recorded their release.
+    /// Tells the program that all its leases are lost, and waits a bounded time until the journal has recorded their
+    /// release.
     pub(crate) async fn close(&self) {
         let grants = self.table.close();
         let all_released = async {

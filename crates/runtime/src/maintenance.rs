@@ -1,12 +1,15 @@
 //! Maintenance: the work that keeps a journal small, backed up and up to date, and that looks after personal data.
 //!
-//! Most of this work runs in background tasks or during the start of a node, which `node/start` arranges. The rest runs
-//! when an operator asks for it, such as a backup or a rotation of keys.
+//! Most of this work runs in background tasks or while a node starts; `node/start` sets up both. The rest runs when an
+//! operator asks for it, such as a backup or a rotation of keys.
 //!
 //! Removing old data:
-//! - [`retention`]: forgets the old events of streams that have ended or begun again, and compacts the history.
-//! - [`database_checkpoint`]: stores a checkpoint in the database that has the log, so that the log can be cut.
-//! - [`open_work`]: finds the age of the oldest unfinished work, which limits the cleaning of a table of commands.
+//! - [`retention`]: forgets the old events of a stream that the program has closed with `end` or `begin_again`, and
+//!   compacts the history.
+//! - [`database_checkpoint`]: if the log is kept in a database, stores a checkpoint there too, so that old log records
+//!   can be deleted.
+//! - [`open_work`]: finds the age of the oldest unfinished work, so that the command table in the program's own
+//!   database keeps the rows that this work may need.
 //!
 //! Protecting data:
 //! - [`backups`]: makes backups, on request or by a schedule.

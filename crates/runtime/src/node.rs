@@ -1,10 +1,11 @@
 //! [`Node`], the type through which a program uses the runtime. A node owns all features, such as commands, views and
-//! jobs, and passes each call to the feature that handles it. This file has its state and its most common methods.
+//! jobs, and passes each call to the feature that handles it. This file has the node's state and its most common
+//! methods.
 //!
 //! The life of a node:
 //! - [`builder`] collects the services of a program, and a [`backend`] opens the journal.
 //! - [`start`] brings the node up, and [`shutdown`] drains and stops it.
-//! - [`parts`] lists what takes part in the health and the shutdown, and [`jobs`] lists the kinds of job.
+//! - [`parts`] lists the components that report health problems or act in a shutdown, and [`jobs`] the kinds of job.
 //!
 //! What programs call:
 //! - [`call`] has the futures of `send`, `ask` and `append`. They reach a handler through [`dispatch`], or through
@@ -20,7 +21,7 @@
 //!
 //! What the HTTP server and the peers use:
 //! - [`serving`] passes the listener and the signal handler to the server.
-//! - [`pass_records`] stores the passes of the dashboard, and [`route_keys`] checks the idempotency keys of routes.
+//! - [`pass_records`] stores the dashboard's login passes, and [`route_keys`] checks the idempotency keys of routes.
 //! - [`peer_requests`] handles all requests of other nodes, among them the [`questions`] that need no leader.
 
 pub(crate) mod backend;
@@ -107,7 +108,7 @@ pub(crate) struct NodeInner {
     pub(crate) context: Arc<NodeContext>,
     pub(crate) program: Program,
 
-    // The path of a message.
+    // The parts that handle commands and queries.
     /// The handler of each message type.
     pub(crate) registry: Registry,
     /// For each message type, the views that its service reads. A read waits until these views are current.
@@ -153,9 +154,9 @@ pub(crate) struct Program {
     /// The events that can be imported and exported as JSON lines.
     pub(crate) portable: Option<PortableEvents>,
     pub(crate) modules: Vec<ModuleParts>,
-    /// The outline of the function of each saga.
+    /// The structure of each saga's function, which the dashboard draws as a diagram.
     pub(crate) outlines: Vec<SagaOutline>,
-    /// The settings of the configuration, if the node has one.
+    /// The settings from the node's configuration; `None` without a configuration.
     pub(crate) settings: Option<Arc<Settings>>,
 }
 
@@ -184,8 +185,8 @@ impl Node {
 
     /// Publishes an event from outside a handler.
     ///
-    /// An ephemeral event is delivered to the subscribers of this node before this returns. Any other event is
-    /// appended to its stream, at any version.
+    /// An ephemeral event is delivered to the subscribers of this node before this returns. Any other event is appended
+    /// to its stream, whatever version the stream has.
     ///
     /// # Errors
     /// When the event was not recorded, or a subscriber of an ephemeral event failed. The other subscribers
@@ -196,8 +197,8 @@ impl Node {
     pub async fn publish<E: Event>(&self, event: E) -> Result<(), Fault> {
         self.0.context.lifecycle.check_call()?;
 
-        // If a handler publishes, the event is a side effect of that handler. The event counts from here on, since
-        // dropping this future may not cancel it.
+        // If the caller is a handler, count the event as a side effect of that handler. Count it before it is
+        // published, since it may take effect even if this future is dropped.
         catga_core::count_side_effects(1);
         catga_core::HandlerScope::note_publication();
 
@@ -258,8 +259,7 @@ impl Node {
         self.0.data_dir.get().map(PathBuf::as_path)
     }
 
-    /// True if a service of this node handles the message `M`, or `M` is declared
-    /// [remote](crate::Builder::remote).
+    /// True if a service of this node handles the message `M`, or if `M` is declared [remote](crate::Builder::remote).
     pub fn handles<M: Message>(&self) -> bool {
         self.0.registry.handles(TypeId::of::<M>())
     }
@@ -290,7 +290,7 @@ impl Node {
         self.0.context.lifecycle.is_running()
     }
 
-    /// The settings of the node's configuration; none without a configuration.
+    /// The settings of the node's configuration; `None` without a configuration.
     #[doc(hidden)]
     pub fn configured_settings(&self) -> Option<&Arc<Settings>> {
         self.0.program.settings.as_ref()
@@ -303,7 +303,8 @@ impl Node {
 }
 
 impl NodeInner {
-    /// Why this node would transfer the leadership at once if it were elected; none if the node can lead.
+    /// The reason why this node is unfit to lead, and would pass the leadership on at once if it were elected; `None`
+    /// if the node can lead.
     fn reason_to_yield(&self) -> Option<String> {
         self.commands.releases.reason_to_yield().or_else(|| self.table_watch.reason())
     }

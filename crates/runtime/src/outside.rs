@@ -5,7 +5,7 @@
 //!
 //! This file has the guard and its settings. The other modules, in reading order:
 //! - [`call`] takes one call through all protections.
-//! - [`dependency`] has the state of one external system, which all guards with its name share.
+//! - [`dependency`] has the state of one external system. All guards with the same name share that state.
 //! - [`breaker`] is the state machine of the circuit breaker.
 //! - [`rate`] is the rate limit.
 //! - [`error`] has the error of a call.
@@ -70,9 +70,9 @@ pub struct Outside<E = Infallible> {
     dependency: Arc<Dependency>,
     /// The timeout of each attempt.
     timeout: Duration,
-    /// None if this guard does not retry.
+    /// `None` if this guard does not retry.
     retry: Option<RetryPolicy<E>>,
-    /// Says which errors count as failures for the circuit breaker. None if this guard does not use the breaker.
+    /// Says which errors count as failures for the circuit breaker. `None` if this guard does not use the breaker.
     is_outage: Option<Predicate<E>>,
 }
 
@@ -112,7 +112,8 @@ impl<E> Outside<E> {
     /// Retries a call after a timeout, and after an error for which `is_transient` is true: 3 attempts, with delays
     /// starting at 2 s. The call must be safe to repeat.
     ///
-    /// Within a delivery, a send or a step of a saga, the guard makes only one attempt, since the node retries those.
+    /// Within a delivery to a subscriber, a sent command or a saga step, the guard makes only one attempt, since the
+    /// node retries that work as a whole.
     #[must_use]
     pub fn retry(self, is_transient: impl Fn(&E) -> bool + Send + Sync + 'static) -> Self {
         self.retry_with(Retry::default(), is_transient)
@@ -129,8 +130,9 @@ impl<E> Outside<E> {
         Self { retry: Some(policy), ..self }
     }
 
-    /// Stops calling for 60 s after 5 failures in a row, and then lets one call probe the system. A failure is a
-    /// timeout, or an error for which `is_outage` is true. Any other error counts as a success for the breaker.
+    /// Stops calling for 60 s after 5 failures in a row, and then lets one call through to test whether the system is
+    /// back. A failure is a timeout, or an error for which `is_outage` is true. Any other error counts as a success for
+    /// the breaker.
     #[must_use]
     pub fn breaker(self, is_outage: impl Fn(&E) -> bool + Send + Sync + 'static) -> Self {
         Self { is_outage: Some(Arc::new(is_outage)), ..self }

@@ -1,13 +1,14 @@
-//! Runs sagas: async functions of the program whose steps are recorded, so that they survive a crash or a release.
+//! Runs sagas: async functions whose steps are recorded, so that they survive a crash or the switch to a new release.
 //!
 //! Suppose the saga of `PlaceOrder` reserves goods, waits for `Paid`, and then ships. The node records the plan of each
 //! **step** before the step begins, and its result afterwards. While the saga waits for the payment, it needs no
 //! worker. When `Paid` wakes it, a worker **replays** the function: it runs the function from the top, and answers each
 //! recorded step from the journal. If the saga fails or is cancelled, its steps are compensated in reverse order.
 //!
-//! A saga has the name `COMMAND/KEY[/PRINCIPAL]`, which the code calls its `job`. Its events are in a stream, and an
-//! open saga also has a record. A **run** is one execution of the function, and `saga.again` begins the next run.
-//! `docs/internals/scheduler.md` describes the records and the order of their effects.
+//! A saga has the name `COMMAND/KEY[/PRINCIPAL]`, which the code calls its `job`. Its events are in a stream. While it
+//! is **open**, that is until it has ended, it also has a record with its current state. A **run** is one execution of
+//! the function, and `saga.again` begins the next run. `docs/internals/scheduler.md` describes the records and the
+//! order of their effects.
 //!
 //! Read it in this order:
 //!
@@ -15,8 +16,8 @@
 //! 2. [`replay`] runs the function over the recorded steps.
 //! 3. The [`machine`] decides what to record and to run next. It reads the journal and polls the attempts at steps, but
 //!    leaves its writes for the worker to commit.
-//! 4. The [`worker`] drives one machine until the saga waits or ends. [`resting`] keeps waiting sagas with many steps
-//!    in memory.
+//! 4. The [`worker`] drives one machine until the saga waits or ends. [`resting`] keeps a saga in memory while it
+//!    waits, if the saga has many steps.
 //! 5. [`waits`] decides which events a saga gets, and wakes the saga for them.
 //! 6. [`start`] begins a saga for a caller, and waits for its answer.
 //! 7. [`operators`] finds, shows, repairs and cancels sagas.

@@ -4,34 +4,37 @@
 //! record, whose key says when the job is due. The scheduler reads the pointers in the order of their times, and starts
 //! a *worker* task for each job that is due.
 //!
-//! The node that runs a job is its *owner*. This is the leader, or, with balanced execution, another node if the leader
-//! lacks the handler. Each effect of a job has the condition that the job's record is unchanged, so of two nodes that
-//! both believe they own a job, only one proceeds. `docs/internals/scheduler.md` describes the records.
+//! The node that runs a job is its *owner*. Usually that is the leader. With balanced execution, it is another node if
+//! the leader lacks the job's handler. Each effect of a job has the condition that the job's record is unchanged. So if
+//! two nodes both believe that they own a job, only one of them proceeds. `docs/internals/scheduler.md` describes the
+//! records.
 //!
 //! The path of a job, in reading order:
 //!
 //! - [`job`] has the trait that each kind of job implements.
 //! - [`time`] has the due times and their three clocks, and [`pointer`](mod@pointer) has the format of pointers.
 //! - [`owner`] runs the tasks of all kinds of job while this node owns jobs.
-//! - A [`scanner`] reads the due pointers, and has the [`runner`] of their kind start a worker for each job.
-//! - [`workers`] keeps track of the running workers, and [`slots`] limits their number.
-//! - [`backlogs`] remembers the due jobs that have found no slot, and [`limiter`] gets those with a limit by key.
+//! - A [`scanner`] reads the due pointers, and asks the [`runner`] for that kind of job to start the workers.
+//! - [`workers`] keeps track of the running workers, and [`slots`] limits their number: each worker needs a *slot*.
+//! - [`backlogs`] remembers the due jobs for which no slot was free.
+//! - [`limiter`] takes over the due jobs that have a concurrency limit, such as "two at once for each customer".
 //! - [`supervision`] repeats a task of the scheduler after a fault.
 //! - [`job_counts`] counts the open jobs, and reports their problems.
 //! - [`drain`] stops the scheduler.
 //!
-//! Times in which jobs cannot run:
+//! Periods in which jobs cannot run:
 //!
-//! - [`downtime`] brings timers forward by the time in which no node ran.
-//! - [`restore`] holds the jobs of a restored backup, and [`held_time`] records how long jobs were held.
+//! - [`downtime`] makes up for the time in which no node ran, so that timers do not fire late.
+//! - [`restore`] *holds* the jobs of a restored backup: they do not run until an operator resumes them. [`held_time`]
+//!   records how long jobs were held.
 //!
 //! Tools for the kinds of job, and for other features:
 //!
 //! - [`failures`] records the failed attempts of a job, and decides when to retry.
 //! - [`stored_command`] checks a command before a job stores it.
 //! - [`listing`] reads all records below a prefix.
-//! - [`conflicts`] limits how often the request of an operator is repeated.
-//! - [`inspection`] protects the checks of jobs against crash loops.
+//! - [`conflicts`] limits how often an operator's request is repeated after a conflict.
+//! - [`inspection`] prevents a crash loop when a check of a job, such as the replay of a saga, crashes the process.
 
 mod backlogs;
 pub(crate) mod conflicts;
@@ -79,7 +82,8 @@ use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handlers, JoinedHandlers};
 use crate::command::commit::Writes;
 
-/// A watermark that serves as a one-time signal is advanced to this value when the signal is given.
+/// A `Watermark` is an offset that tasks can wait for. The scheduler also uses watermarks as one-time signals, and
+/// gives such a signal by advancing the watermark to this value.
 pub(crate) const SIGNALLED: Offset = Offset(1);
 
 /// Futures that run concurrently within one task. They are boxed, since the code of `FuturesUnordered` would be
@@ -93,10 +97,11 @@ pub(crate) struct Scheduler {
     pub(crate) catalog: Arc<Catalog>,
     /// The handlers that take a `Tx`. They commit the writes of a job in the same effect as their own events.
     pub(crate) joined_handlers: Arc<JoinedHandlers>,
-    /// Set by retention while a stream is scheduled to be forgotten. The owner then records the time at shutdown.
+    /// Set by retention while a stream is scheduled to be forgotten. The owner then commits an effect at shutdown, so
+    /// that the journal time that has passed since the last effect still counts after the restart.
     pub(crate) waits_to_forget: AtomicBool,
-    /// The last reading of the clocks that was recorded before this process started. The first owner in this process
-    /// takes the reading, and computes the [downtime] from it.
+    /// The last pair of journal time and wall time that was recorded before this process started. When this node first
+    /// owns jobs, it takes the value out and computes the [downtime] from it.
     pub(crate) last_reading: Mutex<Option<LastReading>>,
     /// True if this node leads, has counted the jobs, and has found no job that is [held](restore).
     holds_no_jobs: AtomicBool,
@@ -142,7 +147,7 @@ impl Scheduler {
         Now::of(&self.commands)
     }
 
-    /// Commits `writes` as the owner of jobs. Returns the offset of the effect, or `None` if a condition does not hold.
+    /// Commits `writes` for the scheduler or a job. Returns the effect's offset, or `None` after a conflict.
     pub(crate) fn commit(&self, writes: Writes) -> BoxFuture<'_, Result<Option<Offset>, Fault>> {
         Box::pin(self.commands.committer.commit_writes(writes, &NO_CONTEXT))
     }

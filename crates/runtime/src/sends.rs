@@ -14,13 +14,15 @@
 //! | any | a transaction makes another send with the same name | waiting, as the new send |
 //! | any | `tx.unsend` removes it, or an operator discards it | no record |
 //!
-//! A due send is not attempted while it is paused or held.
+//! A due send is not attempted while an operator has paused it, or while it is [held](crate::scheduler::restore), as
+//! after the restore of a backup.
 //!
 //! The life of a send, in reading order:
 //!
-//! - [`record`] has the record of a send, and [`stored`] adds the failures that a large send stores separately.
+//! - [`record`] has the record of a send. [`stored`] reads it together with the send's failed attempts, which a send
+//!   with a large payload keeps in a second record.
 //! - [`staging`] turns the sends of a transaction into records.
-//! - [`job`] registers sends with the scheduler, and [`runtime`] has the state that they share on a node.
+//! - [`job`] registers sends with the scheduler, and [`runtime`] has the state that all sends share on a node.
 //! - [`worker`] makes an attempt at a due send, and records the result.
 //! - [`saga_start`] begins the saga of a send, and [`remote`] passes a send to another application.
 //! - [`handle`] has [`Sends`], with which an operator lists, retries and discards sends.
@@ -33,7 +35,7 @@
 //! What other parts of the node need from sends:
 //!
 //! - [`for_sagas`] implements the port through which sagas reach sends and schedules.
-//! - [`of_shard`] begins a saga for the send of another shard.
+//! - [`of_shard`] begins a saga when another shard has passed its send to this one.
 //! - [`module_move`] changes a send when its module moves to another application.
 //! - [`part`] adds overdue schedules to the health of the node.
 

@@ -9,8 +9,11 @@
 //!
 //! # The life of an event
 //!
-//! This table is for `each = "cluster"`. With `each = "node"`, no event is set aside: all later events wait for a
-//! failing one, and the subscriber pauses after the last attempt.
+//! With `each = "node"`, all later events wait for a failing one, and the subscriber pauses after the last attempt.
+//!
+//! With `each = "cluster"`, a failing event is set aside in the subscriber's queue, so that other streams can continue.
+//! It is *deferred* while the owner still retries it, and then becomes a *dead letter*, which needs an operator. Later
+//! events of its stream are *parked* behind it, and are *released* once it has left the queue.
 //!
 //! | state       | what happens                                                      | next state  |
 //! |-------------|-------------------------------------------------------------------|-------------|
@@ -32,20 +35,21 @@
 //! | released    | the last attempt fails, or no retry can help                      | dead letter |
 //!
 //! A deferred event is retried between the events of other streams, so only its own stream waits. With
-//! `on_failure = "pass"`, a dead letter parks no events. [`dead_letters::queue`] says what changes during an outage.
+//! `on_failure = "pass"`, later events do not wait behind a dead letter. [`dead_letters::queue`] says how these rules
+//! change while a system that the subscriber calls is down.
 //!
 //! # Modules
 //!
 //! - [`subscription`] is one subscriber or bridge on this node, with its options and its status.
 //! - [`subscriptions`] is the list of them, which the node starts and asks for their status.
-//! - [`delivery`] runs subscribers, and has the loop of an owner.
+//! - [`delivery`] runs subscribers, and contains the owner's main loop.
 //! - [`cursors`] keeps the progress of a subscriber, and records it in the journal.
 //! - [`dead_letters`] keeps the failed and the parked events, and schedules retries.
 //! - [`each_node`] delivers the events of subscribers with `each = "node"`.
 //! - [`renames`] keeps the progress when a release renames, joins or removes subscribers.
 //! - [`bridges`] connects to other systems: an outbox publishes events, and an inbox turns messages into commands.
 //! - [`part`] connects the subscribers to the health of the node, and to the phases of its shutdown.
-//! - [`shutdown`] stops the subscribers when the node drains.
+//! - [`shutdown`] stops the subscribers when the node *drains*, which means that it shuts down gracefully.
 
 pub(crate) mod bridges;
 pub(crate) mod cursors;
@@ -77,10 +81,11 @@ pub(crate) use self::subscriptions::Subscriptions;
 /// The maximum number of events in one read from the journal.
 const PAGE: usize = 128;
 
-/// The maximum number of events between the cursor of an outbox and its last message in flight.
+/// How many events an outbox may publish ahead of its cursor, while it waits for the broker's confirmations.
 const WINDOW: usize = 256;
 
-/// Some watermarks serve as flags that tasks can wait for. Such a flag is set by advancing it to this value.
+/// A `Watermark` is an offset that only rises, and that tasks can wait for. Some watermarks serve as mere flags, and
+/// such a flag is set by advancing it to this value.
 const SIGNALLED: Offset = Offset(1);
 
 /// The value of [`Subscription::interruptions`] that stops a subscription for good, because the node drains.

@@ -4,9 +4,9 @@
 //! and a table keeps rows in a database. For example, the projection `sales` adds up the pieces of all `Taken` events,
 //! and a query reads the sum without reading any event.
 //!
-//! A node can normally rebuild a view by folding all events again. That ends once retention has *forgotten* (deleted)
-//! some of the view's events, because the stored view is then their only trace. Much of the code here exists so that a
-//! node neither loses such a view nor serves a wrong one without reporting it.
+//! A node can normally rebuild a view by folding all events again. That is no longer possible once retention has
+//! *forgotten* (deleted) some of the view's events: the stored view is then their only trace. Much of the code here
+//! exists so that a node neither loses such a view nor serves a wrong one without reporting it.
 //!
 //! The modules, in reading order:
 //! - [`projections`] folds events into states in memory, and saves those states in checkpoints.
@@ -14,7 +14,7 @@
 //! - [`provenance`] records which journal and which code a view came from, and which events the view lacks.
 //! - [`stored_view`] is the common interface to the files of a projection and of a table.
 //! - [`copies`] copies those files into backups and to other members, if a rebuild would lack forgotten events.
-//! - [`panics`] catches the panics of the program's code that a view runs.
+//! - [`panics`] catches panics in the program's folds, and in the encoding and decoding of its states.
 //!
 //! `docs/reference/view-rules.md` has the rules that users rely on.
 

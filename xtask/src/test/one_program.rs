@@ -151,7 +151,6 @@ mod tests {
         assert_eq!(meaning("core"), "crate catga-vocabulary");
         assert_eq!(meaning("sends"), "folder in sagas");
         assert_eq!(meaning("calls"), "folder in applications");
-        assert_eq!(meaning("crates/calls"), "crate catga-calls");
         let refusal = meaning("nodes");
         assert!(refusal.contains(" sends, "), "{refusal}");
         assert!(refusal.contains(" node, ") && refusal.contains("catga-runtime"), "{refusal}");

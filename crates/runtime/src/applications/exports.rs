@@ -7,12 +7,12 @@
 //! # Modules
 //!
 //! - [`export`] is the declaration that the program passes to the builder.
-//! - [`server`] keeps the transports of all exports served, and stops them at a shutdown.
+//! - [`server`] listens on the transports of all exports, and stops at a shutdown.
 //! - [`name_claim`] keeps two journals from serving under one application name.
 //! - [`medium`] admits each request that arrives on a transport or over HTTP, and spawns a task for the request.
 //! - [`audience`] is one export on a running node. It checks a request, and chooses the code that answers.
 //! - [`direct_call`] answers a direct call.
-//! - [`callee_job`] runs or withdraws a job.
+//! - [`callee_job`] runs a job, or withdraws (cancels) it if the caller gives it up.
 //! - [`running_jobs`] limits and supervises the handlers that run for jobs on this node.
 //! - [`exported`] decodes one type of message and runs its handler, for both direct calls and jobs.
 //! - [`handle`] is the API of `Node::exports`.

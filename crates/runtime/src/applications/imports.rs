@@ -1,13 +1,14 @@
 //! Lets this application use the commands, queries and events of another application, which is called the *callee*.
 //!
 //! For example, `orders` imports the command `Charge` from `payments`. `node.send(Charge { .. })` in `orders` then
-//! becomes a request to `payments`. The requests themselves are made by [`calls`](crate::calls), also those of sends
-//! and saga steps. Imported events are fetched by [`copies`](super::copies).
+//! becomes a request to `payments`. [`calls`](crate::calls) makes the actual requests, including those for sends and
+//! saga steps. Imported events are fetched by [`copies`](super::copies).
 //!
 //! # Modules
 //!
 //! - [`import`] is the declaration that the program passes to the builder, and its checked form on a node.
-//! - [`dispatch`] takes the place of the handler of an imported message, and makes a direct call to the callee.
+//! - [`dispatch`] takes the place of the handler of an imported message, and makes a *direct call*: it sends the
+//!   message to the callee and waits for the answer.
 //! - [`watch`] is the task that compares an import with the callee's export, and notices a restore of the callee.
 //! - [`resume`] lists what a restored callee has lost, and lets the import go on with the callee's new journal.
 //! - [`handle`] is the API of `Node::import`, for programs and operators.

@@ -1,6 +1,8 @@
-//! Publishes the metrics of imports and exports, such as the calls for each application and the lag of each copy.
+//! Publishes the metrics of imports and exports, such as the number of calls per application and how far the copying of
+//! events lags behind.
 //!
-//! The links and the exports keep their own counts. This module copies those counts each time the metrics are read.
+//! Each import (in its `Link`) and each export keeps its own counts. This module copies those counts each time the
+//! metrics are read.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,19 +1,21 @@
-//! Moves a module with its data into an application of its own, so that each open job runs on exactly one side.
+//! Moves a module with its data into an application of its own, so that each open job (a saga or a send) runs in
+//! exactly one of the two applications.
 //!
 //! For example, the module `payments` leaves the program `shop`, which is called the *monolith* here. A release of
 //! `shop` replaces the module by an import. The operator then runs `imports hand-over payments`, which *marks* the open
 //! sagas and sends of the module, makes a backup, and ends the marked jobs. A marked job does not run. The new
-//! application restores that backup, and at `resume` it *adopts* the marked jobs and ends all others.
+//! application is restored from that backup. When the operator runs `resume` there, it *adopts* the marked jobs
+//! (unmarks and runs them), and ends all others.
 //!
-//! The state of a move is the [`HandOverRecord`] in the record of the import. The backup is made in the state "marked",
-//! so a journal that is restored from it finds a move that is not complete.
+//! The state of a move is the [`HandOverRecord`] inside the `ImportRecord`. The backup is made in the state "marked",
+//! so a journal that is restored from it starts in that state too.
 //!
 //! | journal  | state      | what happens                                                     | next state |
 //! |----------|------------|------------------------------------------------------------------|------------|
 //! | monolith | no move    | `imports hand-over` marks the jobs, and records the move         | marked     |
 //! | monolith | marked     | the backup is complete, and its number is recorded               | moved      |
-//! | monolith | marked     | the command was interrupted, and the operator repeats it         | marked     |
-//! | monolith | marked     | the command was interrupted, but the new application answers     | moved      |
+//! | monolith | marked     | the hand-over was interrupted, and the operator repeats it       | marked     |
+//! | monolith | marked     | the hand-over was interrupted, but the new application answers   | moved      |
 //! | monolith | marked     | a release with the module starts, which outdates any backup      | outdated   |
 //! | monolith | outdated   | `resume` in that release takes the marked jobs back              | no move    |
 //! | monolith | outdated   | the operator repeats `imports hand-over`                         | marked     |
@@ -27,7 +29,8 @@
 //!
 //! - [`move_out`] is `imports hand-over` in the monolith, with its checks.
 //! - [`adoption`] is the step of `resume` that completes or undoes a move.
-//! - [`start_checks`] notices at the start of a node that a program runs on the wrong side of a move.
+//! - [`start_checks`] notices at the start of a node that the program does not fit the journal, as when the monolith is
+//!   started on the new application's backup.
 //! - [`jobs`] lists the open sagas and sends, and marks or ends them.
 //! - [`event_use`] finds the events that one side should import from the other after the move.
 
@@ -53,16 +56,17 @@ pub struct HandedOver {
     pub sagas: usize,
     /// The number of sends that will run in the new application.
     pub sends: usize,
-    /// Up to 100 named sends of imported commands that stay here. The new application cannot replace or remove them.
+    /// The names of up to 100 named sends that stay here although their commands have moved. The new application cannot
+    /// replace or remove them.
     pub named_sends_left: Vec<String>,
 }
 
-/// True if the program has a handler of its own for `command`, and does not import it.
+/// True if the program handles `command` itself, rather than importing it.
 fn handles(catalog: &Catalog, command: &str) -> bool {
     catalog.handler(command).is_some_and(|handler| !matches!(handler, Handler::Imported(_)))
 }
 
-/// Of the commands that stayed in the monolith, how many the program with `catalog` handles.
+/// Counts the commands that stayed in the monolith and have a local handler in `catalog`.
 fn commands_left_in(catalog: &Catalog, hand_over: &HandOverRecord) -> usize {
     hand_over.commands_left.iter().filter(|command| handles(catalog, command)).count()
 }
@@ -75,7 +79,8 @@ fn is_new_program(catalog: &Catalog, hand_over: &HandOverRecord) -> bool {
     2 * commands_left_in(catalog, hand_over) <= hand_over.commands_left.len()
 }
 
-/// Names the backup of a move in a message. The number is zero if the move was interrupted before recording it.
+/// How error messages refer to the backup of a move. `number` is zero if the move was interrupted before it recorded
+/// the backup's number.
 fn backup_name(number: u64) -> String {
     match number {
         0 => "the backup of the hand-over".to_owned(),

@@ -1,6 +1,6 @@
 //! Stops the exports of a node when the node shuts down.
 //!
-//! The first phase of the shutdown refuses new requests of other applications, and waits for the running handlers. A
+//! The first phase of the shutdown refuses new requests from other applications, and waits for the running handlers. A
 //! later phase waits until the last responses have left the process.
 
 use catga_host::timeout;

@@ -1,20 +1,23 @@
-//! Runs one program as several applications, called *shards*. The key of each message chooses the shard that handles
-//! it.
+//! Runs one program as several applications, called *shards*. A key in each message, such as an account id, chooses the
+//! shard that handles the message.
 //!
 //! For example, the shards `accounts-0` to `accounts-3` each have a journal with a quarter of the accounts. Any shard
 //! accepts a command for any account, and *passes it on* if the account belongs to another shard. To its callers and to
 //! the other shards, each shard is an ordinary [import](super::imports).
 //!
+//! This file has `OwnShard`, which checks that a message or a stream belongs to this shard. It also chooses the level
+//! of the reads that this shard answers.
+//!
 //! # Modules
 //!
 //! - [`declaration`] is [`Shards`], by which the program names the shards and the key of each message.
-//! - [`dispatch`] sends a direct call to the shard of its key.
-//! - [`passed_call`] keeps the idempotency key and the grants of a direct call that a shard passes on.
-//! - [`passed_job`] lets the sends and steps of other shards skip the edge layers.
-//! - [`identity`] ensures at the start that a journal stays the same shard.
+//! - [`dispatch`] routes a direct call (one whose caller waits for the answer) to the shard that owns its key.
+//! - [`passed_call`] preserves the caller's idempotency key and grants (permissions) when a shard passes a call on.
+//! - [`passed_job`] lets the sends and steps of other shards skip the edge layers (middleware such as authorization).
+//! - [`identity`] checks at the start of a node that its journal is used for the same shard as before.
 //! - [`ask_all`] sends one query to all shards.
 //! - [`saga_search`] finds a saga on whichever shard has it.
-//! - [`people`] fetches the key of a person from another shard, and erases a person on all shards.
+//! - [`people`] fetches a person's encryption key from another shard, and erases a person on all shards.
 
 mod ask_all;
 mod declaration;
@@ -64,14 +67,14 @@ impl OwnShard {
 
     /// Fails if the caller of the query `name` has a wrong list of the shards.
     ///
-    /// If the address of another shard leads here, a query to all shards would count this shard twice. If the list of
-    /// the caller is too short, such a query would leave out the newest shards.
+    /// Two mistakes would silently falsify a query to all shards. If the caller's address for another shard leads here,
+    /// this shard would be counted twice. If the caller's list is too short, the newest shards would be left out.
     pub(crate) fn check_query(&self, name: &str, headers: &Headers) -> Result<(), Fault> {
         let Some(meant_for) = headers.get(header::SHARD) else { return Ok(()) };
         let all = self.shards.applications();
         let known_count = headers.get(header::SHARDS).and_then(|count| count.parse::<usize>().ok());
         let knows_all = known_count.is_some_and(|count| count >= all.len());
-        // A query of the program that has no key can only have come from `ask_all`.
+        // A query that is neither built in nor declared with a shard key can only have come from `ask_all`.
         let asks_all =
             || !name.starts_with("catga.") && self.shards.keyed().all(|keyed| keyed.name != name);
 
@@ -85,7 +88,8 @@ impl OwnShard {
         Err(Fault::new(FaultCode::WrongShard, why))
     }
 
-    /// Fails if `stream` has a [declared category](Shards::streams), and its key does not belong to this shard.
+    /// Fails if the key of `stream` does not belong to this shard. Only the categories that were declared with
+    /// [`Shards::streams`] are checked.
     pub(crate) fn check_stream(&self, stream: &StreamName) -> Result<(), Fault> {
         let placement = &self.shards.placement;
         let category = stream.category();
@@ -105,9 +109,12 @@ impl OwnShard {
 
 /// Returns the level for a read that this shard answers itself. `incarnation` is that of this shard's journal.
 ///
-/// If the position in `envelope` cannot be relied on, it is removed, and the read becomes linearizable. That holds for
-/// a position of another journal, and for every position of a client. A client may have its position from any shard,
-/// and the position does not cover the commands that its shard has passed on.
+/// `envelope` may have a journal position that the read must reflect. In two cases that position is unreliable, so it
+/// is removed and the read becomes linearizable instead:
+///
+/// - The position belongs to another journal.
+/// - The read comes directly from a client. A client may have got its position from any shard, and the position does
+///   not cover the commands that were passed on to other shards.
 pub(crate) fn read_level(envelope: &mut Envelope, level: ReadLevel, incarnation: u64) -> ReadLevel {
     let is_from_client = envelope.shard.is_none();
     let position = &mut envelope.context.after;

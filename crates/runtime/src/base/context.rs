@@ -41,9 +41,10 @@ pub(crate) struct NodeContext {
     pub(crate) limits: Limits,
     /// Puts time limits on futures, with one timer for all of them.
     pub(crate) deadlines: Arc<Deadlines>,
-    /// Sends requests to the other nodes of the cluster. None if the node is a single process.
+    /// Sends requests to the other nodes of the cluster. `None` if the node is a single process.
     pub(crate) peers: Option<Arc<dyn PeerCalls>>,
-    /// Connects [`Backups`] to the right store if their directory is a URL. The backend provides this function.
+    /// If the directory of the given [`Backups`] is a URL, this function connects them to the store at that URL. The
+    /// backend provides it.
     pub(crate) locate: fn(Backups) -> Backups,
     /// Whether the node runs, drains or has stopped.
     pub(crate) lifecycle: Lifecycle,
@@ -53,17 +54,17 @@ pub(crate) struct NodeContext {
     pub(crate) misses: Misses,
     /// The streams that belong to other applications or other shards.
     pub(crate) copied: CopiedStreams,
-    /// The health warnings that the node remembers.
+    /// The findings (health warnings) that the node remembers.
     pub(crate) findings: FindingStore,
     /// Detects events that lack a tag on which a handler relies.
     pub(crate) guarded_tags: GuardedTags,
-    /// Wakes the live readers of single streams.
+    /// Wakes readers that wait for new events of one stream.
     pub(crate) followers: Followers,
     /// Prepares the texts of errors, which may quote personal data, for records and logs.
     pub(crate) error_texts: ErrorTexts,
     /// The recent slow and failed commands and the most contended streams, for operators.
     pub(crate) recorder: Recorder,
-    /// Creates spans. None if the program has not started telemetry.
+    /// Creates spans. `None` if the program has not started telemetry.
     pub(crate) tracer: Option<Arc<NodeTracer>>,
 }
 
@@ -89,7 +90,7 @@ impl NodeContext {
         self.deadlines.by(until, applied.reach(offset)).await == Ok(true)
     }
 
-    /// The position of `offset` in the current incarnation of the journal.
+    /// Turns `offset` into a [`Position`], by adding the journal's current incarnation.
     pub(crate) fn position(&self, offset: Offset) -> Position {
         Position { incarnation: self.journal.incarnation(), partition: 0, offset }
     }
@@ -104,8 +105,8 @@ impl NodeContext {
         outcome.map_err(|fault| fault.with_outcome(Outcome::Unknown))
     }
 
-    /// Returns the head of the journal once a leader has confirmed that position and this node has applied everything
-    /// up to it. Fails if this takes longer than `limit`.
+    /// Returns the journal's head (its newest position), once a leader has confirmed it and this node has applied
+    /// everything up to it. Fails if this takes longer than `limit`.
     pub(crate) async fn confirmed_head(&self, limit: Duration) -> Result<Position, Fault> {
         let head = timeout(&*self.host, limit, self.linearizable_head()).await;
         head.map_err(|_| not_reached("a confirmed head of the journal"))?
@@ -122,12 +123,13 @@ impl NodeContext {
     /// Requests the confirmed head in a cluster, and repeats the request until it succeeds or can no longer succeed.
     async fn head_of_any_leader(&self) -> Result<Position, Fault> {
         for repeated in 0.. {
-            // An unavailable journal confirms nothing, so the caller learns the reason instead of waiting.
+            // Fail at once, with the reason, if the journal is unavailable: it would confirm nothing.
             if let Some(why) = self.journal.unavailable() {
                 return Err(Fault::new(FaultCode::LogUnavailable, why));
             }
 
-            // Read before the request, so that an election during the request ends the wait below at once.
+            // Read the count of leadership changes before the request, so that an election during the request ends the
+            // wait below at once.
             let changes = self.journal.leadership_changes().get();
             match self.journal.head(ReadLevel::Linearizable).await {
                 Ok(head) => return Ok(head),
@@ -162,7 +164,7 @@ pub(crate) async fn leadership_changed(journal: &dyn Journal, changes: Offset) {
     }
 }
 
-/// Reads the newest event of `stream`. This also works if the event is one of very many in its effect.
+/// Reads the newest event of `stream`. This works even if its effect has recorded a very large number of events.
 pub(crate) async fn last_event(
     journal: &dyn Journal,
     stream: &StreamName,

@@ -5,8 +5,8 @@
 
 use catga_core::{Fault, StreamName};
 
-/// The category of the streams that record how far the events of each other application are copied. Every effect that
-/// copies events also appends an event to one of these streams.
+/// The category of the cursor streams, which record how far this application has copied each other application's
+/// events. Every effect that copies events also appends an event to a cursor stream.
 pub(crate) const CURSOR_CATEGORY: &str = "catga.import";
 
 /// A function that fails for a stream of another shard.
@@ -15,10 +15,9 @@ type CheckStream = dyn Fn(&StreamName) -> Result<(), Fault> + Send + Sync;
 /// Says which streams are copies, and which belong to other shards.
 #[derive(Default)]
 pub(crate) struct CopiedStreams {
-    /// The copied categories. Each pair is a category as it is stored in this journal, and the application that owns
-    /// the category.
+    /// The copied categories, as pairs of the category's name in this journal and the application that owns it.
     pub(crate) categories: Vec<(String, String)>,
-    /// Rejects the streams of other shards. None if the application is not a shard.
+    /// Rejects the streams of other shards. `None` if the application is not a shard.
     pub(crate) of_shard: Option<Box<CheckStream>>,
 }
 
@@ -29,7 +28,7 @@ impl CopiedStreams {
         !self.categories.is_empty() || self.of_shard.is_some()
     }
 
-    /// The application from which the streams of `category` are copied; none if they are not copies.
+    /// The application from which the streams of `category` are copied; `None` if they are not copies.
     pub(crate) fn source_of(&self, category: &str) -> Option<&str> {
         self.categories
             .iter()

@@ -1,15 +1,17 @@
-//! A dead letter as operators see it, and their requests to retry or discard one.
+//! A dead letter (an event that was set aside because it could not be processed) as operators see it, and their
+//! requests to retry or discard one.
 //!
-//! Subscribers and tables each store their dead letters in their own way. Both list them as [`DeadLetter`], and check a
-//! request against [`ExpectedDeadLetter`] before they record it as an event.
+//! Subscribers and tables each store their dead letters in their own way. Both show them to operators as
+//! [`DeadLetter`]s. Both also check an operator's request against an [`ExpectedDeadLetter`] before they record the
+//! request as an event. `own_event` creates that event.
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, NewEvent, Position, StreamName, Timestamp};
 
 use super::error_cause::cause;
 
-/// The most times that a dead letter is checked for one request. The check is repeated whenever another request for the
-/// same subscriber or table is recorded between the check and the append.
+/// The maximum number of times that one request's precondition is checked. The check is repeated whenever another
+/// request for the same subscriber or table is recorded first.
 pub(crate) const CHECKS_MAX: usize = 100;
 
 /// An event that a subscriber with `each = "cluster"` failed to process in all attempts, or that a table could not
@@ -27,16 +29,16 @@ pub struct DeadLetter {
     pub stream: StreamName,
     /// The number of attempts.
     pub attempts: u32,
-    /// The first 500 characters of the last error.
+    /// The last error, shortened to about 500 characters.
     pub error: String,
     /// The wall time of the last attempt.
     pub at: Timestamp,
     /// The number of later events of the stream that wait behind this one.
     pub parked: usize,
-    /// True if an attempt may be running. Either a requested retry has not ended, or the subscriber attempts this event
-    /// to find out whether an outage is over.
+    /// True if an attempt may be running. Either a requested retry has not ended, or the subscriber is retrying this
+    /// event on its own, to find out whether an outage is over.
     pub is_retried: bool,
-    /// The request of an operator that the owner has not finished yet.
+    /// An operator's request that the subscriber or table has not finished carrying out.
     pub(crate) request: Option<DeadLetterRequest>,
 }
 
@@ -47,7 +49,7 @@ impl DeadLetter {
         self.request == Some(DeadLetterRequest::Retry)
     }
 
-    /// The error without its numbers, ids and quoted parts, so that dead letters of one cause can be counted and
+    /// The error without its numbers, ids and quoted parts, so that dead letters with the same cause can be counted and
     /// retried together.
     ///
     /// `connection refused (os error 111)` becomes `connection refused (os error #)`.
@@ -65,15 +67,16 @@ pub(crate) enum DeadLetterRequest {
     Discard,
 }
 
-/// The precondition of a request: the dead letter is idle, and is still as the operator has seen it.
+/// The precondition of a request: the dead letter is idle (not being retried), and has not changed since the operator
+/// looked at it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ExpectedDeadLetter {
-    /// The number of attempts that the operator has seen. With none, the dead letter only has to be idle.
+    /// The number of attempts that the operator has seen. If `None`, the dead letter only has to be idle.
     pub(crate) attempts: Option<u32>,
 }
 
 impl ExpectedDeadLetter {
-    /// Checks that `request` may be recorded for `letter`, which is none if the event is not listed as a dead letter.
+    /// Checks that `request` may be recorded for `letter`, which is `None` if the event is not among the dead letters.
     pub(crate) fn check(
         self,
         letter: Option<&DeadLetter>,
@@ -91,7 +94,8 @@ impl ExpectedDeadLetter {
         letter: Option<&DeadLetter>,
         request: DeadLetterRequest,
     ) -> Option<&'static str> {
-        // A missing or discarded dead letter is an obstacle only if the operator has seen it in another state.
+        // If the dead letter is missing or discarded, reject the request only if it names a number of attempts. That
+        // number shows that the operator expects the dead letter to be still there.
         let was_seen = self.attempts.is_some();
         let Some(letter) = letter else {
             let why = "the event is no longer a dead letter: it was delivered or discarded";

@@ -1,8 +1,8 @@
 //! Reduces the text of an error to its *cause*, by masking the values that differ from item to item.
 //!
 //! For example, `order 17 isn't there` and `order 18 isn't there` both become `order # isn't there`. Operators see
-//! failed items grouped by cause, and repair a whole group at once. So the parts that call for different repairs are
-//! kept: a status code, the host of a URL, the name of a column, and the message of a nested error.
+//! failed items grouped by cause, and repair a whole group at once. So the cause keeps the details that may call for a
+//! different repair: a status code, the host of a URL, the name of a column, and the message of a nested error.
 
 #[cfg(test)]
 mod tests;
@@ -65,7 +65,7 @@ pub(crate) fn cause(error: &str) -> String {
 fn masked_quote(before: &str, quoted: &Quoted<'_>) -> String {
     let is_json_key = ends_with_any(before, &["{", ","]) && quoted.after.starts_with(':');
     if is_json_key || ends_with_any(before, BEFORE_ERROR) {
-        // The words are kept, but values among them are masked. Quotes within the text are escaped.
+        // Keep the words, and mask only the values among them. Nested quotes are escaped, so unescape them first.
         cause(&quoted.inner.replace("\\\"", "\""))
     } else if ends_with_any(before, BEFORE_NAME) {
         quoted.inner.to_owned()
@@ -74,15 +74,15 @@ fn masked_quote(before: &str, quoted: &Quoted<'_>) -> String {
     }
 }
 
-/// True for a letter or a digit below the Chinese and Japanese scripts. Those are written without blanks, so an id
-/// would otherwise form one word with the whole sentence around it.
+/// True for a letter or a digit that comes before the Chinese and Japanese scripts in Unicode. Those scripts are
+/// written without blanks: if they counted, an id would form one word with the whole sentence around it.
 fn is_word_char(c: char) -> bool {
     c.is_alphanumeric() && c < '\u{2e80}'
 }
 
 /// The length in bytes of the word, address, path or URL at the start of `text`.
 fn word_length(text: &str) -> usize {
-    // The longest start of `text` that has only letters, digits and `signs`.
+    // The longest prefix of `text` that consists of letters, digits and `signs`.
     let prefix_with =
         |signs: &str| text.split(|c| !is_word_char(c) && !signs.contains(c)).next().unwrap_or("");
     let plain = prefix_with("-_.+@/\\'");

@@ -1,11 +1,14 @@
-//! Encrypts the error texts of background work before they are stored or logged, and decrypts them for operators.
+//! Encrypts the error texts of background work before they are stored or logged, and decrypts them for operators. Also
+//! shortens texts that are too long to store.
 //!
 //! The program writes these texts, so they may contain the data of any person in any form, and no search could find
-//! that data for an erasure. A node with root keys therefore encrypts the whole text, together with the offset at which
-//! the attempt began. Once any person is erased after that offset, the node withholds the text.
+//! that data when a person is erased. So if the program has root keys (the master keys that protect personal data), the
+//! node encrypts the whole text, together with the journal offset at which the failed attempt began. Once any person is
+//! erased after that offset, the node no longer shows the text.
 //!
-//! The key of a text is encrypted with a root key, and stored beside the text. It is never encrypted again with a newer
-//! root key. So it becomes useless when its root key is removed, just like the key of an erased person.
+//! The key that encrypts a text is itself encrypted with a root key, and stored beside the text. It is never
+//! re-encrypted with a newer root key. So once the old root key is removed, the text is as unreadable as the data of an
+//! erased person.
 //!
 //! The stored form is a text too: `[encrypted KEY.TEXT]`, with both parts in base64. So it can be part of a longer
 //! text, and a node of an earlier build passes it on unchanged.
@@ -25,16 +28,16 @@ use parking_lot::Mutex;
 
 use super::stored_texts;
 
-/// The id of the pseudo-person to whom all error texts belong. Every erasure also writes the record of this id, so the
-/// offset of that record is the offset of the last erasure. No real person has this id, since a `%` in a program's id
-/// is escaped.
+/// The id of the pseudo-person to whom all error texts belong. Every erasure also rewrites this pseudo-person's record
+/// in the journal, so the record's offset tells when the last erasure happened. No real person has this id, since `%`
+/// is escaped in the ids that a program supplies.
 pub(crate) const ANY_PERSON: &str = "%any";
 
 /// The most characters of an error that a record keeps.
 const ERROR_CHARS_MAX: usize = 500;
 
-/// The longest `KEY.TEXT` that an error of [`ERROR_CHARS_MAX`] characters can have. A longer text between the marks is
-/// not taken for an encrypted error.
+/// The maximum length of `KEY.TEXT` for an error of [`ERROR_CHARS_MAX`] characters. Anything longer between
+/// `[encrypted` and `]` is treated as ordinary text.
 const ENCRYPTED_BYTES_MAX: usize = 3900;
 
 /// How long the program's running code is assumed to keep personal data that it has decrypted.
@@ -56,7 +59,7 @@ const NOTHING_DECRYPTED: Offset = Offset(u64::MAX);
 #[derive(Debug)]
 pub(crate) struct ErrorTexts {
     journal: Arc<dyn Journal>,
-    /// None if the program has no root keys. All texts then stay as they are.
+    /// `None` if the program has no root keys. All texts then stay as they are.
     cipher: Option<Arc<dyn PersonCipher>>,
     /// The key with which this process encrypts, itself encrypted with a root key. It is created for the first error.
     key: OnceLock<Bytes>,
@@ -66,7 +69,7 @@ pub(crate) struct ErrorTexts {
 /// The last erasure that [`ErrorTexts::watch_ongoing`] has seen.
 #[derive(Debug, Default)]
 struct SeenErasure {
-    /// None if the offset is not known, or the node has no cipher.
+    /// `None` if the offset is not known, or the node has no cipher.
     offset: Option<Offset>,
     /// Until this time on the host's clock, running code may still hold data of the erased person.
     recent_until: Duration,
@@ -74,8 +77,8 @@ struct SeenErasure {
 
 /// The offset that the node had applied when an attempt began.
 ///
-/// The attempt could still decrypt the data of every person who is erased after this offset. So such an erasure hides
-/// the error of the attempt, even if the attempt fails only after the erasure.
+/// The attempt could still decrypt the data of every person who is erased after this offset. Such an erasure therefore
+/// hides the attempt's error text from operators, even if the attempt fails only after the erasure.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ErrorWatch(pub(crate) Offset);
 
@@ -113,11 +116,11 @@ impl ErrorTexts {
         ErrorWatch(applied)
     }
 
-    /// Like [`watch`](Self::watch), for a call from within the program's running code, which may have decrypted data
-    /// some time before `now`.
+    /// Like [`watch`](Self::watch), for a call that the program's code makes while it is already running, such as a
+    /// call to an external system. That code may still hold data that it decrypted before a recent erasure.
     ///
-    /// For [`DECRYPTED_KEPT`] after this function has first seen an erasure, it returns the offset zero. That erasure
-    /// then also hides the new errors.
+    /// So once this function notices a new erasure, it returns offset zero for the duration of [`DECRYPTED_KEPT`]. The
+    /// errors of that period then count as older than the erasure, and are hidden too.
     pub(crate) fn watch_ongoing(&self, now: Duration) -> ErrorWatch {
         let watch = self.watch();
         let mut seen = self.seen_erasure.lock();
@@ -134,20 +137,21 @@ impl ErrorTexts {
     }
 
     /// Returns the text of `error` as it may be stored and logged: encrypted if the node has root keys. If the error is
-    /// a fault, its code and its time to wait stay readable.
+    /// a fault, its code and its `(retry after N ms)` stay readable.
     pub(crate) fn clean(&self, since: ErrorWatch, error: impl fmt::Display) -> String {
         self.clean_text(since, error.to_string())
     }
 
-    /// The part of [`clean`](Self::clean) that is compiled once for all types of errors.
+    /// The non-generic part of [`clean`](Self::clean), which is compiled only once.
     fn clean_text(&self, since: ErrorWatch, error: String) -> String {
         let Some(cipher) = &self.cipher else { return error };
         if Failpoint::ErrorTextInClear.is_active() {
             return error;
         }
 
-        // The error may quote earlier errors, which are encrypted already. They are decrypted, and the whole text gets
-        // the lowest offset among them. So an erasure that hides a quoted error also hides this one.
+        // The error may quote earlier errors, which are encrypted already. Decrypt them, and encrypt the whole text
+        // with the lowest of `since` and their offsets. An erasure that hides a quoted error then also hides the new
+        // error.
         let Decrypted { text: error, since: quoted_since } = self.decrypt_all(&error);
         tracing::trace!(target: "catga_runtime::error_texts", error, "encrypting an error");
         stored_texts::keeping_code_and_wait(&error, |text| {
@@ -173,8 +177,8 @@ impl ErrorTexts {
         cleaned
     }
 
-    /// Cuts a stored error down to the first `bytes` of its plain text, without its time to wait. If the error was
-    /// encrypted, the result is encrypted again, and the same erasures hide it.
+    /// Cuts a stored error down to the first `bytes` of its plain text, and removes its `(retry after N ms)`. If the
+    /// error was encrypted, the result is encrypted again with the same offset, so the same erasures hide it.
     pub(crate) fn abridged(&self, text: &str, bytes: usize) -> String {
         let Decrypted { text, since } = self.decrypt_all(&stored_texts::without_wait(text));
         let start = &text[..text.floor_char_boundary(bytes)];
@@ -190,7 +194,7 @@ impl ErrorTexts {
         *text = self.decrypt_all(text).text;
     }
 
-    /// Shortens `text`, and encrypts it together with `since`. Returns the stored form; none if the cipher fails.
+    /// Shortens `text`, and encrypts it together with `since`. Returns the stored form; `None` if the cipher fails.
     fn encrypt(&self, cipher: &dyn PersonCipher, since: Offset, text: &str) -> Option<String> {
         if self.key.get().is_none() {
             // If another thread sets its key first, that key is used.
@@ -202,7 +206,8 @@ impl ErrorTexts {
         plain.extend_from_slice(without_middle(text, ERROR_CHARS_MAX).as_bytes());
         let encrypted = cipher.encrypt(ANY_PERSON, key, &plain).ok()?;
         if encrypted == plain {
-            // This is the cipher of the test kit, which hides nothing. The text stays readable for a failed test.
+            // Only the test kit's cipher returns its input unchanged. Skip the base64, so that a failing test shows a
+            // readable error.
             return Some(text.to_owned());
         }
         Some(format!("{MARK}{}.{}]", BASE64.encode(key), BASE64.encode(encrypted)))
@@ -240,16 +245,16 @@ impl ErrorTexts {
         Some(Decrypted { text: String::from_utf8_lossy(text).into_owned(), since })
     }
 
-    /// Like [`last_erasure`](Self::last_erasure), but a node without a cipher reads nothing and returns none.
+    /// Like [`last_erasure`](Self::last_erasure), but a node without a cipher reads nothing and returns `None`.
     fn last_erasure_if_encrypted(&self) -> Option<Offset> {
         if self.are_encrypted() { self.last_erasure() } else { None }
     }
 
-    /// The offset of the last erasure of any person: zero if there was none, and none if the journal cannot say at
-    /// once.
+    /// The offset of the last erasure of any person, or zero if nobody has been erased. `None` if the journal cannot
+    /// answer at once.
     ///
-    /// The read is polled only once, since a check of the health must not wait. That is enough for a journal with a
-    /// local replica.
+    /// The read is polled only once, since a health check must not wait. One poll is enough if the journal has a local
+    /// replica.
     fn last_erasure(&self) -> Option<Offset> {
         let record = self.journal.record(&person_record(ANY_PERSON)).now_or_never()?.ok()?;
         Some(record.map_or(Offset::ZERO, |record| record.offset))
@@ -276,10 +281,10 @@ fn find_encrypted(text: &str) -> Option<EncryptedInText<'_>> {
     })
 }
 
-/// Shortens an error to what a record keeps: [`ERROR_CHARS_MAX`] characters, and the time to wait.
+/// Shortens an error to what a record keeps: [`ERROR_CHARS_MAX`] characters, plus its `(retry after N ms)`.
 ///
-/// The first encrypted error within `text` does not count towards the limit. Such a text loses its end and not its
-/// middle, since an encrypted error that is cut cannot be decrypted.
+/// The first encrypted error within `text` does not count towards the limit. A text with an encrypted error is cut at
+/// the end instead of in the middle, since a cut through the encrypted error would make it impossible to decrypt.
 pub(crate) fn shortened(text: &str) -> String {
     let encrypted_len =
         find_encrypted(text).map(|found| MARK.len() + found.encrypted.len() + "]".len());

@@ -6,7 +6,7 @@
 //! - [`table`] declares each finding: its code, its parameters, its lifetime and its texts.
 //! - [`code`] has the macro that turns the table into [`FindingCode`], and the methods of that enum.
 //! - [`store`] remembers the findings that cannot be computed from the current state.
-//! - `generated` has the tests that generate the manual, the alert rules and the dashboard's list from the table.
+//! - `generated` has the tests that turn the table into the manual's page, the alert rules and the dashboard's list.
 
 mod code;
 #[cfg(test)]

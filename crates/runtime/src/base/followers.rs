@@ -1,4 +1,4 @@
-//! Wakes a live reader of a single stream when that stream gets new events.
+//! Wakes readers that wait for new events of a single stream, when that stream gets some.
 //!
 //! Each such reader holds a [`Follower`], which has nothing to do with a follower in Raft. One task of the node reads
 //! all new events, and wakes only the readers of the streams that have changed. If each reader watched the journal
@@ -19,7 +19,10 @@ use super::race::{unless, yield_now};
 const PAGE: usize = 1024;
 
 /// All readers are woken each time the journal has grown by this many effects, even if their streams are unchanged.
-/// A reader checks for forgotten events only near its cursor, so the cursor must not fall far behind.
+///
+/// After each read, a reader checks whether it has missed events that were forgotten. That check covers only the first
+/// `CHECKED_MAX` effects after its cursor (see `history/events/live.rs`). Waking the reader of a quiet stream moves its
+/// cursor forward, so that the stream's next event is within the range of the check.
 const QUIET_MAX: u64 = 8192;
 
 /// The followed streams of one node. Clones share them.
@@ -104,7 +107,8 @@ impl Follower {
         let followers = node.followers.clone();
         let mut followed = node.followers.0.lock();
 
-        // The offset is read under the lock, so the task cannot pass a later event before the stream is registered.
+        // Read the offset under the lock. Otherwise the task could process a later event of the stream before the
+        // stream is registered, and would not wake this reader.
         let applied = node.journal.applied().get().max(followed.upto);
         followed.task.get_or_insert_with(|| {
             let run = followers.clone().run(node.journal.clone(), applied);
@@ -113,7 +117,8 @@ impl Follower {
 
         let entry = followed.streams.entry(stream.clone()).or_default();
         if entry.follower_count == 0 {
-            // The task has not watched this stream so far, so the stream may have changed at any earlier offset.
+            // Treat the stream as changed at `applied`: the task has not watched it so far, so it may have changed at
+            // any offset up to there.
             entry.changed.advance(applied);
         }
         entry.follower_count += 1;
@@ -125,7 +130,7 @@ impl Follower {
     pub(crate) async fn reach(&self, journal: &dyn Journal, offset: Offset) -> bool {
         // No journal reaches the highest offset, so the first future is ready only when the journal closes.
         unless(journal.applied().reach(Offset(u64::MAX)), self.changed.reach(offset)).await;
-        // The task may have read ahead of the `applied` watermark.
+        // Also wait until `offset` is applied, since the task may have read ahead of the `applied` watermark.
         journal.applied().reach(offset).await
     }
 }

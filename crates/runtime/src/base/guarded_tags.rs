@@ -1,8 +1,8 @@
 //! Warns when a guard on a tag may have missed an event, because another release recorded the event without the tag.
 //!
 //! A guard is a handler's condition that no event with a certain tag is recorded after a certain offset. Suppose that a
-//! new release adds the tag `email` to an event and guards it. During the upgrade, an old node may record that event
-//! without the tag, and the guard does not notice it.
+//! new release adds the tag `email` to an event, and puts a guard on that tag. During the upgrade, an old node may
+//! record that event without the tag, and the guard does not notice it.
 //!
 //! The node may learn of the guard first, or of the untagged event first. So it remembers both for each tag, and
 //! compares their offsets whenever either changes.
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use crate::FindingCode;
 use crate::base::context::NodeContext;
 
-/// The most tag names that are tracked. A program may compute the names, so their number needs a limit.
+/// At most this many tag names are tracked. A program may compute the names, so their number needs a limit.
 const NAMES_MAX: usize = 1024;
 
 /// What the node knows about each tag, by the name of the tag.
@@ -24,7 +24,7 @@ pub(crate) struct GuardedTags(Mutex<VecMap<String, TagUses>>);
 /// The guards on one tag, and the events that lack the tag.
 #[derive(Debug, Default)]
 struct TagUses {
-    /// The lowest offset after which a guard has watched for the tag.
+    /// Where the earliest guard on the tag starts: it watches for events after this offset.
     guarded_after: Option<Offset>,
     /// The newest event that lacks the tag and is not reported yet.
     untagged: Option<UntaggedEvent>,
@@ -58,7 +58,7 @@ fn update_and_check(node: &NodeContext, tag: &str, update: &dyn Fn(&mut TagUses)
     if !tags.contains_key(tag) && tags.len() < NAMES_MAX {
         tags.insert(tag.to_owned(), TagUses::default());
     }
-    // A tag that does not fit into the table is not checked.
+    // Once `NAMES_MAX` tags are tracked, further tags are not checked.
     let Some(uses) = tags.get_mut(tag) else { return };
     update(uses);
 

@@ -1,4 +1,4 @@
-//! Writes numbers as hexadecimal digits, such as into the keys of records, at a fraction of the cost of `format!`.
+//! Formats numbers in hexadecimal, for example for record keys, at a fraction of the cost of `format!`.
 
 /// Appends `number` to `text` in lowercase hexadecimal, padded with leading zeros to at least `width` digits.
 pub(crate) fn push_hex(text: &mut String, number: u64, width: u32) {

@@ -26,7 +26,7 @@ use catga_journal::EventScan;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct HistoryCursor {
     position: Position,
-    /// The index of the event within the effect. None if the cursor stands for the whole effect.
+    /// The index of the event within the effect. `None` if the cursor stands for the whole effect.
     index: Option<u32>,
 }
 
@@ -36,13 +36,13 @@ impl HistoryCursor {
         self.position
     }
 
-    /// The index of the event within its effect; none if the cursor stands for all events of the effect.
+    /// The index of the event within its effect; `None` if the cursor stands for all events of the effect.
     pub fn index(self) -> Option<u32> {
         self.index
     }
 
-    /// The value for [`EventScan::index`] that makes `scan` continue with the event next to this cursor. None unless
-    /// the cursor names an event of the effect that `scan` reads next.
+    /// The value for [`EventScan::index`] that makes `scan` resume just after the cursor's event, or just before it if
+    /// the scan runs backward. `None` unless that event is in the effect that `scan` reads next.
     pub(crate) fn index_for(self, scan: &EventScan) -> Option<u32> {
         let index = self.index?;
         if self.position.offset != scan.next_offset() {

@@ -1,8 +1,8 @@
 //! [`JobError`], the error of an attempt at a send or at a saga's step.
 //!
-//! It adds two facts to the [`WorkError`] that all background work has: whether the attempt counts as a failure and may
-//! be repeated, and whether the runtime itself has raised the error. The owner of the job decides from these what it
-//! records.
+//! It wraps a [`WorkError`], the error type of all background work, and adds two facts. [`JobErrorKind`] says whether
+//! the attempt counts as a failure and may be repeated. [`OwnError`] marks certain errors that the runtime itself has
+//! raised. The code that runs the job uses both to decide what to record.
 
 use std::fmt;
 use std::time::Duration;
@@ -19,7 +19,8 @@ use super::work_error::WorkError;
 #[derive(Debug)]
 pub(crate) struct JobError {
     pub(crate) kind: JobErrorKind,
-    /// Set only by the runtime. An error of the program never has it, even if its text reads like one of the runtime.
+    /// Set only for errors that the runtime raises. It is `None` for any error of the program, even one with the same
+    /// text as a runtime error.
     pub(crate) own: Option<OwnError>,
     /// Boxed, so that an error does not make the `Result` of every attempt larger.
     error: Box<WorkError>,
@@ -36,8 +37,8 @@ pub(crate) enum JobErrorKind {
     Permanent,
 }
 
-/// The errors of the runtime that need special handling, beyond scheduling the next attempt. For example, the record of
-/// a send notes that the send has failed by crashes.
+/// The errors of the runtime that need special handling, beyond scheduling the next attempt. For example, after
+/// `Crashed`, a send's record notes that its attempts have crashed the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OwnError {
     /// The attempt has reached its time limit.
@@ -46,7 +47,7 @@ pub(crate) enum OwnError {
     Crashed,
     /// The send would start a saga that an earlier send has already started.
     SagaExists,
-    /// The send has a key for the saga that it starts, but its command is not a saga.
+    /// The send was given a saga key, but its command does not start a saga.
     NoSaga,
 }
 
@@ -61,12 +62,12 @@ impl JobError {
         Self::new(JobErrorKind::Transient, error.into())
     }
 
-    /// An error that the runtime describes as `why`, and that a later attempt or a later release may not have.
+    /// A runtime error with the text `why`. A later attempt, or a later release, may succeed.
     pub(crate) fn transient_because(why: String) -> Self {
         Self::new(JobErrorKind::Transient, WorkError::plain(why))
     }
 
-    /// An error that the runtime describes as `why`, and that every attempt of this build would have.
+    /// A runtime error with the text `why`. With this build, every attempt would fail the same way.
     pub(crate) fn permanent_because(why: String) -> Self {
         Self::new(JobErrorKind::Permanent, WorkError::plain(why))
     }
@@ -79,10 +80,11 @@ impl JobError {
         self.error.hints
     }
 
-    /// Encrypts the text if the node has root keys, so that the error may be stored and logged.
+    /// Encrypts the text if the node has root keys (the master keys for personal data), so that the error may be stored
+    /// and logged.
     pub(crate) fn cleaned(mut self, texts: &ErrorTexts, since: ErrorWatch) -> Self {
-        // A timeout stays readable. Its text has no data of the program, and an earlier build recognizes a timeout in a
-        // record only by that text.
+        // A timeout stays readable. Its text contains none of the program's data, and an earlier build needs that text
+        // to recognize a stored error as a timeout.
         if self.own != Some(OwnError::TimedOut) {
             *self.error = self.error.cleaned(texts, since);
         }
@@ -115,14 +117,14 @@ impl From<Interrupted> for JobError {
     }
 }
 
-/// For the [hook](crate::SagaHook) of a test, which returns errors as plain texts.
+/// Converts the plain-text error that a test's [`SagaHook`](crate::SagaHook) returns.
 impl From<AttemptError> for JobError {
     fn from(error: AttemptError) -> Self {
         FailedAttempt { error, fault: None }.into()
     }
 }
 
-/// For the [hook](crate::SagaHook) of a test, which receives errors as plain texts.
+/// Converts to the plain-text error that a test's [`SagaHook`](crate::SagaHook) receives.
 impl From<JobError> for AttemptError {
     fn from(failed: JobError) -> Self {
         let error = failed.error.text;

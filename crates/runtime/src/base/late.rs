@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use catga_core::{Fault, FaultCode};
 
-/// A reference to a node, or to a part of a node, that may not have started yet. Setting it also sets all its clones.
+/// A reference to a node (or to one of its parts) that may not have started yet. Setting it also sets all its clones.
 ///
 /// The reference is weak. The node owns the services that hold the reference, so a strong one would form a cycle.
 pub(crate) struct Late<T: ?Sized>(Arc<OnceLock<Weak<T>>>);

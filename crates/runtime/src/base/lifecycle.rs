@@ -7,7 +7,8 @@
 //! | `LEAVING`  | [`Lifecycle::leave`]   | `STOPPED`  | rejected  | accepted                | rejected          |
 //! | `STOPPED`  | [`Lifecycle::stop`]    |            | rejected  | rejected                | rejected          |
 //!
-//! Work in flight is a handler with a transaction, or an attempt at a delivery, a send or a step.
+//! "Calls of work in flight" are calls to the node from a running handler with a `Tx`, or from a running attempt at a
+//! delivery, a send or a saga's step. "Commands of peers" are commands that other nodes forward to this node.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -45,7 +46,8 @@ impl Lifecycle {
         }
     }
 
-    /// Fails once the node has begun to drain, whichever code calls.
+    /// Fails once the node has begun to drain. Unlike [`check_call`](Self::check_call), it makes no exception for work
+    /// in flight.
     pub(crate) fn check(&self) -> Result<(), Fault> {
         if self.is_running() { Ok(()) } else { Err(shutting_down()) }
     }

@@ -21,7 +21,7 @@ pub(crate) fn check_limits(limits: &Limits, faults: &mut Vec<StartFault>) {
     let advice = "a node reaches its capacity long before";
     check_maximum("limits.in_flight", limits.in_flight, 1 << 24, advice);
 
-    // The dead letters and parked events of a subscriber must fit into one record.
+    // A subscriber's dead letters, and the events that are parked behind them, must fit into one record.
     let advice = "retry or discard dead letters before there are more";
     check_maximum("limits.dead_letters", limits.dead_letters, 1024, advice);
     check_maximum("limits.parked", limits.parked, 65_536, advice);

@@ -22,7 +22,8 @@ impl MessageType {
 
 /// Strips the module path and the generic arguments from the name of a type: `shop::v2::Page<u32>` becomes `Page`.
 ///
-/// A program may declare copies of one type in several modules. Callers compare these short names to recognize them.
+/// A program may declare the same type in several modules. Callers treat two types with the same short name as one
+/// type.
 pub(crate) fn without_path(rust_name: &str) -> Option<&str> {
     rust_name.split('<').next()?.rsplit("::").next()
 }

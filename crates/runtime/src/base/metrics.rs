@@ -1,4 +1,4 @@
-//! The Prometheus metrics of a node: their registry, and the metrics of each durable handler.
+//! The Prometheus metrics of a node: their registry, and the metrics of each durable handler (one with a `Tx`).
 //!
 //! Other parts of the node add their metrics to [`Metrics`], which writes them all as one page of text. The child
 //! module [`family`] has the type for a metric with labels.
@@ -47,7 +47,8 @@ pub(crate) struct HandlerMetrics {
     pub(crate) slow_threshold: Duration,
     /// Whether logs and spans may show the text of a fault.
     pub(crate) texts: FaultTexts,
-    /// Reports the stage timings of each command. None without telemetry.
+    /// Reports how long each command has spent in each stage, such as the handler or the disk sync. `None` without
+    /// telemetry.
     observer: Option<Arc<CommandObserver>>,
 }
 
@@ -123,7 +124,7 @@ impl HandlerMetrics {
         Self { slow_threshold: Duration::MAX, ..self }
     }
 
-    /// Begins to time a command, as [`Stopwatch::begin`] describes. Returns none without telemetry.
+    /// Begins to time a command, as [`Stopwatch::begin`] describes. Returns `None` without telemetry.
     #[inline]
     pub(crate) fn stopwatch<'c>(
         &self,

@@ -1,8 +1,9 @@
-//! Detects and reports *misses*: events that retention forgot before a reader had read them.
+//! Detects and reports *misses*: events that retention *forgot* (removed from the history) before a reader had read
+//! them.
 //!
 //! Retention forgets the events of ended streams after a while, and does not wait for every reader. So each reader
 //! passes the pages that it reads to its [`MissCheck`]. A miss is counted in a metric and logged. For a subscriber or a
-//! saga, it also becomes a finding.
+//! saga, it also becomes a finding in the node's health report.
 
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, KeptFrom};
@@ -22,7 +23,7 @@ pub(crate) type Wants<'a> = &'a (dyn Fn(&RecordedEvent) -> bool + Sync);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Misses(Family<Counter>);
 
-/// Checks whether the pages of one reader lack forgotten events.
+/// Checks whether forgotten events are missing from the pages that one reader reads.
 #[derive(Debug)]
 pub(crate) struct MissCheck {
     misses: Misses,
@@ -30,7 +31,7 @@ pub(crate) struct MissCheck {
     kind: &'static str,
     /// The name of the reader; empty if it has none.
     name: &'static str,
-    /// Whether a forgotten event counts as a miss. None before the first page.
+    /// Whether a forgotten event counts as a miss. `None` before the first page.
     ///
     /// It is false while the reader rebuilds from the start of the history, where forgotten events are expected. It is
     /// also false after a miss, so that one gap is reported once. It becomes true again when the reader has passed all
@@ -67,7 +68,8 @@ impl MissCheck {
     /// Checks a page that a projection or a table has read, beginning after the offset `after`.
     ///
     /// Only the view knows which categories of streams its events are in. So the view provides `has_forgotten`, which
-    /// says whether one of its events in the page's range is forgotten. That future runs only if a miss is possible.
+    /// says whether the page's range has a forgotten event that the view would have folded. That future runs only if a
+    /// miss is possible.
     pub(crate) async fn view_page(
         &mut self,
         journal: &dyn Journal,
@@ -83,7 +85,8 @@ impl MissCheck {
     /// finding, since nothing in the status of a subscriber would show it.
     ///
     /// A compaction removes even the names of forgotten events, so `wants` cannot judge them. If the range has such
-    /// events, the finding is raised only if `may_be_own` says that they may have been for this subscriber.
+    /// compacted events, the finding is raised only if `may_be_own` returns true, meaning that they may have been for
+    /// this subscriber.
     pub(crate) async fn subscribed_page(
         &mut self,
         node: &NodeContext,
@@ -95,7 +98,8 @@ impl MissCheck {
             return;
         }
 
-        // The journal counts a compacted event as wanted. So with a predicate that wants nothing, it finds only those.
+        // Ask whether the range has compacted events. `has_forgotten` counts those as wanted whatever the predicate
+        // says, so a predicate that wants nothing finds exactly them.
         let has = match node.journal.has_forgotten(range, &|_| false).await {
             // Nothing is compacted, so the forgotten event is one that the subscriber wants.
             Ok(false) => "has",
@@ -128,8 +132,8 @@ impl MissCheck {
             return false;
         }
 
-        // The journal has a mark at the first kept event of a stream, and no later event of the stream is forgotten.
-        // A stream without a mark has lost no events, so its range becomes empty.
+        // Search only up to the stream's `KeptFrom` mark. That record names the stream's first kept event, and no later
+        // event is forgotten. A stream without a mark has lost no events, so the range to search becomes empty.
         if let Some(stream) = stream
             && let Ok(mark) = journal.record(&KeptFrom::key(stream)).await
         {

@@ -18,8 +18,8 @@ use catga_core::payload_hash;
 use catga_host::Files;
 use catga_journal::segment::SegmentError;
 
-/// The most bytes of an escaped name that a file name keeps. File systems limit names to 255 bytes, and a hash and
-/// the extension must fit too.
+/// An escaped name is cut to this many bytes. File systems limit names to 255 bytes, and a hash and the extension must
+/// fit too.
 const STEM_MAX: usize = 200;
 
 /// A directory with one file for each name, such as the name of a projection.
@@ -84,7 +84,7 @@ impl NamedFiles {
         Self { files, dir: dir.into(), extension }
     }
 
-    /// The files with `extension` in the subdirectory `dir`.
+    /// Returns the `NamedFiles` for the subdirectory `dir`, whose files end in `extension`.
     pub(crate) fn within(&self, dir: &str, extension: &'static str) -> Self {
         Self::new(Arc::clone(&self.files), self.dir.join(dir), extension)
     }

@@ -26,7 +26,8 @@ pub fn payload_json(payload: &[u8]) -> Value {
         return Value::Null;
     }
 
-    // In MessagePack, an ASCII byte is a complete value. So a longer payload that begins with one is not MessagePack.
+    // In MessagePack, an ASCII byte is a complete value. So a payload that begins with an ASCII byte and has further
+    // bytes cannot be MessagePack.
     if payload.len() > 1
         && payload[0].is_ascii()
         && let Ok(value) = serde_json::from_slice(&with_wide_integers_quoted(payload))
@@ -43,8 +44,8 @@ pub fn payload_json(payload: &[u8]) -> Value {
 
 /// As [`payload_json`], but the name of the `format` decides how a payload of a single digit is read.
 ///
-/// The byte `7` is the number 55 in MessagePack, and the number 7 in JSON. If the format is not known, the result is a
-/// text that gives both numbers.
+/// The ASCII character `7` is the number 55 in MessagePack, and the number 7 in JSON. If the format is not known, the
+/// result is a text that gives both numbers.
 #[doc(hidden)]
 pub fn payload_json_in(format: Option<&str>, payload: &[u8]) -> Value {
     let &[byte @ b'0'..=b'9'] = payload else { return payload_json(payload) };
@@ -97,7 +98,7 @@ fn from_msgpack(value: &MsgPack) -> Value {
             (_, Some(value)) => value.into(),
             _ => Value::Null,
         },
-        // The number goes through its text, because a cast to `f64` would turn 19.99 into 19.989999771118164.
+        // Convert by printing and parsing the number, because a cast to `f64` would turn 19.99 into 19.989999771118164.
         MsgPack::F32(value) => from_float(value.to_string().parse().unwrap_or(f64::from(*value))),
         MsgPack::F64(value) => from_float(*value),
         MsgPack::String(value) => String::from_utf8_lossy(value.as_bytes()).into(),

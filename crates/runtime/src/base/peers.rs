@@ -21,7 +21,8 @@ use crate::{CertificateStatus, MemberStatus, MembershipChange, MembershipError, 
 /// 2. [`PeerError::NotSent`] proves that no handler has seen the request, and none will.
 /// 3. [`call`](Self::call) ends within the given time, or soon after.
 /// 4. The number of waiting requests is bounded.
-/// 5. The journal reports an unknown outcome at once, so that the node can retry at the next leader. See
+/// 5. If the outcome of an append is unknown, the backend's journal reports that at once instead of waiting to find
+///    out, so that the node can retry at the next leader. See
 ///    [`Parts::with_peers`](crate::Parts::with_peers).
 pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
     /// Sends `request` to the node `to` and waits at most `within` for the response.
@@ -45,7 +46,8 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
     /// The members of the cluster, as this node sees them.
     fn members(&self) -> Vec<MemberStatus>;
 
-    /// True if a node can lead while all other members are down, as with a journal on servers.
+    /// True if a node can lead while all other members are down, as when an external server such as PostgreSQL stores
+    /// the journal.
     fn may_lead_alone(&self) -> bool {
         false
     }
@@ -55,7 +57,9 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
         false
     }
 
-    /// True if another running process has the name of this node. Called after the node's session was closed.
+    /// True if another running process has the name of this node. Called when this node finds that its session was
+    /// closed. The journal keeps one session for each node name, so a second process with this name closes the session
+    /// of the first.
     fn has_namesake(&self) -> BoxFuture<'_, bool> {
         Box::pin(std::future::ready(false))
     }
@@ -92,7 +96,8 @@ pub trait PeerCalls: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(false)))
     }
 
-    /// Serves a connection from a peer until the connection ends. The HTTP server has accepted and upgraded it.
+    /// Serves a connection from a peer until the connection ends. The HTTP server has already accepted the connection
+    /// and performed the HTTP upgrade.
     ///
     /// # Cancel safety
     /// Dropping the future ends the connection.

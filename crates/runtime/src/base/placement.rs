@@ -20,7 +20,7 @@ pub(crate) struct Placement {
     pub(crate) name: String,
     /// The application name of each shard. The index is the number of the shard.
     pub(crate) applications: Vec<String>,
-    /// The program's placement function. None if keys are placed by their hash.
+    /// The program's placement function. `None` if keys are placed by their hash.
     pub(crate) function: Option<Box<PlacementFunction>>,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct ShardIdentity {
 }
 
 impl Placement {
-    /// The number of the shard that owns `key`. None if the placement function returns no valid number, or panics.
+    /// The number of the shard that owns `key`. `None` if the placement function returns no valid number, or panics.
     pub(crate) fn number_of(&self, key: &str) -> Option<usize> {
         let count = self.applications.len();
         let Some(function) = &self.function else {
@@ -82,7 +82,7 @@ impl Placement {
 }
 
 impl ShardIdentity {
-    /// True if a journal that was written under this identity may continue under the identity `next`.
+    /// True if a shard whose journal stores this identity may now run with the identity `next`.
     ///
     /// The only allowed change is to append shards to a group with a placement function. A function can leave all
     /// stored keys where they are, whereas the hash would assign many of them to other shards.

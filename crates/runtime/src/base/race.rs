@@ -64,7 +64,7 @@ impl<S: Future, F: Future> Future for Race<S, F> {
     }
 }
 
-/// Lets other tasks run: the future is pending once, and wakes its own task at once.
+/// Lets other tasks run: the first poll wakes its own task and returns `Pending`, and the second poll is ready.
 pub(crate) fn yield_now() -> impl Future<Output = ()> {
     let mut yielded = false;
     poll_fn(move |cx| {

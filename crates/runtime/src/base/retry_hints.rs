@@ -1,11 +1,13 @@
-//! What an error says about the next attempt: the code of its fault, the time to wait, and a reason.
+//! What an error says about the next attempt: the code of its fault, the time to wait, and a reason. This file also
+//! says which codes mean an outage of the node.
 //!
-//! Every decision about a retry uses these values. They are taken where the error still has a type, go with its text in
-//! a [`WorkError`](super::work_error::WorkError), and are stored beside that text. So neither a context that the program
-//! adds, nor the encryption or the shortening of the text, changes a retry.
+//! Every decision about a retry uses these values. They are extracted while the error is still a typed value, such as a
+//! `Fault`. From then on they travel beside the error's text in a [`WorkError`](super::work_error::WorkError), and are
+//! stored beside it too. So the text can be encrypted, shortened or given more context by the program without affecting
+//! the retry.
 //!
 //! - [`record`] has the stored form.
-//! - [`text`] has the one function that reads hints from a text, for errors that have no values.
+//! - [`text`] has the one function that parses hints out of a text, for errors of which only the text is known.
 
 #[cfg(test)]
 mod fuzz;
@@ -18,25 +20,28 @@ use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, FaultReason};
 
-/// The longest wait, so that a wrong header of another system does not stop the work for days.
+/// Caps the wait at an hour, so that a wrong `Retry-After` header from another system does not stop the work for days.
 const WAIT_MAX_MS: u32 = 3_600_000;
 
-/// What decisions may know of an error. The default is an ordinary failure.
+/// The facts about an error on which retry decisions are based. The default describes an ordinary failure: no code, no
+/// reason and no wait.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RetryHints {
-    /// None if the error has no fault.
+    /// `None` if the error is not a [`Fault`] and was not caused by one.
     pub(crate) code: Option<FaultCode>,
     pub(crate) reason: Option<Reason>,
-    /// At most [`WAIT_MAX_MS`].
+    /// The minimum wait before the next attempt. At most [`WAIT_MAX_MS`].
     wait_ms: u32,
 }
 
-/// Why an attempt has no result, where the code does not say enough. Records have these numbers, so never change them.
+/// Why an attempt has no result, for cases in which the fault code does not say enough. The numbers are stored in
+/// records, so never change them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
     /// The handler of another application is still running.
     CalleeAtWork = 1,
-    /// A call waits for its turn at a guard, which is no failure of the other system.
+    /// A call to an external system must wait its turn, because this node's rate or concurrency limit for that system
+    /// is reached. The external system has not failed.
     Queued = 2,
     /// The attempt has reached its time limit.
     TimedOut = 3,
@@ -46,12 +51,14 @@ pub(crate) enum Reason {
     Io = 5,
 }
 
-/// A failure of the node's own parts. It uses up no attempt.
+/// A failure of the node itself, as opposed to a failure of the item (such as an event) that it is processing. It does
+/// not use up one of the item's attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outage {
     /// The journal, the leader or a view is unavailable. The item waits as long as that lasts.
     Unavailable,
-    /// One item can cause this, and handlers return it too. So `limits.retry_period` limits the wait.
+    /// Something is overloaded. The item waits for at most `limits.retry_period`, because the item itself may be the
+    /// cause, and handlers can return this fault too.
     Overload,
 }
 
@@ -66,11 +73,12 @@ impl RetryHints {
             _ => None,
         };
 
-        // A program may print one fault into the message of another, as in `Fault::internal(format!("billing: {fault}"))`.
-        // The message then has the wait and the reason that the outer fault lacks.
+        // Also read the wait and the reason from the message, in case the fault itself lacks them. A program may print
+        // one fault into the message of another, as in `Fault::internal(format!("billing: {fault}"))`.
         let printed = Self::from_text(fault.message());
         let printed_reason = match printed.reason {
-            // Other codes say more than the words of the operating system: `unreadable` stays that, whatever it quotes.
+            // Take `Io` from the message only if the code is `Internal`. Any other code is more specific: an
+            // `unreadable` fault is not treated as an I/O error just because it quotes one.
             Some(Reason::Io) if code != FaultCode::Internal => None,
             other => other,
         };
@@ -78,12 +86,12 @@ impl RetryHints {
         hints.with_wait(fault.retry_after().unwrap_or(printed.wait()))
     }
 
-    /// The hints of an error of the runtime that is no fault.
+    /// The hints for a runtime error that is not a [`Fault`], such as the timeout of an attempt.
     pub(crate) fn of_reason(reason: Reason) -> Self {
         Self { reason: Some(reason), ..Self::default() }
     }
 
-    /// The least time before the next attempt.
+    /// The minimum wait before the next attempt.
     pub(crate) fn wait(self) -> Duration {
         Duration::from_millis(self.wait_ms.into())
     }
@@ -111,7 +119,7 @@ impl RetryHints {
         }
     }
 
-    /// True if no item is given up for this error, however long it lasts.
+    /// True for [`Outage::Unavailable`]: items keep waiting however long the error lasts, and are never given up.
     pub(crate) fn is_node_outage(self) -> bool {
         self.outage() == Some(Outage::Unavailable)
     }

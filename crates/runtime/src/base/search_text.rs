@@ -16,7 +16,8 @@ pub struct SearchText {
     /// The forms in which the text may occur, in lower case. The first is the text itself, or the hyphenated form if
     /// the text is a UUID.
     ///
-    /// There may be a second form, because names escape `%` as `%25`, and payloads show a UUID without hyphens.
+    /// There may be a second form: the text with `%` escaped as `%25`, as in stream names, or the UUID without hyphens,
+    /// as in payloads.
     forms: Vec<String>,
     /// Set if the text can also be read as a field with a value, such as `order=1014`.
     field: Option<FieldSearch>,
@@ -49,7 +50,7 @@ impl SearchText {
         Self { field, ..Self::plain(text) }
     }
 
-    /// A search for `text` as a whole, which does not read it as a field with a value.
+    /// Creates a search for `text` as a whole, without splitting it into a field and a value.
     fn plain(text: &str) -> Self {
         let text = Self::bare(text).to_lowercase();
         let mut forms = match Uuid::try_parse(&text) {
@@ -112,7 +113,8 @@ impl SearchText {
     }
 
     fn match_in_trace(&self, meta: &EventMeta) -> Option<String> {
-        // A trace id has 32 digits. A shorter text could match other parts of the `traceparent`, such as its flags.
+        // Skip texts shorter than a trace id, which has 32 digits. They could match other parts of the `traceparent`,
+        // such as its flags.
         if self.forms[0].len() < 32 {
             return None;
         }
@@ -144,8 +146,9 @@ impl SearchText {
     fn match_in_object(&self, name: &str, fields: &Map<String, Value>) -> Option<String> {
         // Personal data is stored as an object with the two fields `person` and `encrypted`.
         let is_personal = fields.len() == 2 && fields.contains_key("person");
-        // A map is stored like a struct, so the key of a map cannot be told from the name of a field. A plain word is
-        // not compared with keys: a search for `total` would find every event that has such a field.
+        // A map is stored like a struct, so the key of a map cannot be told from the name of a field. Keys are
+        // therefore searched only if the text is not a plain word. Otherwise a search for `total` would find every
+        // event that has such a field.
         let is_plain_word = self.forms[0]
             .chars()
             .all(|character| character.is_alphabetic() || "_-".contains(character));
@@ -182,7 +185,7 @@ fn is_whole_word(value: &str, start: usize, word: &str) -> bool {
 
 /// True if the byte `start` of `value` begins one of the inner groups of a UUID.
 ///
-/// Such a match is an accident. Among a million UUIDs, any four-digit number occurs between the hyphens of some.
+/// Such a match is an accident. Among a million UUIDs, any four-digit number is bound to occur as such a group.
 fn is_inside_uuid(value: &str, start: usize) -> bool {
     UUID_INNER_GROUPS.into_iter().any(|group_start| {
         let Some(uuid_start) = start.checked_sub(group_start) else { return false };

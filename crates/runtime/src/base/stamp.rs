@@ -1,17 +1,19 @@
 //! Checks that data stored outside the journal, such as a view or a cursor, was built from this journal's history.
 //!
-//! An offset alone does not prove that. If the journal's store loses its newest effects, other effects get the same
-//! offsets, and the incarnation stays the same. So such data is saved with a *stamp*: a hash that identifies the
-//! effect at the offset. The stamp is compared with the journal when the data is loaded.
+//! An offset alone does not prove that. If the journal's store loses its newest effects, later effects reuse their
+//! offsets. The journal's incarnation, which changes at a restore, does not reveal such a loss either. So such data is
+//! saved with a *stamp*: a hash that identifies the effect at the offset. The stamp is compared with the journal when
+//! the data is loaded.
 
 use catga_core::{Offset, SessionId, payload_hash};
 use catga_journal::Journal;
 
-/// Returns the stamp of the history up to `offset`, or none if the journal cannot be read there.
+/// Returns the stamp of the history up to `offset`, or `None` if the journal cannot be read there.
 ///
-/// The message id of the effect at `offset` is not enough. It consists of a session and a sequence number, and a
-/// session is named by the offset of the effect that opened it, so the id may repeat after a loss of effects. The stamp
-/// therefore also covers the id of the opening effect, which is random. No compaction changes either id.
+/// The stamp hashes two message ids, neither of which a compaction changes. The first is the id of the effect at
+/// `offset`, which consists of a session and a sequence number. That id alone may repeat after a loss of effects,
+/// because a session is identified by the offset of the effect that opened it. So the stamp also covers the id of that
+/// opening effect, which is random.
 pub(crate) async fn stamp(journal: &dyn Journal, offset: Offset) -> Option<u64> {
     let id = journal.message_id(offset).await.ok()?;
     let opening = match id.session {
@@ -23,11 +25,10 @@ pub(crate) async fn stamp(journal: &dyn Journal, offset: Offset) -> Option<u64> 
     Some(payload_hash(parts.as_flattened()))
 }
 
-/// True if the journal has the history from which some data was built. The data was saved at `offset`, with the
-/// [stamp] `stored`.
+/// True if data that was saved at `offset`, with the [stamp] `stored`, was built from this journal's history.
 ///
-/// The journal must have applied everything that was committed when `stored` was read. Otherwise a journal that
-/// merely lags would look as if it had lost effects.
+/// The caller must first let the journal catch up with everything that was committed at the time it read `stored`.
+/// Otherwise a journal that merely lags would look as if it had lost effects.
 pub(crate) async fn has_history(
     journal: &dyn Journal,
     offset: Offset,

@@ -17,7 +17,7 @@ pub struct StartError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartFault {
-    /// A message of a required contract has no handler.
+    /// The program requires a contract (a declared set of messages), but one of its messages has no handler.
     #[error(
         "`{message}` has no handler, but `{referred_by}` refers to it; add a service that handles it to the builder"
     )]

@@ -27,20 +27,22 @@ pub struct ClusterStatus {
     pub is_leader: bool,
     /// The leader, if it is known.
     pub leader: Option<NodeName>,
-    /// The latest known term.
+    /// The latest election term that the node knows.
     pub term: u64,
     /// The state of the node.
     pub state: NodeState,
     /// All members, the node itself included.
     pub members: Vec<MemberStatus>,
-    /// True during a joint consensus, which needs majorities of both the old and the new voters.
+    /// True while the set of voters is changing (Raft's joint consensus). Decisions then need majorities of both the
+    /// old and the new voters.
     pub is_changing: bool,
-    /// The failures that an acknowledged effect survives.
+    /// Which kinds of failure an acknowledged effect is guaranteed to survive.
     pub guarantees: Guarantees,
     /// The active engine version, and the newest version that the node supports. A newer version is activated once
     /// all members support it.
     pub engine: EngineVersions,
-    /// The nodes that have a session in the journal. The session of a removed node is closed after a while.
+    /// The nodes that have a session in the journal, which a node opens in order to record effects. The session of a
+    /// removed node is closed after a while.
     pub sessions: Vec<NodeName>,
     /// The TLS certificate of the node, if it has one.
     pub certificate: Option<CertificateStatus>,
@@ -94,7 +96,7 @@ pub struct ProjectionStatus {
     pub behind: u64,
     /// The offset of the last checkpoint. After a restart, the node folds only the events after this offset.
     pub checkpointed: Option<Offset>,
-    /// Why the projection is quarantined, if it is.
+    /// Why the projection is quarantined (has stopped folding because of an error), if it is.
     pub quarantined: Option<Quarantined>,
 }
 
@@ -113,23 +115,26 @@ pub struct SubscriberStatus {
     pub is_owner: bool,
     /// The offset up to which events are processed.
     pub cursor: Offset,
-    /// The number of effects after the cursor. For an inbox of a topic, it is the known backlog of messages.
+    /// The number of effects after the cursor. For an inbox that reads a broker's topic, it is the known backlog of
+    /// messages.
     ///
     /// It is zero on all nodes but the owner. It is also zero while an operator has paused the subscriber.
     pub behind: u64,
-    /// The number of dead letters.
+    /// The number of dead letters: events that were set aside after all their attempts had failed.
     pub dead_letters: usize,
     /// When the oldest dead letter was recorded.
     pub(crate) dead_since: Option<Timestamp>,
     /// The number of events that wait behind dead letters.
     pub parked: usize,
-    /// The number of events that have failed and are being retried, while the events of other streams are delivered.
+    /// The number of *deferred* events: they have failed and are being retried, while the events of other streams are
+    /// delivered.
     pub deferred: usize,
     /// The last error of the newest deferred event.
     pub deferred_error: Option<String>,
     /// The state of the subscriber.
     pub state: SubscriberState,
-    /// The event at which the subscriber is paused on this node. None if it is not paused because of an event.
+    /// The event at which the subscriber is paused on this node. `None` if it is not paused, or if no particular event
+    /// has caused the pause.
     pub paused_at: Option<crate::HistoryCursor>,
 }
 

@@ -2,15 +2,15 @@
 //!
 //! Most words of an error are only for people, and may be changed. A few parts are parsed again, and so are a stored
 //! format. Existing records contain them, and nodes of earlier builds look for them, so never change a constant here.
-//! Retries are not decided from these texts, but by [`retry_hints`](super::retry_hints).
+//! Retry decisions use [`retry_hints`](super::retry_hints), not these texts.
 //!
-//! | text | format | needed to |
+//! | text | format | why it is parsed |
 //! |---|---|---|
-//! | a fault | `CODE: MESSAGE (retry after N ms)` | keep the code and the wait readable for earlier builds |
-//! | the reason of a blocked saga | ``… `NAME` …: QUOTE`` | encrypt only the quote, and group sagas by the name |
-//! | a callee's message about an open saga | `… STATE` | report a saga that waits for the callee's operator |
-//! | the error of an inbox's message | ``message `PARTITION@OFFSET`: …`` | retry a dead letter of an earlier build |
-//! | the answer of a cancelled saga | see [`cancel_reason`] | hide a private reason from the caller |
+//! | a fault | `CODE: MESSAGE (retry after N ms)` | to keep the code and the wait readable for earlier builds |
+//! | why a saga is blocked | ``… `NAME` …: QUOTE`` | to encrypt only the quoted text, and group sagas by name |
+//! | another application's "saga still running" | `… STATE` | to report that the saga waits for an operator there |
+//! | the error of an inbox's message | ``message `PARTITION@OFFSET`: …`` | to retry an earlier build's dead letter |
+//! | the answer of a cancelled saga | see [`cancel_reason`] | to hide a private reason from the caller |
 
 pub(crate) mod cancel_reason;
 #[cfg(test)]
@@ -21,7 +21,7 @@ mod tests;
 use catga_core::FaultCode;
 pub(crate) use catga_core::saga::QUOTE;
 
-/// The error of an inbox's message that has the same id as an earlier, different message.
+/// The error when an inbox receives a message with the same id as an earlier, different message.
 pub(crate) const OTHER_CONTENT: &str =
     "an earlier message had its id and another body, type or key, or other headers";
 
@@ -31,8 +31,8 @@ pub(crate) const COMPENSATION: &str = "compensation ";
 /// The words with which [`OTHER_CONTENT`] begins in every build.
 const FOREIGN_ID: &str = "an earlier message had its id";
 
-/// Begins the *wait* in the text of a fault, which is the time until a retry: ` (retry after 2000 ms)`. The `Display`
-/// of [`Fault`](catga_core::Fault) writes it.
+/// Begins the *wait*, the part of a fault's text that gives the time until a retry: ` (retry after 2000 ms)`. The
+/// `Display` impl of [`Fault`](catga_core::Fault) writes it.
 const WAIT: &str = " (retry after ";
 
 /// The text of an error, split at its last wait.
@@ -49,8 +49,8 @@ impl WaitInText<'_> {
     }
 }
 
-/// Applies `change`, such as an encryption, to the message in `error`. The code of a fault at the start and the wait
-/// stay as they are.
+/// Applies `change`, such as an encryption, to the message in `error`. A leading fault code and the wait are left
+/// unchanged.
 pub(crate) fn keeping_code_and_wait(error: &str, change: impl Fn(&str) -> String) -> String {
     match split_code(error) {
         Some((code, text)) => format!("{}: {}", code.as_str(), keeping_wait(text, change)),
@@ -58,7 +58,8 @@ pub(crate) fn keeping_code_and_wait(error: &str, change: impl Fn(&str) -> String
     }
 }
 
-/// Applies `change`, such as a shortening, to `error` without its wait, and appends the wait to the result.
+/// Applies `change`, such as a shortening, to `error`, but not to its wait: the wait is taken out first, and appended
+/// to the result.
 pub(crate) fn keeping_wait(error: &str, change: impl FnOnce(&str) -> String) -> String {
     match split_wait(error) {
         Some(wait) => format!("{}{WAIT}{} ms)", change(&wait.text_around()), wait.ms),
@@ -71,7 +72,7 @@ pub(crate) fn without_wait(error: &str) -> String {
     split_wait(error).map_or_else(|| error.to_owned(), |wait| wait.text_around())
 }
 
-/// Splits `error` into the code of a fault and the message; none if it does not begin with a known code.
+/// Splits `error` into the code of a fault and the message; `None` if it does not begin with a known code.
 pub(super) fn split_code(error: &str) -> Option<(FaultCode, &str)> {
     let (code, text) = error.split_once(": ")?;
     Some((FaultCode::parse(code)?, text))
@@ -84,7 +85,7 @@ pub(super) fn split_wait(error: &str) -> Option<WaitInText<'_>> {
     Some(WaitInText { before, ms: ms.parse().ok()?, after })
 }
 
-/// Splits the reason why a saga is blocked into Catga's own words, and the text of the program that they quote.
+/// Splits the reason why a saga is blocked into Catga's own words and the quoted program text that follows them.
 pub(crate) fn split_quote(reason: &str) -> Option<(&str, &str)> {
     reason.split_once(QUOTE)
 }
@@ -109,7 +110,8 @@ pub(crate) fn split_name(reason: &str) -> Option<NameInReason<'_>> {
     Some(NameInReason { before, name, after, is_compensation: before.ends_with(COMPENSATION) })
 }
 
-/// Appends the `state` of a saga to the `message` by which an application tells its caller that the saga has not ended.
+/// Appends a saga's `state` to `message`, as in `saga … of the callee is paused`. An application sends this to a
+/// calling application while the saga has not ended.
 pub(crate) fn with_saga_state(message: &str, state: &str) -> String {
     format!("{message} {state}")
 }
@@ -124,8 +126,8 @@ pub(crate) fn has_foreign_id(error: &str) -> bool {
     error.contains(FOREIGN_ID)
 }
 
-/// The name of a topic's message in its errors. If the message has no key, the ids of its sends also derive from this
-/// name.
+/// The name by which errors refer to a message from a broker's topic. If the message has no key, this name also
+/// determines the ids of the commands that its handler sends.
 pub(crate) fn name_of_message(partition: &str, offset: u64) -> String {
     format!("message `{partition}@{offset}`")
 }

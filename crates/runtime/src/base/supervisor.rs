@@ -1,21 +1,23 @@
 //! Watches all background work of a node: subscribers, inboxes, outboxes, tables, projections, sends, schedules and
 //! sagas.
 //!
-//! The owner of each piece of work, such as one subscriber, holds a [`Work`]. Through that handle it runs the program's
-//! code, and reports whether work is due, whether the work advances, and what it cannot reach. The supervisor enforces
-//! the time limit of an attempt, computes the backoff, detects crash loops, and provides findings for `/health` and
-//! metrics.
+//! A *piece of work* is, for example, one subscriber or all sends of one command. Its *owner*, the runtime code that
+//! drives it, holds a [`Work`]. Through that handle the owner runs the program's code, and reports whether there is
+//! anything to do, whether the work advances, and when it cannot reach something such as the journal or a broker. The
+//! supervisor enforces the time limit of an attempt, computes the backoff, detects crash loops, and provides findings
+//! (health warnings) for `/health` and metrics.
 //!
 //! An *item* is one unit of a piece of work, such as an event for a subscriber. The supervisor does not decide what
 //! becomes of an item that fails. The owner does that, for example by recording a dead letter.
 //!
 //! - [`work`] has the handle, and [`kind`] lists the kinds of work.
 //! - [`attempt`] runs one attempt at an item.
-//! - [`progress`] measures how long work has been due without advancing, and [`ages`] finds its oldest attempt.
+//! - [`progress`] measures how long work has been *due* (has had something to do) without advancing, and [`ages`] finds
+//!   its oldest attempt.
 //! - [`suspects`] finds an item that crashes the process after every start.
 //! - [`streaks`] finds a send or a step that never succeeds.
 //! - [`hold`] lets an operator start a node without its jobs.
-//! - [`metrics`] exports the waits and the findings.
+//! - [`metrics`] exports how long each piece of work has not advanced, and the number of findings.
 
 mod ages;
 mod attempt;
@@ -64,8 +66,8 @@ pub(crate) struct Supervisor {
     /// True if an operator has started the node with its jobs on [`hold`].
     is_held: bool,
     suspects: Suspects,
-    /// Each piece of work by its kind and name. The references are weak, so that work which its owner drops, as when it
-    /// moves to another node, is not reported as stalled.
+    /// Each piece of work by its kind and name. The references are weak, so dropped work is not reported as stalled. An
+    /// owner drops its work when the work moves to another node, for example.
     works: Mutex<VecMap<(WorkKind, String), Weak<WorkState>>>,
 }
 
@@ -106,7 +108,7 @@ impl Supervisor {
         self.is_held
     }
 
-    /// The findings about a hold, and about work that fails or has stalled.
+    /// The findings about jobs on hold, and about work that fails or has stalled.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut found = Vec::new();
         if self.is_held {
@@ -119,12 +121,13 @@ impl Supervisor {
         found
     }
 
-    /// Notes that the node shuts down in an orderly way, so that the next start suspects no attempt of a crash.
+    /// Notes that the node shuts down in an orderly way, so that the next start does not look for an item that has
+    /// crashed the process.
     pub(crate) fn stop(&self) {
         self.suspects.close();
     }
 
-    /// The work that still has an owner. Removes the entries of all other work.
+    /// Returns each piece of work for which a handle still exists, and removes the other entries from `works`.
     fn all(&self) -> Vec<Work> {
         let mut works = self.works.lock();
         works.retain(|_, state| state.strong_count() > 0);

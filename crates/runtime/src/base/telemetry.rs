@@ -10,7 +10,7 @@
 //! - [`metrics`] registers the metrics of the stages, and a few that every node has.
 //!
 //! The second group keeps data in memory, so that operators can ask a node about its recent calls.
-//! - [`recorder`] holds the data of the next two modules, and switches them on.
+//! - [`recorder`] holds the data of `slow_commands` and `hot_streams`, and switches their recording on.
 //! - [`slow_commands`] lists the last slow and the last failed commands.
 //! - [`hot_streams`] finds the streams on which commands conflict and wait the most.
 //! - [`profiler`] times each poll of the program's code, on request.

@@ -26,8 +26,8 @@ pub(crate) fn decode<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> 
 
 /// Runs `read_value` on `json`, and fails if there is an unknown field or anything after the value.
 fn read_strictly(json: &[u8], read_value: &mut ReadValue<'_>) -> serde_json::Result<()> {
-    // Personal data in the JSON is read as stored data, which may be encrypted. This has no effect if the caller has
-    // already marked the input as coming from outside.
+    // While this guard lives, personal data in the JSON may be in its stored, encrypted form. The guard has no effect
+    // if the caller has already marked the input as coming from outside.
     let _stored = Decryption::allow_stored();
 
     let mut first_unknown = None;

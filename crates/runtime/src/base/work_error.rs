@@ -1,4 +1,4 @@
-//! The error of an attempt of any background work, on its way from the attempt to its record.
+//! [`WorkError`], which carries the error of a failed background attempt to the code that retries or records it.
 
 use std::fmt;
 
@@ -8,26 +8,30 @@ use super::error_texts::{ErrorTexts, ErrorWatch};
 use super::retry_hints::{Reason, RetryHints};
 use super::supervisor::Interrupted;
 
-/// Why an attempt at a delivery, a message, a send or a step has failed.
+/// Why an attempt has failed, whether at an event's delivery, an inbox's message, a send or a saga's step.
 #[derive(Clone, Debug)]
 pub(crate) struct WorkError {
-    /// The error and its causes. This is only shown, and may be encrypted or shortened.
+    /// The error and its causes. The text is only for display, and may be encrypted or shortened. Retry decisions use
+    /// `hints`.
     pub(crate) text: String,
     pub(crate) hints: RetryHints,
 }
 
 impl WorkError {
-    /// An ordinary failure in the runtime's own words.
+    /// An error with a text that the runtime has written, and with no retry hints.
     pub(crate) fn plain(text: impl Into<String>) -> Self {
         Self { text: text.into(), hints: RetryHints::default() }
     }
 
-    /// An error of the program that is only a string. It may be a printed fault.
+    /// An error that the program has returned as a plain string. The string may be a formatted [`Fault`], so the retry
+    /// hints are parsed from it.
     pub(crate) fn from_text(text: String) -> Self {
         Self { hints: RetryHints::from_text(&text), text }
     }
 
-    /// The error as it may be stored and logged.
+    /// Encrypts the text if the node encrypts personal data, so that the error may be stored and logged. `since` is the
+    /// applied offset when the attempt began. If a person is erased after that offset, the text is hidden from
+    /// operators.
     pub(crate) fn cleaned(self, texts: &ErrorTexts, since: ErrorWatch) -> Self {
         Self { text: texts.clean(since, &self.text), hints: self.hints }
     }
@@ -41,8 +45,8 @@ impl From<ErrorChain> for WorkError {
                 Self { text: chain.text, hints: RetryHints::of_fault(&fault.unwrapped()) }
             }
             None => {
-                // Only the error's own message can begin with the code of a fault. With its cause appended, the harmless
-                // `.context("starting")` reads like the fault `starting: …`, which would be retried for ever.
+                // Look for a fault code only in the error's own message, without its causes. With a cause appended, the
+                // harmless `.context("starting")` reads like the fault `starting: …`, which would be retried forever.
                 let message = chain.text.get(..chain.message_bytes).unwrap_or(&chain.text);
                 let mut hints = RetryHints::from_text(&chain.text);
                 hints.code = RetryHints::from_text(message).code;

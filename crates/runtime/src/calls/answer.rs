@@ -23,11 +23,11 @@ use crate::command::sends::GotEvents;
 const REJECTION: &str = "urn:catga:refusal:";
 const FAULT: &str = "urn:catga:fault:";
 
-/// The codes of the two answers that are written as faults, and have no `FaultCode`.
+/// The codes of `Said::Withdrawn` and `Said::NotRepeated`. Both are sent as faults, but have no `FaultCode`.
 const WITHDRAWN: &str = "withdrawn";
 const NOT_REPEATED: &str = "not-repeated";
 
-/// What a callee says about a call. Payloads have the format of the message, unless the caller wants JSON.
+/// What a callee says about a call. Payloads use the message's own format, unless the caller has asked for JSON.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Said {
     Reply(Bytes),
@@ -43,20 +43,21 @@ pub(crate) enum Said {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct CallAnswer {
     pub(crate) said: Said,
-    /// The effect that has recorded the answer under the key of the call. None if a repetition may get another answer.
+    /// The position of the effect that recorded the answer under the call's idempotency key. `None` if the answer is
+    /// not recorded, so that repeating the call may get a different one.
     pub(crate) recorded_at: Option<Position>,
     /// True if the handler takes no `Tx`. Such a handler may have changed something even if it has failed.
     pub(crate) is_external: bool,
     /// True if the handler has failed or rejected the call after it had a side effect.
     pub(crate) has_side_effects: bool,
-    /// The events that the saga of this call has got, if the call has begun one.
+    /// If the call began a saga, the events which that saga has received. The caller's later sagas must skip them.
     pub(crate) got: GotEvents,
-    /// Set if the handler has run and failed. A time above zero postpones the job without using up an attempt, and zero
-    /// means that the attempt counts.
+    /// Set if the handler ran and failed. A duration above zero postpones the caller's job without using up one of its
+    /// attempts. Zero means that the failure counts as a normal attempt.
     pub(crate) postponed: Option<Duration>,
 }
 
-/// The parts of a rejection that need its Rust type, which only the callee's handler knows.
+/// The details of a rejection that can only be read from its Rust type, which only the callee's handler knows.
 pub(crate) struct Rejected {
     pub(crate) code: &'static str,
     pub(crate) text: String,
@@ -66,7 +67,8 @@ pub(crate) struct Rejected {
     pub(crate) value: Option<Value>,
 }
 
-/// A problem document. `encoded` is a rejection in the format of its message, in Base64.
+/// The JSON body of a response that is not a reply. `encoded` holds a rejection, serialized in the message's own format
+/// and then encoded in Base64.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Problem {
@@ -125,7 +127,7 @@ impl CallAnswer {
         if let Said::Fault(fault) = &self.said { Some(fault) } else { None }
     }
 
-    /// Writes the response. `rejected` describes a rejection, and is none for any other answer.
+    /// Writes the response. `rejected` describes a rejection, and is `None` for any other answer.
     pub(crate) fn into_response(self, is_json: bool, rejected: Option<Rejected>) -> CallResponse {
         let mut headers = Headers::default();
         if let Some(position) = self.recorded_at {
@@ -180,14 +182,16 @@ impl CallAnswer {
         if self.has_side_effects {
             headers.set(header::SIDE_EFFECTS, true);
         }
-        // Only a caller that wants JSON gets the side effects as an unknown outcome. A node reads the header above
-        // instead, so that a fault such as `denied` keeps its status at that node.
+        // Report side effects as the outcome `unknown`, but only to a caller that wants JSON. A calling node reads the
+        // header above instead. With the outcome `unknown`, a fault such as `denied` would get the status 504 on that
+        // node.
         if self.has_side_effects && is_json {
             problem.outcome = "unknown".to_owned();
             problem.retryable = problem.retryable && !self.is_external;
         }
         if (self.is_external || self.has_side_effects) && problem.status == 503 {
-            // A proxy takes 503 for a request that has not run, and would run the handler again.
+            // Do not send 503: a proxy takes it to mean that the request has not run, and its retry would run the
+            // handler again.
             problem.status = 504;
         }
         headers.set(header::CONTENT_TYPE, "application/problem+json");
@@ -198,7 +202,7 @@ impl CallAnswer {
     /// Reads the response to the message `name`.
     ///
     /// # Errors
-    /// If the response is not that of a node, such as the error page of a proxy.
+    /// If the response does not come from a Catga node, as with a proxy's error page.
     pub(crate) fn read(name: &str, response: CallResponse) -> Result<Self, String> {
         let CallResponse { status, headers, body } = response;
         let is_set = |name| headers.get(name) == Some("true");
@@ -240,10 +244,11 @@ fn decode_got(text: &str) -> Option<GotEvents> {
     GotEvents::decode(Bytes::from(bytes)).ok()
 }
 
-/// True if a response with the status 200 does not come from a node, as the login page of a proxy does not.
+/// True if a response with the status 200 comes from something other than a Catga node, such as a proxy's login page.
 fn is_foreign_page(name: &str, headers: &Headers, body: &Bytes) -> bool {
     let media = headers.get(header::CONTENT_TYPE);
-    // An empty reply to `catga.decrypt` says that a person is erased, so it needs a header that only a node sets.
+    // An empty reply to `catga.decrypt` means that the person was erased. Trust it only if it carries a header that
+    // only a node sets.
     if name == decryption::NAME && body.is_empty() {
         return media != Some(OWN_FORMAT) && headers.get(header::STATUS).is_none();
     }
@@ -274,7 +279,7 @@ impl Problem {
         Self { retryable: fault.is_retryable(), errors, ..problem }
     }
 
-    /// Reads the document at the caller. None if its `type` is not one of Catga's.
+    /// Reads the document at the caller. `None` if its `type` is not one of Catga's.
     fn into_said(self, wait: Option<Duration>) -> Option<Said> {
         if let Some(encoded) = self.encoded {
             let payload = BASE64_STANDARD.decode(encoded).ok()?.into();
@@ -286,7 +291,7 @@ impl Problem {
         let code = match self.r#type.strip_prefix(FAULT)? {
             WITHDRAWN => return Some(Said::Withdrawn),
             NOT_REPEATED => return Some(Said::NotRepeated),
-            // An unknown code comes from the HTTP server or from a newer release, so the status must decide.
+            // An unknown code comes from the HTTP server or from a newer release. Fall back on the HTTP status.
             code => FaultCode::parse(code).unwrap_or(match self.status {
                 401 => FaultCode::Denied,
                 // The body of the request has stalled, so another attempt may succeed.
@@ -317,8 +322,8 @@ impl Problem {
     }
 }
 
-/// True if a node answers the message `name` with this content type. Earlier builds sent no content type, and a proxy
-/// may then add `application/octet-stream`.
+/// True if `media` is a content type that a node's reply to the message `name` can have. That includes
+/// `application/octet-stream`: earlier builds send no content type, and a proxy may then add this one.
 fn is_of_reply(name: &str, media: &str) -> bool {
     let own = if name == description::NAME { "application/json" } else { OWN_FORMAT };
     let media = media.split(';').next().unwrap_or_default().trim();

@@ -1,10 +1,10 @@
-//! Counts the calls between two applications that were answered and that have failed, for the metrics.
+//! Counts answered and failed calls between two applications, for the metrics.
 
 use prometheus_client::metrics::counter::Counter;
 
 use super::answer::Said;
 
-/// Counts the calls of one import, or of one caller of an export.
+/// The call counters of one import or, at the callee, of one calling application.
 #[derive(Debug, Default)]
 pub(crate) struct CallCounts {
     pub(crate) answered: Counter,

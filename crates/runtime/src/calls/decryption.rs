@@ -1,7 +1,7 @@
-//! The format of the query `catga.decrypt`, by which a caller has a callee decrypt one personal value.
+//! The format of the query `catga.decrypt`, which asks a callee to decrypt one personal value.
 //!
-//! A copied event keeps its personal data encrypted, and only its source has the keys of people. The query and its
-//! reply are Protocol Buffers.
+//! When an event is copied to another application, its personal data stays encrypted, and only the source application
+//! has each person's key. The query and its reply are Protocol Buffers.
 
 use bytes::Bytes;
 use catga_core::Fault;
@@ -21,7 +21,7 @@ struct Decrypt {
 
 #[derive(Clone, PartialEq, Message)]
 struct Decrypted {
-    /// None if the person was erased.
+    /// `None` if the person was erased.
     #[prost(bytes = "bytes", optional, tag = "1")]
     text: Option<Bytes>,
 }
@@ -41,7 +41,7 @@ pub(crate) fn encode_reply(text: Option<Vec<u8>>) -> Bytes {
     Decrypted { text: text.map(Bytes::from) }.encode_to_vec().into()
 }
 
-/// Returns the decrypted value; none if the person was erased.
+/// Returns the decrypted value; `None` if the person was erased.
 pub(crate) fn decode_reply(body: Bytes) -> Result<Option<Bytes>, DecodeError> {
     Decrypted::decode(body).map(|reply| reply.text)
 }

@@ -11,8 +11,8 @@ use crate::base::placement::ShardIdentity;
 /// The name of the query.
 pub(crate) const NAME: &str = catga_calls::Roster::CONTRACT;
 
-/// The highest version for which each lower one is tried for a past schema. A version above this is probably a date
-/// such as 20260101, and trying all numbers below that would take too long.
+/// The oldest schema of a message is found by trying each number below its current version. That search is skipped for
+/// a version above this limit. Such a version is probably a date like 20260101, so the search would take too long.
 const VERSIONS_SEARCHED: u32 = 1024;
 
 /// What a callee says about itself to one caller.
@@ -23,21 +23,22 @@ pub(crate) struct Description {
     pub(crate) events: Vec<EventDescription>,
     /// True if the caller may decrypt personal data, and read erasures.
     pub(crate) people: bool,
-    /// The position of the node that has answered.
+    /// How far the answering node has applied its journal.
     pub(crate) position: catga_core::Position,
     /// False for a journal in memory, which has a new incarnation after each start.
     pub(crate) durable: bool,
-    /// For each restore, oldest first, the position of its backup.
+    /// For each restore in the history of the callee's journal, oldest first, the position of the backup that was
+    /// restored.
     pub(crate) restored_from: Vec<catga_core::Position>,
-    /// The callee has forgotten no event after this offset.
+    /// Retention may have removed the callee's events up to this offset, but no later ones.
     pub(crate) forgotten_upto: u64,
-    /// For each module that has moved out of the callee, the position at which the jobs of the module were marked. The
-    /// backup of that move has a later position. None if the callee runs an earlier build.
+    /// For each module that has moved out of the callee, the position at which its open jobs were marked as moving. The
+    /// backup for that move was made at a later position. `None` if the callee runs an earlier build.
     pub(crate) handed_over: Option<Vec<catga_core::Position>>,
     /// The callee's `limits.deadline`; zero if it runs an earlier build.
     #[serde(default)]
     pub(crate) deadline_ms: u64,
-    /// Set if the move of a module was undone in the callee's journal: the incarnation that began the move.
+    /// If the move of a module was undone in the callee's journal, the incarnation that began the move.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) taken_back: Option<u64>,
     /// Set if the callee and the caller were once one application: the caller's incarnation as the callee knows it, or
@@ -47,7 +48,8 @@ pub(crate) struct Description {
     /// Which shard the callee is, if it is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) shard: Option<ShardIdentity>,
-    /// Set if both are shards of one program: the caller's name, and the caller's incarnation as the callee knows it.
+    /// Set if caller and callee are shards of one program: the caller's name, and its incarnation as the callee knows
+    /// it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) journal_of_caller: Option<(String, u64)>,
 }
@@ -59,7 +61,8 @@ pub(crate) struct MessageDescription {
     /// `command` or `query`.
     pub(crate) kind: String,
     pub(crate) version: u32,
-    /// The lowest version that a caller may have: the callee has its past schema, and it can read the current reply.
+    /// The lowest version of the message that a caller may use. The callee can still decode a request of that version,
+    /// and such a caller can decode the current reply.
     pub(crate) oldest_version: u32,
     pub(crate) format: String,
 }
@@ -92,7 +95,8 @@ impl MessageDescription {
 }
 
 impl Description {
-    /// Says why the callee cannot answer a caller whose message is `own`; none if it can.
+    /// Compares `own`, the caller's definition of a message, with the callee's exports. Returns why the callee cannot
+    /// answer that message, or `None` if it can.
     pub(crate) fn mismatch(&self, own: &MessageDescription) -> Option<String> {
         let MessageDescription { name, version, .. } = own;
         let Some(other) = self.messages.iter().find(|message| message.name == *name) else {
@@ -108,7 +112,7 @@ impl Description {
         })
     }
 
-    /// Says how the callee differs from the shard that `link` is meant for, as after two addresses were swapped.
+    /// Returns an explanation if the callee is not the shard that `link` expects, as when two addresses were swapped.
     pub(crate) fn shard_mismatch(&self, link: &Link) -> Option<String> {
         let expected = link.shard.as_ref().map(|shard| shard.placement.identity(shard.number))?;
         let found = match &self.shard {
@@ -119,14 +123,16 @@ impl Description {
         Some(format!("`{}` is {found}, and this release takes it for {expected}", link.application))
     }
 
-    /// The last offset up to which the callee's journal still equals its former `incarnation`.
+    /// The offset up to which the callee's journal still has the same history as its former `incarnation`.
     ///
-    /// Each restore has cut the history at its backup. After restores to the offsets 900 and then 700, that is 700.
+    /// Each restore discards the history after its backup. For example, after a restore to offset 900 and another to
+    /// offset 700, the result is 700.
     pub(crate) fn common_offset(&self, incarnation: u64) -> u64 {
         let restores = &self.restored_from;
         let first = restores.iter().position(|backup| backup.incarnation == incarnation);
-        // If no backup was of `incarnation`, the last one is of an ancestor of both journals. A new journal has no
-        // restores, and so nothing in common.
+        // Consider the first restore from a backup of `incarnation`, and all later restores. If there is no such
+        // restore, use only the last one: its backup comes from an ancestor of both incarnations. A new journal has no
+        // restores, so the result is zero.
         let since = first.unwrap_or(restores.len().saturating_sub(1));
         restores[since..].iter().map(|backup| backup.offset.0).min().unwrap_or_default()
     }

@@ -5,24 +5,24 @@
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-/// The debt of one hedged attempt. Each response pays back 1, so ten responses pay for one useless attempt.
+/// The debt that one hedged attempt adds. Each response repays 1, so ten responses pay for one useless attempt.
 const COST: u32 = 10;
 
 /// The highest debt, which allows a burst of ten hedged attempts.
 const DEBT_MAX: u32 = 10 * COST;
 
-/// The largest command that [`Hedging::is_free`] takes for lost. A larger one may still be on its way while small ones
-/// overtake it on other connections.
+/// [`Hedging::is_free`] assumes that a command is lost only if it has at most this many bytes. A larger one may still
+/// be in transit while small ones overtake it on other connections.
 const FREE_BYTES_MAX: usize = 16 << 10;
 
-/// The budgets of one link, and the order of its attempts.
+/// One link's budgets for hedged attempts. It also numbers all attempts, to notice when one overtakes another.
 #[derive(Debug, Default)]
 pub(super) struct Hedging {
     pub(super) queries: Budget,
     pub(super) commands: Budget,
     /// The number of the latest attempt.
     sent: AtomicU64,
-    /// The highest number that has had a response.
+    /// The highest number of any attempt that has had a response.
     answered: AtomicU64,
 }
 
@@ -42,10 +42,10 @@ impl Hedging {
         self.answered.fetch_max(number, Ordering::Relaxed);
     }
 
-    /// True if the attempt `number` at a command of `bytes` may be hedged without a debt.
+    /// True if the attempt `number`, which carries a command of size `bytes`, may be hedged without adding debt.
     ///
-    /// If a later attempt has had a response, this one is probably lost and not in a backlog. Its key makes the callee
-    /// run the command only once in any case.
+    /// That is the case if a later attempt on this link has had a response: this one is then probably lost, rather than
+    /// waiting in the callee's backlog. If it does arrive, the idempotency key keeps the command from running twice.
     pub(super) fn is_free(&self, number: u64, bytes: usize) -> bool {
         bytes <= FREE_BYTES_MAX && self.answered.load(Ordering::Relaxed) > number
     }
@@ -57,7 +57,8 @@ impl Budget {
         self.update(|debt| Some(debt + COST).filter(|raised| *raised <= DEBT_MAX))
     }
 
-    /// Notes a response. The `useful` hedged attempts that have led to it cost nothing after all.
+    /// Repays 1 for a response, and refunds the debt of `useful` attempts. `useful` counts the call's attempts that
+    /// have added debt, up to and including the answered one.
     pub(super) fn answered(&self, useful: u32) {
         self.update(|debt| (debt > 0).then(|| debt.saturating_sub(1 + useful * COST)));
     }

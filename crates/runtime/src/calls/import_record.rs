@@ -1,7 +1,11 @@
 //! The record `catga.agenda/import/APPLICATION`, in which the journal of a caller remembers one callee.
 //!
-//! The record has the secret from which the keys of jobs derive. After the callee's first answer it also has the
-//! callee's incarnation, and is then called bound. From then on, jobs go only to that journal or to a restore of it.
+//! The record holds the secret from which the idempotency keys of jobs are derived. After the callee's first answer,
+//! the record is *bound*: it also holds the incarnation of the callee's journal. From then on, jobs go only to that
+//! journal or to a restore of it.
+//!
+//! The record also says which of the callee's events are copied, and whether the callee was once a module of this
+//! application.
 
 use std::time::Duration;
 
@@ -17,28 +21,29 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 const PREFIX: &str = "catga.agenda/import/";
 
-/// The pause between two attempts of a direct command to bind the record.
+/// The pause between the attempts of a *direct* command (one whose answer the calling code awaits) to bind the record.
 const BIND_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ImportRecord {
-    /// Makes the keys of jobs impossible to guess. It never changes.
+    /// Makes the keys of jobs impossible to guess. It never changes once the callee has answered.
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) secret: Vec<u8>,
-    /// The incarnation of the callee that jobs and reads are meant for; none until it has answered once.
+    /// The incarnation of the callee that jobs and reads are meant for; `None` until it has answered once.
     #[prost(fixed64, optional, tag = "2")]
     pub(crate) incarnation: Option<u64>,
-    /// The names of each event type that any release has copied, separated by blanks.
+    /// One entry for each event type that any release has copied from the callee: its names, separated by spaces.
     #[prost(string, repeated, tag = "3")]
     pub(crate) events: Vec<String>,
-    /// The callee has forgotten events up to this offset before they were copied, and an operator has accepted that.
+    /// An operator has accepted that the events up to this offset may be missing here, because the callee removed them
+    /// before they were copied.
     #[prost(uint64, tag = "4")]
     pub(crate) missed_upto: u64,
     /// True if any release has copied the callee's erasures of people.
     #[prost(bool, tag = "5")]
     pub(crate) has_erasures: bool,
-    /// After the move of a module, the offset up to which both journals have the same history. The copy of events
-    /// begins after this offset.
+    /// After the move of a module, the offset up to which both journals have the same history. Only the callee's later
+    /// events are copied.
     #[prost(uint64, tag = "6")]
     pub(crate) begins_after: u64,
     /// Set if the callee was a module of this application.
@@ -46,10 +51,10 @@ pub(crate) struct ImportRecord {
     pub(crate) hand_over: Option<HandOverRecord>,
 }
 
-/// The move of a module from this application into the callee, which `imports hand-over` has begun.
+/// Describes the move of a module from this application into the callee. `imports hand-over` begins such a move.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct HandOverRecord {
-    /// With `marked_at`, the position at which the open jobs of the module were marked as moving.
+    /// This field and `marked_at` form the position at which the module's open jobs were marked as moving.
     #[prost(fixed64, tag = "1")]
     pub(crate) incarnation: u64,
     #[prost(uint64, tag = "2")]
@@ -57,8 +62,11 @@ pub(crate) struct HandOverRecord {
     /// The commands that stay in this application.
     #[prost(string, repeated, tag = "3")]
     pub(crate) commands_left: Vec<String>,
-    /// The number of the backup for the new application, once it is made. The marked jobs are then ended here. Zero if
-    /// the move was interrupted before it recorded the number, and the new application has shown that it has the backup.
+    /// The number of the backup from which the new application starts; `None` until that backup is made. Once it is
+    /// made, the marked jobs are ended in this journal.
+    ///
+    /// Zero means that the move was interrupted before it recorded the number, but that the new application turned out
+    /// to be restored from the backup.
     #[prost(uint64, optional, tag = "4")]
     pub(crate) backup: Option<u64>,
     /// The commands that this application imports from the new one.
@@ -83,7 +91,8 @@ impl ImportRecord {
         StreamName::from_stored([PREFIX, application].concat())
     }
 
-    /// True if the record of `application` is not bound. No job has been sent to it then.
+    /// True if the record of `application` is not bound yet, which implies that no job has been sent to that
+    /// application.
     pub(crate) async fn has_never_answered(
         journal: &dyn Journal,
         application: &str,
@@ -91,9 +100,9 @@ impl ImportRecord {
         Ok(Self::read(journal, application).await?.incarnation.is_none())
     }
 
-    /// The record of each import that any release has had, under the name of the imported application.
+    /// The import records of all releases, past and present. Each is named after the imported application.
     pub(crate) async fn all(journal: &dyn Journal) -> Result<Vec<ScannedRecord<Self>>, Fault> {
-        // A journal that a program has implemented itself may have no clock for jobs. Such a journal lists no records.
+        // A custom `Journal` may lack the clock that jobs need. Such a journal cannot list records either.
         if journal.time_ms().is_none() {
             return Ok(Vec::new());
         }
@@ -114,7 +123,7 @@ impl ImportRecord {
         writes
     }
 
-    /// Reads the offset of the last write, and the record. Creates the record with a new secret if it is missing.
+    /// Returns the record and the offset at which it was last written. If it is missing, creates it with a new secret.
     pub(crate) async fn of(link: &Link, commands: &Commands) -> Result<(Offset, Self), Fault> {
         loop {
             if let Some(found) =
@@ -122,14 +131,14 @@ impl ImportRecord {
             {
                 return Ok(found);
             }
-            // If another node creates the record first, the next round reads the secret of that node.
+            // If another node creates the record first, the next iteration reads that node's secret.
             let secret = (0..4).flat_map(|_| commands.node.host.random().to_le_bytes()).collect();
             Self { secret, ..Self::default() }.replace(link, None, commands).await?;
         }
     }
 
-    /// As [`of`](Self::of), and binds the record if it is not bound yet. That needs an answer of the callee, and fails if
-    /// the two journals do not [fit together](origin::check).
+    /// As [`of`](Self::of), and binds the record if it is not bound yet. That needs an answer of the callee, and fails
+    /// if the two journals do not [fit together](origin::check).
     pub(crate) async fn bound(link: &Link, calls: &Calls) -> Result<(Offset, Self), Fault> {
         loop {
             let (offset, mut record) = Self::of(link, &calls.commands).await?;
@@ -142,8 +151,8 @@ impl ImportRecord {
             for ScannedRecord { name: application, offset, record: former } in
                 Self::of_former_imports(calls).await?
             {
-                // The operator has given the move another name than this release gives the import. The callee has the
-                // backup of that move, so this record takes the move over.
+                // The operator may have given `imports hand-over` a name that differs from this import's. The move is
+                // then in the record of that other name. Take the move over if the callee was restored from its backup.
                 if record.hand_over.is_none()
                     && let Some(hand_over) = former.awaited_hand_over()
                     && origin::has_backup_after(&callee.restored_from, hand_over.position())
@@ -164,8 +173,9 @@ impl ImportRecord {
         }
     }
 
-    /// The incarnation of the callee, which a direct command names in its request. None if this journal is in memory,
-    /// and so remembers no callee. An unbound record is bound first, which may take up to `within`.
+    /// The callee's incarnation, which a direct command puts in its request so that the callee can check its journal.
+    /// `None` if the caller's journal is in memory, and so remembers no callee. An unbound record is bound first, which
+    /// may take up to `within`.
     pub(crate) async fn known_incarnation(
         link: &Link,
         calls: &Calls,
@@ -213,12 +223,13 @@ impl ImportRecord {
         Ok(all)
     }
 
-    /// The id by which the callee recognizes this application's copy of its events. It does not reveal the secret.
+    /// The id under which the callee knows this application as a reader of its events. It is a hash, so it does not
+    /// reveal the secret.
     pub(crate) fn copy_id(&self) -> u64 {
         catga_core::payload_hash(&self.secret)
     }
 
-    /// The move of a module whose backup is made, while the new application has not answered yet.
+    /// The move of a module, if its backup has been made but the new application has not answered yet.
     pub(crate) fn awaited_hand_over(&self) -> Option<&HandOverRecord> {
         let hand_over = self.hand_over.as_ref()?;
         let is_awaited = hand_over.backup.is_some() && self.incarnation.is_none();
@@ -230,7 +241,7 @@ impl ImportRecord {
         self.writes_of(&link.application, offset)
     }
 
-    /// As [`writes`](Self::writes), for an import that this release may lack.
+    /// As [`writes`](Self::writes), but needs no `Link`, so it also works for an import that this release lacks.
     pub(crate) fn writes_of(&self, application: &str, offset: Option<Offset>) -> Writes {
         let mut writes = Writes::default();
         let key = Self::key(application);
@@ -239,7 +250,8 @@ impl ImportRecord {
         writes
     }
 
-    /// Commits the [`writes`](Self::writes). It is no error if another write came first, so read the record again.
+    /// Commits the [`writes`](Self::writes). This also returns `Ok` if another write came first, so the caller must
+    /// read the record again.
     pub(crate) async fn replace(
         &self,
         link: &Link,
@@ -250,7 +262,8 @@ impl ImportRecord {
     }
 }
 
-/// Commits `writes`, and waits until this node has applied them, or the write with which they have conflicted.
+/// Commits `writes` and waits until this node has applied them. After a conflict, waits for the winning write instead,
+/// and returns `Ok` too.
 async fn commit(writes: Writes, commands: &Commands) -> Result<(), Fault> {
     match commands.request_writes(writes).await {
         Err(fault) if fault.code() != FaultCode::Contention => Err(fault),

@@ -1,7 +1,8 @@
 //! Makes one attempt at a send, a step or a compensation whose handler is in another application.
 //!
-//! All attempts of a job have the same key, so the callee runs the job once. A job that is given up is withdrawn under
-//! that key, so that a late request cannot run it any more. Only an answer that the callee has recorded ends a job.
+//! All attempts at a job have the same idempotency key, so the callee runs the job once. A job that is given up is
+//! *withdrawn*: the callee records under that key that the job must never run, even if a request arrives late. Only an
+//! answer that the callee has recorded ends a job.
 
 use std::time::Duration;
 
@@ -19,42 +20,45 @@ use crate::base::work_error::WorkError;
 use crate::command::sends::{CauseOfJob, GotEvents};
 use crate::command::stored::StoredCommand;
 
-/// The least time that one attempt waits for its answer.
+/// How long an attempt waits for its answer. It waits longer if the callee has a longer deadline.
 const ATTEMPT_TIME: Duration = Duration::from_secs(10);
 
-/// An attempt waits this much longer than the callee's deadline, so that it gets the fault of a handler that is too slow.
+/// An attempt waits this long beyond the callee's deadline, so that the fault for a handler that timed out still
+/// arrives.
 const FAULT_TIME: Duration = Duration::from_secs(1);
 
-/// The time of one attempt while the callee is down. It is short, so that such jobs do not occupy all workers.
+/// How long an attempt waits while the callee is down. This is short, so that such jobs do not occupy all workers.
 const PROBE_TIME: Duration = Duration::from_millis(250);
 
-/// A job is postponed by a tenth of its age, within these bounds. Each postponement costs an effect.
+/// A job is postponed by a tenth of its age, within these bounds. The wait grows since each postponement costs an
+/// effect.
 const WAIT_MIN: Duration = Duration::from_secs(5);
 const WAIT_MAX: Duration = Duration::from_mins(10);
 
 /// The shortest pause before a job asks again whether the callee's saga has ended.
 const POLL_PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// Binds a job to its callee. This is recorded before the first attempt, and the job never runs elsewhere afterwards.
+/// Ties a job to its callee. This is recorded before the first attempt, and the job never runs elsewhere afterwards.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RemoteJob {
     #[prost(string, tag = "1")]
     pub(crate) application: String,
-    /// The name of the command, which scopes the key.
+    /// The name of the command. The idempotency key is valid only together with this name.
     #[prost(string, tag = "2")]
     pub(crate) command: String,
-    /// The wall time before the first attempt.
+    /// A wall-clock timestamp in ms, taken before the first attempt.
     #[prost(uint64, tag = "3")]
     pub(crate) since_ms: u64,
-    /// How many keys the job has used up. It gets a new key after the callee has rejected or withdrawn the last one.
+    /// How many idempotency keys the job has used up. It gets a new key if it is sent again after a rejection or a
+    /// withdrawal.
     #[prost(uint32, tag = "4")]
     pub(crate) round: u32,
-    /// True if the saga of this step goes on without waiting until the step is withdrawn.
+    /// True if the job is a step, and its saga may go on without waiting for the step's withdrawal.
     #[prost(bool, tag = "5")]
     pub(crate) is_detached: bool,
 }
 
-/// What the callee knows of a job. Anything else is a [`JobError`].
+/// What the callee reports about a job. An attempt with any other outcome fails with a [`JobError`].
 #[derive(Clone, Debug)]
 pub(crate) enum JobAnswer {
     /// The callee has run the job, and has recorded its result at the position `at`.
@@ -65,7 +69,7 @@ pub(crate) enum JobAnswer {
         at: Position,
         got: GotEvents,
     },
-    /// The job will never run. If it had begun a saga at the callee, these are the events that this saga has got.
+    /// The job will never run. If it had begun a saga at the callee, this lists the events which that saga received.
     Withdrawn(GotEvents),
     /// The job has begun a saga at the callee, which has not ended yet. The job asks again after `wait`.
     Running { state: Fault, wait: Duration },
@@ -76,26 +80,28 @@ pub(crate) enum JobAnswer {
 /// The request of a job.
 pub(crate) struct JobCall {
     pub(crate) job: RemoteJob,
-    /// Identifies the job within its journal, also after a restore.
+    /// Identifies the job within its journal, even after a restore. The idempotency key is derived from it.
     pub(crate) origin: String,
-    /// A withdrawal uses only the version of the command.
+    /// The command to run. A withdrawal uses only its schema version, not its payload.
     pub(crate) command: StoredCommand,
     pub(crate) context: Context,
     pub(crate) cause: Option<CauseOfJob>,
     pub(crate) is_withdrawal: bool,
-    /// False if the job is done once the callee has begun its saga. The callee then answers `saga-running`.
+    /// True if the job waits for the end of a saga that its command begins at the callee. Otherwise the job is done
+    /// once that saga has begun, and the callee answers `saga-running`.
     pub(crate) waits_for_saga: bool,
     pub(crate) saga_key: Option<String>,
 }
 
-/// Shortens the `wait` of a job whose time limit ends in `left`, so that its last attempt can still get an answer.
+/// Shortens the pause `wait` before a job's next attempt, so that the attempt can still get its answer before the job
+/// times out. `left` is the time until that timeout.
 pub(crate) fn pause_before_timeout(wait: Duration, left: Duration) -> Duration {
     wait.min(left.saturating_sub(ATTEMPT_TIME).max(POLL_PAUSE_MIN))
 }
 
 impl RemoteJob {
-    /// True if the job can never have reached its callee, and this release has no import of that callee. That happens
-    /// when the move of a module is undone before the new application has answered.
+    /// True if this release does not import the job's callee, and that callee has never answered, so the job cannot
+    /// have reached it. This happens when the move of a module is undone before the new application has answered.
     pub(crate) async fn is_void(&self, calls: &Calls) -> Result<bool, Fault> {
         let journal = calls.journal();
         Ok(calls.links.get(&self.application).is_err()
@@ -104,7 +110,7 @@ impl RemoteJob {
 }
 
 impl JobCall {
-    /// Makes one attempt. Its error is never permanent, since the job may have run.
+    /// Makes one attempt. An error is never marked as permanent, since the job may have run at the callee.
     pub(crate) async fn attempt(self, calls: &Calls) -> Result<JobAnswer, JobError> {
         if self.job.is_void(calls).await.map_err(JobError::transient)? {
             return Ok(JobAnswer::Withdrawn(GotEvents::default()));
@@ -178,7 +184,8 @@ impl JobCall {
             request.headers.set(header::WITHDRAW, true);
         }
 
-        // If many jobs wait for sagas already, this one asks only briefly, and leaves its permit to other calls.
+        // A link allows only a limited number of open calls. So if too many jobs already wait for the callee's sagas,
+        // send a *brief* request. The callee answers it as soon as the saga has begun, and the job asks again later.
         let waiting = waits_for_saga.then(|| link.waiting.try_acquire());
         match &waiting {
             None => request.headers.set(header::NO_WAIT, true),
@@ -196,8 +203,9 @@ impl JobCall {
 
 /// Turns a fault that the callee has not recorded into the error of the attempt.
 ///
-/// The job is postponed by at least `wait`, and uses up no attempt, while the callee is down, overloaded or restored. The
-/// same holds if the callee has `postponed` the job, as while a circuit breaker there is open.
+/// While the callee is down, overloaded or has been restored, the job is postponed by at least `wait` and uses up none
+/// of its attempts. The same holds if the callee has `postponed` the job, for example because one of its circuit
+/// breakers is open.
 fn unrecorded_error(
     link: &Link,
     fault: &Fault,
@@ -209,12 +217,12 @@ fn unrecorded_error(
         _ if postponed > Some(Duration::ZERO) => {
             JobErrorKind::Postponed(wait.max(postponed.unwrap_or_default()))
         }
-        // The callee is up, and its handler has returned this fault.
+        // `postponed` is set, though to zero, so the handler has run and returned this fault. The callee itself is up.
         FaultCode::DependencyUnavailable if postponed.is_some() => JobErrorKind::Transient,
         FaultCode::DependencyUnavailable | FaultCode::DeadlineInDoubt | FaultCode::Overloaded => {
             JobErrorKind::Postponed(wait.max(WAIT_MIN))
         }
-        // The callee has another incarnation, which the watch of the import must look at.
+        // The callee's journal has another incarnation now. Wake the task that watches the import, so it checks why.
         FaultCode::PositionUnknown => {
             link.changed.notify_one();
             JobErrorKind::Postponed(wait.max(WAIT_MIN))

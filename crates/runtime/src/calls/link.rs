@@ -1,14 +1,18 @@
 //! Sends the calls to one imported application, and keeps track of whether that callee is down.
 //!
-//! [`Link::call`] waits for a permit, has [`attempts`] repeat the request at the [`pace`] that the callee can bear, and
-//! then says whether a failed command may have run. [`first_copy`] has the checks that concern the copy of events.
+//! [`Link::call`] waits for a permit to send, repeats the request until it is answered or times out, and then works out
+//! whether a failed command may have run. [`attempts`] has the retry loop, and [`pace`] decides when each attempt
+//! begins. [`first_copy`] has the checks that are needed before the callee's events are first copied into this journal.
 //!
 //! | state | becomes | when |
 //! |---|---|---|
-//! | up | down | a call gets no response at all, although it has waited for at least [`PATIENCE`] |
+//! | up | down | a call with a timeout of at least [`PATIENCE`] ends without any response |
 //! | down | up | any call gets a response |
 //!
-//! While the callee is down, jobs give up early and are postponed. After [`RESTART_TIME`], queries fail early too.
+//! While the callee is down, the attempts of jobs (sends and saga steps) time out early, and the jobs are postponed.
+//! Once it has been down for [`RESTART_TIME`], queries fail early too.
+//!
+//! A *direct* call is no job: it is a command or a query whose answer the calling code awaits.
 
 mod attempts;
 mod first_copy;
@@ -36,20 +40,30 @@ use super::seen_position::SeenPosition;
 use super::{CallCounts, CallSpan, Calls, ShardLink, check_resumed, request};
 use crate::base::context::NodeContext;
 
-/// How long a callee may be down before new queries stop waiting for it.
+/// The time allowed for a restart of the callee. If it is down for longer, new queries stop waiting for it.
 const RESTART_TIME: Duration = Duration::from_secs(5);
 
-/// After [`RESTART_TIME`], how long a query still waits for a sign that the callee is back.
+/// Once the callee has been down for [`RESTART_TIME`], a query probes it for at most this long before failing.
 const PROBE_TIME: Duration = Duration::from_millis(500);
 
-/// How many requests may fail before the callee seems down. The transport may send each to another node.
+/// How many of the callee's nodes are worth trying, given that the transport may send each request to another node.
+///
+/// A query sends at most this many probes to a callee that is down. A job suspects that the callee is down after more
+/// than this many failed requests. This number also limits a job's retries when the callee refuses to run it a second
+/// time (`Said::NotRepeated`).
 const NODES_TRIED: u32 = 3;
 
-/// How long the first attempt may be without a response before a second one begins beside it. The time doubles for each
-/// further attempt.
+/// How long a healthy callee may take to respond. It is used in five ways:
+///
+/// - If the first attempt has no response after this time, a second one is sent in parallel. The wait doubles for each
+///   further attempt.
+/// - An unanswered call marks the callee as down only if its timeout was at least this long.
+/// - While the callee is down, [`Link::patience`] caps the timeout of calls from background work at this time.
+/// - A direct call retries an overloaded callee only while it has more than this time left.
+/// - [`Link::describe`] has twice this time as its timeout.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The most jobs that keep trying a callee that seems down. All other jobs are postponed, which frees their workers.
+/// At most this many jobs keep trying a callee that seems down. The others are postponed, which frees their workers.
 const PROBING_MAX: usize = 16;
 
 /// The connection of this node to one imported application, with its limits and its state.
@@ -58,43 +72,44 @@ pub(crate) struct Link {
     pub(crate) application: String,
     pub(crate) shard: Option<ShardLink>,
     transport: Arc<dyn CallTransport>,
-    /// For each type of event that the import copies, its current and former names.
+    /// For each event type that the import copies from the callee into this journal, its current and former names.
     pub(crate) copied: Vec<&'static [&'static str]>,
-    /// The stream of the copy's cursor, if the import copies events `.from_now()`.
+    /// Set if the import copies events `.from_now()`: the stream that records how far the callee's events are copied.
     first_read: Option<StreamName>,
-    /// One set for each [`CallKind`].
+    /// The limits on open and waiting calls, separately for each [`CallKind`].
     permits: [Permits; 3],
-    /// Held by the direct command that binds the [record](super::import_record) of the import, so that a burst of first
-    /// commands binds it only once.
+    /// A lock that a direct command holds while it stores the callee's incarnation in the
+    /// [import record](super::import_record). If many commands arrive before the first answer, only one does that work.
     pub(super) binding: Semaphore,
-    /// Held by each job that waits for a saga of the callee. Such jobs get only half of the permits for open calls.
+    /// Limits the jobs that keep a call open while they wait for a saga at the callee, to half of [`OPEN_MAX`].
     pub(super) waiting: Semaphore,
-    /// As `waiting`, for direct commands.
+    /// The same limit as `waiting`, for direct commands.
     pub(super) waiting_callers: Semaphore,
-    /// Held by each job that goes on trying a callee that seems down.
+    /// Limits the jobs that keep trying a callee that seems down, to [`PROBING_MAX`].
     probing: Semaphore,
     hedging: Hedging,
-    /// The milliseconds that the callee gives a handler with a `Tx`; zero if that is not known.
+    /// The callee's deadline for a handler with a `Tx`, in milliseconds; zero if unknown.
     deadline_ms: AtomicU64,
-    /// The latest position that this node has seen of the callee.
+    /// The latest position of the callee's journal that this node has seen in an answer.
     seen: Mutex<SeenPosition>,
-    /// Set from a call without any response until the next response.
+    /// Since when the callee has been silent; `None` while it is up.
     down_since: Mutex<Option<Duration>>,
-    /// Wakes the watch of the import when the callee may have gone down, come back or been restored.
+    /// Wakes the task that watches the import (`applications/imports/watch.rs`) when the callee may have gone down,
+    /// come back or been restored.
     pub(crate) changed: Notify,
-    /// The calls of the program, without the queries of Catga itself.
+    /// Counts the program's calls. Catga's built-in queries are not counted.
     pub(crate) counts: CallCounts,
-    /// The attempts of deliveries, sends and steps that were postponed for the callee.
+    /// Counts the attempts at deliveries, sends and steps that were postponed because of this callee.
     pub(crate) postponed: Counter,
 }
 
-/// Whether a request is sent again within its time.
+/// Whether [`Link::call`] may send a request again before the call times out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// A command, which its key makes safe to repeat.
+    /// A command, which is safe to repeat because it has an idempotency key.
     Command,
     Query,
-    /// A request without an effect, such as a long poll, which the calling code repeats itself.
+    /// A read-only request that is sent only once, such as a long poll. The calling code repeats it if needed.
     Never,
 }
 
@@ -135,17 +150,17 @@ impl Link {
         }
     }
 
-    /// The name of the import: that of the application, or of all shards together.
+    /// The name of the import. That is the callee's name or, if the callee is a shard, the name of the whole shard set.
     pub(crate) fn import(&self) -> &String {
         self.shard.as_ref().map_or(&self.application, |shard| &shard.placement.name)
     }
 
-    /// The latest position in any recorded answer of the callee.
+    /// The latest position of the callee's journal that an answer has reported to this node.
     pub(crate) fn seen(&self) -> Option<Position> {
         self.seen.lock().latest
     }
 
-    /// The time that the callee gives a handler with a `Tx`, by its last description.
+    /// The callee's deadline for a handler with a `Tx`, as last reported to [`describe`](Self::describe).
     pub(super) fn deadline(&self) -> Duration {
         Duration::from_millis(self.deadline_ms.load(Ordering::Relaxed))
     }
@@ -154,7 +169,7 @@ impl Link {
         self.down_since.lock().is_some()
     }
 
-    /// Changes the state. A callee that is down already keeps its earlier time.
+    /// Marks the callee as down `since` a time, or as up with `None`. If it is already down, the earlier time is kept.
     fn set_down(&self, since: Option<Duration>) {
         let mut known = self.down_since.lock();
         if known.is_some() != since.is_some() {
@@ -163,7 +178,8 @@ impl Link {
         }
     }
 
-    /// Fails if the callee has been down for longer than a restart takes, and still is. Returns what is left of `within`.
+    /// If the callee has been down for [`RESTART_TIME`] or longer, probes it, and fails if it still does not respond.
+    /// Returns what is left of `within`.
     async fn check_up(&self, calls: &Calls, within: Duration) -> Result<Duration, Fault> {
         let host = &calls.node.host;
         let since = *self.down_since.lock();
@@ -177,7 +193,7 @@ impl Link {
             let request = request::new(description::NAME, 1, Bytes::new(), &NO_CONTEXT);
             let time = PROBE_TIME.min(within);
             match self.reply(calls, request, Repeat::Never, left(time)).await {
-                // The next request may reach another node.
+                // Probe again, since the next request may reach another node.
                 Err(_) if self.is_down() && tried + 1 < NODES_TRIED => tried += 1,
                 Err(fault) if self.is_down() => return Err(fault),
                 _ => return Ok(left(within)),
@@ -185,8 +201,10 @@ impl Link {
         }
     }
 
-    /// Shortens the time of a direct call that a job or a subscriber makes while the callee is down. The attempt then
-    /// fails early, and is postponed.
+    /// Returns the timeout for a direct call that asks for `within`.
+    ///
+    /// If the callee is down and the call comes from the handler of a delivery, a send or a step, the timeout is capped
+    /// at [`PATIENCE`]. That handler then fails early, and its work is postponed.
     pub(crate) fn patience(&self, within: Duration) -> Duration {
         if CallSite::current() == CallSite::Attempt && self.is_down() {
             within.min(PATIENCE)
@@ -211,7 +229,7 @@ impl Link {
         })
     }
 
-    /// The reply to one of Catga's own queries.
+    /// Sends one of Catga's built-in queries, and returns the body of the reply.
     pub(crate) fn reply<'a>(
         &'a self,
         calls: &'a Calls,
@@ -233,9 +251,9 @@ impl Link {
         Fault::new(FaultCode::Unreadable, message)
     }
 
-    /// Sends `request` until it has an answer, or the time `within` is over.
+    /// Sends `request`, and repeats it until it is answered or the timeout `within` has passed.
     ///
-    /// The fault of a command says `NotExecuted` only if each of its attempts is known not to have run.
+    /// If a command fails, the fault's outcome is `NotExecuted` only if every attempt is known not to have run.
     pub(crate) async fn call(
         &self,
         calls: &Calls,
@@ -246,8 +264,8 @@ impl Link {
         if let Err(fault) = check_resumed(&calls.scheduler).await {
             return fault.into();
         }
-        // Lets the callee refuse a query that has reached the wrong shard. A command needs no such header, since the
-        // callee computes the shard from the command's key.
+        // Name the intended shard, so that the callee can refuse a query that has reached the wrong one. A command
+        // needs no such header, since the callee computes the shard from the command's key.
         if let Some(shard) = &self.shard
             && repeat != Repeat::Command
         {
@@ -278,16 +296,17 @@ impl Link {
 
         match repeat {
             _ if attempts.has_response => self.set_down(None),
-            // The short deadline of one caller says nothing about the callee.
+            // Do not mark the callee as down just because one call had a short timeout.
             _ if within < PATIENCE => {}
-            // A long poll is silent on purpose while it waits, so the callee counts as down only from its end.
+            // Count the downtime from the end of the call, not its start: a long poll is silent on purpose while it
+            // waits.
             Repeat::Never => self.set_down(Some(node.host.now())),
             _ => self.set_down(Some(began)),
         }
         self.conclude(answer, attempts, repeat, node)
     }
 
-    /// Makes the result of a call from its last `answer`, and from what its other `attempts` may have done.
+    /// Builds the result of a call from its final `answer`, taking into account that earlier `attempts` may have run.
     fn conclude(
         &self,
         answer: Option<CallAnswer>,
@@ -304,7 +323,8 @@ impl Link {
             Some(CallAnswer { said: Said::Fault(fault), postponed, .. }) if is_in_doubt => {
                 CallAnswer { postponed, ..fault.with_outcome(Outcome::Unknown).into() }
             }
-            // An unrecorded rejection holds for its own attempt only. An earlier attempt may still run.
+            // Report an unrecorded rejection as `in-doubt`: it applies only to its own attempt, and an earlier attempt
+            // may still run.
             Some(CallAnswer { said: Said::Rejection(_), .. })
                 if is_in_doubt && !Failpoint::UnrecordedRejectionEndsJob.is_active() =>
             {
@@ -338,9 +358,10 @@ impl Link {
         })
     }
 
-    /// The fault of a call whose time has ended without an answer.
+    /// The fault for a call that has ended without an answer.
     pub(super) fn unanswered(&self, last_error: Option<Fault>, is_in_doubt: bool) -> Fault {
-        // A problem of the transport explains the silence better than the error of one attempt.
+        // If the transport knows of a problem, such as a lost connection, report that instead of the last attempt's
+        // error.
         let problem = self.transport.problem();
         let last_error = if problem.is_some() { None } else { last_error };
         let why = problem.as_deref().or(last_error.as_ref().map(Fault::message));

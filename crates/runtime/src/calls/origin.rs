@@ -1,8 +1,12 @@
 //! Checks before the first call that the journals of a caller and its callee fit together.
 //!
-//! This matters when a module moves into an application of its own. `imports hand-over` marks the module's open jobs and
-//! makes a backup, from which the new application is restored. With any other backup, or with none, a job would run on
-//! both sides or on neither. The backups from which each journal was restored tell these cases apart.
+//! This matters when a module moves into an application of its own. `imports hand-over` marks the module's open jobs
+//! and makes a backup, from which the new application is restored. With any other backup, or with none, a job would run
+//! on both sides or on neither. To tell these cases apart, the check looks at the backups from which each journal was
+//! restored.
+//!
+//! This file also records that a move was undone. At the callee, it checks that the journal is the one that the caller
+//! knows.
 
 use catga_core::{Fault, FaultCode, Offset, Position, StreamName};
 use catga_journal::{Journal, Survives};
@@ -19,24 +23,25 @@ fn taken_back_key() -> StreamName {
     StreamName::from_stored("catga.agenda/taken-back")
 }
 
-/// If the move of a module was undone in this journal, returns the incarnation that began the move. This journal has then
-/// run the jobs of both sides.
+/// If the move of a module was undone in this journal, returns the incarnation that began the move. This journal has
+/// then run the jobs of both sides.
 pub(crate) async fn taken_back(journal: &dyn Journal) -> Result<Option<u64>, Fault> {
     Ok(read(journal, &taken_back_key()).await?.map(|(_, incarnation)| incarnation))
 }
 
-/// Adds to `writes` that the move `hand_over` is undone.
+/// Adds a record to `writes` which says that the move `hand_over` was undone.
 pub(crate) fn take_back(hand_over: &HandOverRecord, writes: &mut Writes) {
     writes.put(taken_back_key(), encode(&hand_over.incarnation));
 }
 
-/// The positions at which this journal has marked the jobs of a module.
+/// For each module that has moved out of this application, the position at which its open jobs were marked.
 pub(crate) async fn handed_over(journal: &dyn Journal) -> Result<Vec<Position>, Fault> {
     let records = ImportRecord::all(journal).await?.into_iter();
     Ok(records.filter_map(|import| Some(import.record.hand_over?.position())).collect())
 }
 
-/// If `caller` was once part of this application, returns the caller's incarnation as this journal knows it, or zero.
+/// Returns `None` unless `caller` and this application were once one application. Otherwise returns the caller's
+/// incarnation as recorded in this journal, or zero if none is recorded yet.
 pub(crate) async fn parted_from(calls: &Calls, caller: &str) -> Result<Option<u64>, Fault> {
     let Ok(link) = calls.links.get(caller) else { return Ok(None) };
     let journal = calls.journal();
@@ -46,20 +51,20 @@ pub(crate) async fn parted_from(calls: &Calls, caller: &str) -> Result<Option<u6
     Ok(is_parted.then(|| record.incarnation.unwrap_or_default()))
 }
 
-/// True if one of `restores` had a backup that was made after the jobs were `marked`.
+/// True if one of `restores` used a backup that was made after the position `marked`, in the same incarnation.
 pub(super) fn has_backup_after(restores: &[Position], marked: Position) -> bool {
     restores
         .iter()
         .any(|backup| backup.incarnation == marked.incarnation && backup.offset > marked.offset)
 }
 
-/// True if one of `restores` had a backup of `incarnation`.
+/// True if one of `restores` used a backup of `incarnation`.
 fn has_backup_of(restores: &[Position], incarnation: u64) -> bool {
     restores.iter().any(|backup| backup.incarnation == incarnation)
 }
 
-/// Fails if a job could run on both sides or on neither, or if an event would be missed. Otherwise returns the offset up
-/// to which both journals have the same history, which is zero unless a module has moved.
+/// Fails if a job could run on both sides or on neither, or if an event would be missed. Otherwise returns the offset
+/// up to which both journals have the same history, which is zero unless a module has moved.
 ///
 /// `hand_over` is set if the module has moved from this application to the `callee`.
 pub(super) async fn check(
@@ -82,7 +87,8 @@ pub(super) async fn check(
         (None, _) if has_backup_of(&callee.restored_from, own) => {
             Err("was restored from a backup of this application; use `imports hand-over`")
         }
-        // This is the new application, and it calls the one from which its module has moved.
+        // This journal was restored from a backup of the callee: the new application is calling the one that its module
+        // has left.
         (None, Some(backup)) => {
             let is_of_move = callee.handed_over.as_ref().is_none_or(|moves| {
                 moves.iter().any(|marked| has_backup_after(&[*backup], *marked))
@@ -116,7 +122,7 @@ pub(super) async fn check(
         return Ok(common);
     }
 
-    // No module has moved. If one should have, the operator must learn that now: the first job would rule a move out.
+    // No module has moved. Fail now if one should have, because no move is possible once the first job has been sent.
     link.check_first_copy(journal).await?;
     let has_common_ancestor =
         callee.restored_from.iter().any(|backup| is_own_or_ancestor(backup.incarnation));
@@ -147,8 +153,8 @@ fn check_new_application(
     Ok(Offset(hand_over.marked_at))
 }
 
-/// After a move, fails if this program reads an event that the `callee` now records, and that the import does not copy.
-/// If a later release added that type, the events in between would be missing.
+/// After a move, fails if this program reads an event type that the `callee` now records, but the import does not copy
+/// that type. Adding the type in a later release would be too late, since the events until then would be missing.
 fn check_events_are_copied(calls: &Calls, link: &Link, callee: &Description) -> Result<(), Fault> {
     let application = &link.application;
     let is_exported = |name: &&str| {
@@ -162,7 +168,7 @@ fn check_events_are_copied(calls: &Calls, link: &Link, callee: &Description) -> 
     }
 }
 
-/// The commands of the import that have had an effect in this journal.
+/// The imported commands that this application once ran itself, with an effect in its own journal.
 async fn handled_here(calls: &Calls, link: &Link) -> Result<Vec<&'static str>, Fault> {
     let mut found = Vec::new();
     for (name, handler) in calls.catalog.handlers() {
@@ -175,8 +181,8 @@ async fn handled_here(calls: &Calls, link: &Link) -> Result<Vec<&'static str>, F
     Ok(found)
 }
 
-/// Forgets that the commands of `link` have run in this journal, for `imports resume`. The callee may then begin without
-/// the data of those commands.
+/// Forgets that the commands of `link` have run in this journal, for `imports resume`. The callee may then begin
+/// without the data of those commands.
 pub(crate) async fn abandon_handled(calls: &Calls, link: &Link) -> Result<(), Fault> {
     let mut writes = Writes::default();
     for command in handled_here(calls, link).await? {
@@ -185,12 +191,13 @@ pub(crate) async fn abandon_handled(calls: &Calls, link: &Link) -> Result<(), Fa
     if writes.records.is_empty() {
         return Ok(());
     }
-    // The callee must be running, since the operator can only judge a callee whose data exists.
+    // Fail unless the callee is running: an operator can only accept the callee's data once that data exists.
     link.describe(calls).await?;
     calls.commands.request_writes(writes).await
 }
 
-/// The name of an imported application whose commands have run in this journal, and whose module has not moved yet.
+/// Returns the name of an import that still needs `imports hand-over`. The commands of such an import have run in this
+/// journal, and their module has not moved yet.
 pub(crate) async fn awaiting_hand_over(calls: &Calls) -> Result<Option<&str>, Fault> {
     for link in &calls.links.0 {
         let record = ImportRecord::read(calls.journal(), &link.application).await?;
@@ -204,9 +211,9 @@ pub(crate) async fn awaiting_hand_over(calls: &Calls) -> Result<Option<&str>, Fa
     Ok(None)
 }
 
-/// Runs at the callee. Fails unless its `journal` is the incarnation that the caller has `known`, or a restore of that.
+/// Runs at the callee. Fails unless `journal` is the incarnation `known` to the caller, or was restored from it.
 ///
-/// Otherwise the callee may have been started on a wrong directory, and commands recorded there would be lost.
+/// A mismatch suggests that the callee was started on the wrong directory, where recorded commands would be lost.
 pub(crate) async fn check_descends(journal: &dyn Journal, known: u64) -> Result<(), Fault> {
     if known == journal.incarnation()
         || journal.guarantees().survives == Survives::Nothing

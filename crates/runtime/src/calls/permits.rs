@@ -7,19 +7,19 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::base::context::NodeContext;
 
-/// The most open calls of one kind.
+/// At most this many calls of one `CallKind` are open at a time.
 pub(super) const OPEN_MAX: usize = 1024;
 
-/// The most calls of one kind that wait for a permit.
+/// At most this many calls of one `CallKind` wait for a permit.
 const QUEUED_MAX: usize = 65_536;
 
-/// A waiting call counts once more for each of these bytes in its body, which bounds the memory of the queue.
+/// A waiting call takes one extra place in the queue per this many bytes of its body. That bounds the queue's memory.
 const BYTES_PER_CALL: usize = 4 << 10;
 
 /// Each kind has its own permits, so that a burst of one kind does not starve the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CallKind {
-    /// A command or a query for which a caller waits.
+    /// A command or a query whose answer the calling code awaits.
     Direct,
     /// A send or a step.
     Job,
@@ -50,8 +50,8 @@ impl Permits {
         Self { open: Semaphore::new(OPEN_MAX), queued: Semaphore::new(QUEUED_MAX) }
     }
 
-    /// Waits in FIFO order, and returns the permit with what is left of `within`. The last tenth of that time is kept
-    /// for the callee, since a command that is sent at its deadline ends in doubt.
+    /// Waits in FIFO order, and returns the permit with what is left of `within`. Gives up when only a tenth of that
+    /// time is left: a command that is sent just before its deadline would time out with an unknown outcome.
     pub(super) async fn acquire(
         &self,
         node: &NodeContext,

@@ -18,13 +18,13 @@ use sha2::{Digest, Sha256};
 
 use crate::command::sends::RemoteCause;
 
-/// The media type of a body in the format of its message.
+/// The media type of a body that uses its message's own serialization format.
 pub(super) const OWN_FORMAT: &str = "application/vnd.catga.message";
 
-/// The longest key, principal, tenant and correlation id.
+/// The maximum size of an idempotency key or a correlation id.
 const TEXT_BYTES_MAX: usize = 255;
 
-/// The ASCII characters that are percent-encoded in a correlation id. Other characters than ASCII always are.
+/// The ASCII characters that are percent-encoded in a correlation id. Non-ASCII characters are always encoded.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
 /// The longest deadline that a callee grants.
@@ -69,7 +69,7 @@ pub(crate) fn set_level(request: &mut CallRequest, level: ReadLevel) {
     request.headers.set(header::READ, name);
 }
 
-/// A key that differs if any of its `parts` does.
+/// Hashes `parts` into an idempotency key. The key differs if any part does.
 pub(crate) fn key_of(parts: &[&[u8]]) -> String {
     let mut hash = Sha256::new();
     for part in parts {
@@ -82,18 +82,20 @@ pub(crate) fn key_of(parts: &[&[u8]]) -> String {
 /// The headers of a request, as the callee reads them.
 #[derive(Debug, PartialEq)]
 pub(crate) struct CallHeaders {
-    /// Has the user that the caller has named. The callee decides whether it trusts the caller to name users.
+    /// Includes the user that the caller claims to act for. The callee decides whether to trust that claim.
     pub(crate) context: Context,
     pub(crate) version: u32,
     pub(crate) is_json: bool,
     pub(crate) level: ReadLevel,
     /// True if an earlier attempt of this command may have arrived.
     pub(crate) is_repeated: bool,
-    /// The wall time before the first attempt of a job; none for a direct call.
+    /// For a job (a send or a saga step): a wall-clock timestamp in ms, taken before its first attempt. `None` for a
+    /// direct call.
     pub(crate) job_since: Option<u64>,
     pub(crate) is_withdrawal: bool,
     pub(crate) waits_for_saga: bool,
-    /// True if this request waits only a moment for the saga. The caller then asks again later.
+    /// True if the callee should wait at most a moment for the saga that this request begins. The caller asks again
+    /// later.
     pub(crate) is_brief: bool,
     /// The callee's incarnation as the caller knows it.
     pub(crate) incarnation: Option<u64>,
@@ -126,7 +128,7 @@ impl CallHeaders {
             version: parsed(headers, header::VERSION, "a number from 1", version)?.unwrap_or(1),
             is_json: parsed(headers, header::CONTENT_TYPE, "`application/json`", is_json)?
                 .unwrap_or(true),
-            // The safest level, since a caller that names none may not know which level the query declares.
+            // Default to the safest level, since the caller may not know which level the query declares.
             level: parsed(headers, header::READ, "`local`, `session` or `linearizable`", level)?
                 .unwrap_or(ReadLevel::Linearizable),
             is_repeated: flag(header::REPEATED)?,
@@ -141,13 +143,13 @@ impl CallHeaders {
         read.check_job().map(|()| read)
     }
 
-    /// True for a job, and for a direct call of a delivery, a send or a step.
+    /// True for a job, and for a direct call made by the handler of a delivery, a send or a step.
     pub(crate) fn is_background(&self) -> bool {
         self.job_since.is_some() || self.cause.is_some()
     }
 
-    /// Checks the headers of a job. The jobs of all callers share one scope of keys, so each key must be a hash that no
-    /// other caller can guess.
+    /// Checks the headers of a job. The jobs of all callers share one namespace of idempotency keys, so each key must
+    /// be a hash that no other caller can guess.
     fn check_job(&self) -> Result<(), Fault> {
         let is_hash =
             |key: &str| key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -176,7 +178,7 @@ fn read_context(headers: &Headers) -> Result<Context, Fault> {
     let deadline = parsed(headers, header::DEADLINE, "milliseconds", millis)?;
     context.deadline = deadline.map(|deadline| deadline.min(DEADLINE_MAX));
 
-    // A malformed trace or correlation id only serves diagnosis, so it fails no call.
+    // Traces and correlation ids are only for diagnosis, so a malformed one does not fail the call.
     context.trace = headers.get(header::TRACE).and_then(TraceContext::parse);
     let state = context.trace.and(headers.get(header::TRACE_STATE));
     context.trace_state = state.and_then(TraceContext::parse_state);
@@ -191,7 +193,7 @@ fn decoded(percent_encoded: &str) -> Option<Arc<str>> {
     percent_decode_str(percent_encoded).decode_utf8().ok().map(Arc::from)
 }
 
-/// True for JSON, false for the format of the message, and none for any other type.
+/// True for JSON, false for the message's own format, and `None` for any other content type.
 fn is_json(content_type: &str) -> Option<bool> {
     let media = content_type.split(';').next()?.trim().to_ascii_lowercase();
     [OWN_FORMAT, "application/json"].contains(&&*media).then(|| media != OWN_FORMAT)

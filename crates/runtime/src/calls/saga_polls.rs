@@ -1,8 +1,9 @@
-//! Sends a direct command that may begin a slow saga, without letting such calls take all permits of a link.
+//! Sends a command that may begin a slow saga in another application. The command is *direct*: the calling code awaits
+//! its answer. Each open call holds one of the link's permits, and such slow calls must not use them all up.
 //!
-//! For example, a thousand callers wait for sagas of `payments` while the bank is down. Once half of the permits are held
-//! by such calls, each further request is brief: the callee says after a moment that the saga still runs. The caller then
-//! frees its permit, and asks again later under the same key.
+//! For example, a thousand callers wait for sagas of `payments` while the bank is down. Once such calls hold half of
+//! the permits, each further request is marked as *brief*: the callee waits only a moment, and then answers that the
+//! saga is still running. The caller frees its permit, and asks again later with the same idempotency key.
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ use super::{Calls, Link, Repeat};
 /// How long the callee waits for the saga of a brief request.
 pub(crate) const BRIEF_WAIT: Duration = Duration::from_millis(100);
 
-/// A call pauses for as long as it has lasted so far, within these bounds. The lower bound is also the time that is kept
-/// for the last request.
+/// Between two requests, a call pauses for as long as it has lasted so far, within these bounds. A pause also ends at
+/// least `PAUSE_MIN` before the call's timeout, to leave time for a last request.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -33,12 +34,14 @@ pub(crate) async fn call(
     let left = || within.saturating_sub(host.now() - began);
     loop {
         let waiting = link.waiting_callers.try_acquire();
-        // Even `false` has a meaning: this caller can ask again, so a busy callee may be brief by itself.
+        // Send the header even if it is `false`. Its presence says that this caller can ask again, so a busy callee may
+        // treat the request as brief anyway.
         request.headers.set(header::BRIEF, waiting.is_err());
         let answer = link.call(calls, request.clone(), Repeat::Command, left()).await;
         drop(waiting);
         if answer.recorded_at.is_none() {
-            // If an earlier request has said that the saga runs, no later failure may report it as not executed.
+            // If an earlier response said that the saga is running, a later failure must not report the command as not
+            // executed.
             return match (running, answer.said.clone()) {
                 (None, _) => answer,
                 (Some(_), Said::Fault(fault)) if !fault.is_retryable() => {

@@ -1,7 +1,7 @@
-//! Keeps the latest position in the answers of a callee, and warns if several journals answer at its address.
+//! Tracks the latest journal position in a callee's answers, and warns if several journals answer at its address.
 //!
-//! That happens if two nodes of the callee have separate data, such as each its own journal in memory. A repeated command
-//! could then run once in each journal.
+//! That happens if two nodes of the callee do not share their data, for example because each has its own journal in
+//! memory. A repeated command could then run once in each journal.
 
 use catga_core::Position;
 
@@ -11,8 +11,8 @@ use crate::base::context::NodeContext;
 #[derive(Debug, Default)]
 pub(super) struct SeenPosition {
     pub(super) latest: Option<Position>,
-    /// The incarnations that have answered before the latest one. A restore or a restart never brings one of them back, so
-    /// one that answers again belongs to a second journal.
+    /// The incarnations that answered before the latest one. A restore or a restart never brings back an old
+    /// incarnation, so if one of these answers again, it belongs to a second journal.
     former: [Option<u64>; 8],
 }
 

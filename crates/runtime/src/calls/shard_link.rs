@@ -1,4 +1,4 @@
-//! What a [link](super::Link) knows in addition if its callee is one of several shards.
+//! The extra state of a [link](super::Link) whose callee is one of several shards.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -15,14 +15,15 @@ pub(crate) struct ShardLink {
     pub(crate) placement: Arc<Placement>,
     /// The index of the callee in the list of shards.
     pub(crate) number: usize,
-    /// True if this application is one of the same shards.
+    /// True if this application is itself a shard of the same program.
     pub(crate) is_from_shard: bool,
-    /// True while the callee knows this shard under another incarnation, as when this shard has a wrong data directory.
+    /// True while the callee remembers that this node's own shard had a different journal, as when this node was
+    /// started on the wrong data directory. This node then refuses direct calls.
     pub(crate) has_objection: AtomicBool,
 }
 
 impl ShardLink {
-    /// True once `journal` may have copies from any of the shards.
+    /// True once any of the shards has answered. From then on, `journal` may contain events copied from that shard.
     pub(super) async fn has_any_answered(&self, journal: &dyn Journal) -> Result<bool, Fault> {
         for application in &self.placement.applications {
             if !ImportRecord::has_never_answered(journal, application).await? {

@@ -1,4 +1,4 @@
-//! The spans at both ends of a call, from which a collector draws the graph of the applications.
+//! The tracing spans at both ends of a call. A trace collector uses them to draw which applications call each other.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use catga_telemetry::{NodeTracer, OpenSpan, SpanKind, Work};
 
 use crate::base::context::NodeContext;
 
-/// An open span. It ends when it is dropped, so that the children of an abandoned call have their parent.
+/// An open span. It ends on drop, so even a cancelled call exports the span that its child spans name as their parent.
 pub(crate) struct CallSpan<'a> {
     tracer: &'a NodeTracer,
     open: OpenSpan,
@@ -17,12 +17,13 @@ pub(crate) struct CallSpan<'a> {
     /// The application at the other end.
     peer: &'a str,
     started: Duration,
-    /// Only a code, since the text of a fault may have personal data.
+    /// The code of the error. The text of a fault is left out, since it may contain personal data.
     error: Option<&'static str>,
 }
 
 impl<'a> CallSpan<'a> {
-    /// Opens the caller's span, and makes it the parent in `request` for all attempts. None if no traces are exported.
+    /// Opens the caller's span, and names it in `request` as the parent for all attempts. `None` if no traces are
+    /// exported.
     pub(super) fn of_caller(
         node: &'a NodeContext,
         callee: &'a str,
@@ -35,7 +36,7 @@ impl<'a> CallSpan<'a> {
         Some(span)
     }
 
-    /// Opens the callee's span, and makes it the parent in `context`. None if no traces are exported.
+    /// Opens the callee's span, and makes it the parent in `context`. `None` if no traces are exported.
     pub(crate) fn of_callee(
         node: &'a NodeContext,
         caller: &'a str,

@@ -23,7 +23,7 @@
 //!
 //! - [`overload`] decides whether a new command is rejected at once.
 //! - [`backlog`] estimates how long a new command would wait, using [`throughput_meter`] and [`overload_detector`].
-//! - [`throttle`] slows commands down while a table is too far behind the journal.
+//! - [`throttle`] slows commands down while a table (a view in a database) is too far behind the journal.
 
 mod admitted_command;
 mod backlog;
@@ -78,7 +78,7 @@ pub(crate) struct Admission {
     secrets: Arc<Secrets>,
     /// Limits the commands in flight to `limits.in_flight`. A large command takes several permits.
     permits: Arc<Semaphore>,
-    /// The running commands for which a retry would have to wait.
+    /// The running commands, by id or key. A retry that finds its command here waits for it to end.
     in_flight: Arc<InFlightCommands>,
     /// Counts all commands, including those that still wait for a permit.
     backlog: Backlog,
@@ -132,8 +132,8 @@ impl Admission {
         self.admit_local(Shedding::Never, name, payload, hashes, context)
     }
 
-    /// Implements [`admit_call`](Self::admit_call) and [`admit`](Self::admit). Both return this future directly, since
-    /// an `async fn` around it would copy the large result once more.
+    /// Implements [`admit_call`](Self::admit_call) and [`admit`](Self::admit). Those two are not `async fn`s, since
+    /// wrapping this future in another would copy the large result once more.
     async fn admit_local(
         &self,
         shedding: Shedding,
@@ -169,8 +169,8 @@ impl Admission {
             report_empty_key(&self.node, name);
         }
         if let Err(no_session) = self.ids.check_session() {
-            // Without a session the node cannot record a new command. The retry of a recorded command records
-            // nothing, so it is admitted and gets its answer.
+            // The node has no usable session in the journal, so it cannot record anything. Refuse a new command, but
+            // admit the retry of a recorded one, which only needs to read its answer.
             let id = context.message_id.unwrap_or_default();
             if self.node.journal.lookup(id, key.as_ref(), hashes.exact) == Lookup::New {
                 return Err(no_session);
@@ -185,7 +185,8 @@ impl Admission {
             // Boxed, since waiting is rare and would enlarge the future of every command.
             Err(_) => Box::pin(self.wait_for_permit(name, &entry, needed, until)).await?,
         };
-        // The node's own records, such as leases and cursors, have no payload and never wait for a table.
+        // Wait if a table lags too far. An empty payload marks the node's own bookkeeping, such as a lease or a cursor,
+        // which never waits.
         if self.throttle.is_needed(&self.node) && !payload.is_empty() {
             Box::pin(self.throttle.wait(&self.node, until)).await;
         }
@@ -199,8 +200,8 @@ impl Admission {
         Ok(call)
     }
 
-    /// Makes a command with `Private` fields record hashes that depend on the secret of the journal. A plain hash
-    /// would let a reader test guesses of those fields.
+    /// Makes the effect of `call` record hashes that are keyed with the journal's secret. Used for commands with
+    /// `Private` fields: with a plain hash, anyone who reads the journal could test guesses of those fields.
     pub(crate) async fn use_keyed_hashes(
         &self,
         call: &mut AdmittedCommand<'_>,

@@ -1,4 +1,4 @@
-//! Balanced execution: any node runs handlers, and the leader only orders their effects.
+//! Balanced execution: any node runs handlers, and the leader only orders their effects, by appending them to the log.
 //!
 //! Balanced nodes may have different services. So each node tells its peers what it can run, and all nodes derive from
 //! these announcements where each subscriber and each job runs. `docs/internals/balanced.md` describes the path of a
@@ -34,27 +34,29 @@ use crate::command::sends::SendCount;
 pub(crate) struct Balance {
     pub(crate) directory: Directory,
     pub(crate) last_head: LastHead,
-    /// Batches the requests for the leader's head. They have a batcher of their own because the response to a batch
-    /// waits for its slowest request: a head would otherwise wait until an effect is committed.
+    /// Batches the requests for the leader's *head*: its term, applied offset and journal time. The response to a batch
+    /// waits for its slowest request. So these requests share no batch with `effects`, which must wait for their
+    /// commit.
     pub(crate) heads: Arc<RequestBatcher>,
     /// Batches the effects that the leader is to order.
     pub(crate) effects: Arc<RequestBatcher>,
 }
 
-/// Knows which work this node owns, and what its peers can run.
+/// Knows which subscribers and jobs this node *owns* (runs for the whole cluster), and what its peers can run.
 ///
 /// Every node has a `Balancer`. A node that is not balanced owns all work while it leads, and none otherwise.
 #[derive(Debug)]
 pub(crate) struct Balancer {
     pub(super) node: Arc<NodeContext>,
-    /// Some on a balanced node, which runs handlers even as a follower.
+    /// `Some` on a balanced node, which runs handlers even as a follower.
     pub(crate) balance: Option<Balance>,
     /// The estimated number of waiting sends. The leader reports its estimate in each head, and followers adopt it.
     sends: Arc<SendCount>,
 }
 
 impl Balancer {
-    /// The node is balanced if it has peers, and if `own`, its announcement, is given.
+    /// Creates the balancer. `own` is this node's announcement. The node is balanced only if `own` is `Some` and the
+    /// node has peers.
     pub(super) fn new(
         node: Arc<NodeContext>,
         own: Option<Announcement>,

@@ -41,7 +41,7 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
-    /// The entry of the command `name`. The error is a text for the record of the job.
+    /// The entry of the command `name`. The error text is meant to be stored in the job's record.
     pub(crate) fn get(&self, name: &str) -> Result<&CatalogEntry, String> {
         self.entries
             .get(name)
@@ -71,7 +71,7 @@ impl Catalog {
         self.entries.get(command).is_some_and(CatalogEntry::is_sharded)
     }
 
-    /// The other application that runs `command`; none if this application runs it, or the command is unknown.
+    /// The other application that runs `command`; `None` if this application runs it, or the command is unknown.
     pub(crate) fn callee_of(&self, command: &StoredCommand) -> Option<String> {
         match &self.entries.get(&*command.name)?.sharded {
             Some(sharded) => {
@@ -82,7 +82,8 @@ impl Catalog {
         }
     }
 
-    /// The function that encodes an operator's reply to `command`; none unless another application may run the command.
+    /// An operator may enter the reply to `command` as JSON. Returns the function that encodes such a reply; `None`
+    /// unless another application may run the command.
     pub(crate) fn reply_from_json(&self, command: &str) -> Option<ReplyFromJson> {
         let of_shards =
             self.entries.get(command)?.sharded.as_ref().map(|sharded| sharded.reply_from_json);
@@ -103,7 +104,8 @@ impl Catalog {
         ))
     }
 
-    /// The name of the format of `command` and its answers; none if this build does not know the command.
+    /// The name of the serialization format of `command` and its answers; `None` if this build does not know the
+    /// command.
     pub(crate) fn format_of(&self, command: &str) -> Option<&'static str> {
         self.entries.get(command).map(|entry| entry.format)
     }
@@ -149,7 +151,7 @@ impl Catalog {
         })
     }
 
-    /// Returns a finding if this build may have renamed a field that the stored `command` has.
+    /// Returns a finding if the stored `command` has a field that this build seems to have renamed, and would ignore.
     pub(crate) fn field_in_doubt(&self, command: &StoredCommand) -> Option<Finding> {
         let entry = self.entries.get(&*command.name)?;
         let doubt = || {

@@ -21,7 +21,7 @@ const LOG_TARGET: &str = "catga_runtime::command::clock_check";
 /// How far the wall clocks of two members may differ and still agree.
 const SKEW_MAX_MS: u64 = 60_000;
 
-/// How long a confirmation holds, unless the wall clock jumps.
+/// How long a confirmation stays valid, unless the wall clock jumps.
 const VALID_FOR: Duration = Duration::from_secs(600);
 
 /// How far the wall clock may move relative to the monotonic clock before a confirmation is void.
@@ -30,14 +30,14 @@ const STEP_MAX_MS: u64 = 1000;
 /// The pause after a failed comparison.
 const RETRY_WAIT: Duration = Duration::from_secs(1);
 
-/// How long the health of the node reports a failed comparison.
+/// How long a failed comparison stays in the node's health report.
 const WARNING_FOR: Duration = Duration::from_secs(5);
 
 /// Knows whether the members have confirmed this node's wall clock, and asks them when needed.
 #[derive(Debug)]
 pub(crate) struct ClockCheck {
     node: Arc<NodeContext>,
-    /// None until the first comparison has ended.
+    /// `None` until the first comparison has ended.
     last: Mutex<Option<Comparison>>,
     /// Held while the members are asked, so that one task asks on behalf of all waiting tasks.
     asking: tokio::sync::Mutex<()>,
@@ -50,7 +50,7 @@ struct Comparison {
     at: Duration,
     /// This node's wall clock at that moment.
     wall_ms: u64,
-    /// Why the clock was not confirmed; none if it was.
+    /// Why the clock was not confirmed; `None` if it was.
     problem: Option<String>,
 }
 
@@ -82,7 +82,7 @@ impl ClockCheck {
             let wall_ms = self.node.host.wall_ms();
             let problem = self.compare_clocks(&**peers, wall_ms).await.err();
 
-            // Of a series of failures, only the first is logged.
+            // Log only the first failure in a row.
             if let Some(problem) = &problem
                 && self.clock_warning().is_none()
             {
@@ -112,8 +112,9 @@ impl ClockCheck {
         let mut others = peers.members();
         others.retain(|member| member.has_vote && member.name != self.node.name);
         if peers.may_lead_alone() {
-            // A program with a single replica may get a new node name at each deploy. The former names stay members
-            // and never answer, so the replica would wait for them forever.
+            // Ignore unreachable members if a node can lead without them. A program with a single replica may get a new
+            // node name at each deploy. The former names stay members and never answer, so the replica would wait for
+            // them forever.
             others.retain(|member| member.state != MemberState::Unreachable);
         }
         let voters = others.len() + 1;
@@ -149,8 +150,8 @@ impl ClockCheck {
     }
 }
 
-/// Decides by the voters that have answered. The clock is confirmed if more of them agree than differ, and at least one
-/// peer agrees. `agreeing` includes this node.
+/// Decides when no majority of all voters agrees, by counting only the voters that have answered. The clock is
+/// confirmed if more of them agree than differ, and at least one peer agrees. `agreeing` includes this node.
 fn judge_without_majority(agreeing: usize, differing: &[String]) -> Result<(), String> {
     if agreeing > 1 && agreeing > differing.len() {
         return Ok(());

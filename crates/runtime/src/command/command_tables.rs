@@ -29,7 +29,7 @@ struct TableInbox {
 }
 
 impl CommandTables {
-    /// Registers an inbox that reads `commands` from the table `queue`.
+    /// Registers an inbox that reads `commands` from `queue`, which is a command table.
     pub(crate) fn add(
         &self,
         queue: Arc<dyn Queue>,

@@ -32,7 +32,7 @@ use crate::command::forward::Forwarder;
 use crate::command::ids::MessageIds;
 use crate::command::releases::Releases;
 
-/// The first engine version that records the digest of a command.
+/// The first engine version that records a command's digest: a payload hash that ignores the order of sets and maps.
 const DIGESTS: u32 = 3;
 
 /// An effect that has been proposed, and whose verdict can be awaited.
@@ -40,7 +40,7 @@ const DIGESTS: u32 = 3;
 pub(crate) enum Proposal {
     /// The effect is in this node's journal.
     Local(Pending),
-    /// The handler has run on a balanced follower. The effect is sent to the leader only when its verdict is awaited.
+    /// The handler has run on a follower. The effect is sent to the leader only when its verdict is awaited.
     Remote(Box<Effect>),
 }
 
@@ -70,10 +70,12 @@ impl Committer {
 
     /// Makes the effect of `command` valid only in the current term, in which this node must be the leader.
     ///
-    /// A node without peers needs no term. Neither does a balanced follower, since the leader orders its effect.
+    /// A node without peers needs no term. Neither does a follower that runs the handler itself, since it sends the
+    /// effect to the leader, which checks the term.
     pub(crate) fn bind_to_term(&self, command: &mut AdmittedCommand<'_>) {
-        // A term that no log ever reaches, so that the effect is refused. A candidate must not use its own term: it may
-        // win that term, and its handler would have run before the entries of earlier terms were applied.
+        // Used if this node does not lead: no log ever reaches this term, so the effect is refused. The current term
+        // would be unsafe on a candidate. It might win that term, and commit an effect whose handler ran before the
+        // entries of earlier terms were applied.
         const NOT_LEADING: u64 = u64::MAX;
 
         let needs_term = self.node.peers.is_some() && command.orderer.is_none();
@@ -101,8 +103,9 @@ impl Committer {
 
         let hashes = command.recorded_hashes();
         effect.payload_hash = hashes.exact;
-        // The digest of a job is recorded even if the program has personal data. The only job that has a digest is the
-        // message of an inbox, and the key of that message keeps a hash of the message anyway.
+        // For the command of a job, record the digest even if the program has personal data. Among jobs, only an inbox
+        // message has a digest. Its idempotency key already keeps a hash of the message, so the digest reveals nothing
+        // more.
         if self.records_digests() || (command.joined.is_some() && self.node.has(Feature::Jobs)) {
             effect.digest = hashes.digest;
         }
@@ -162,7 +165,7 @@ impl Committer {
                 command.set_in_doubt(fault.outcome() == Outcome::Unknown);
                 return Err(fault);
             }
-            // The effect may still be recorded, so the command stays in doubt.
+            // The effect may still be recorded, so the command's outcome stays unknown.
             Err(_) => return Err(in_doubt("the deadline passed before the journal answered")),
         };
         command.session_guard.in_doubt = false;

@@ -1,8 +1,8 @@
-//! Implements `append` of a node, which records events in one stream without running a handler. A program uses it, for
+//! Implements `Node::append`, which records events in one stream without running a handler. A program uses it, for
 //! example, to import the history of another system.
 //!
-//! An append can require a version of the stream and leases that are still held. With an idempotency key it can be
-//! retried like a command. The events must be in an order that their aggregate can fold.
+//! An append can require that the stream is at a given version, and that given leases are still held. With an
+//! idempotency key it can be retried like a command. The events must be in an order that their aggregate can fold.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use super::streams::boundaries::has_begun;
 use super::streams::not_ended;
 use crate::base::context::{Feature, NodeContext, last_event};
 
-/// The name that a direct append has where a command would use its own, as in the scope of its idempotency key.
+/// Stands in for the command name, which a direct append lacks. For example, it scopes the append's idempotency key.
 const COMMAND_NAME: &str = "catga.append";
 
 /// How far in the future the original time of an imported event may be. The clocks of two machines usually differ by
@@ -32,7 +32,8 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(600);
 #[derive(Debug, Default)]
 pub(crate) struct DirectAppend {
     events: Vec<NewEvent>,
-    /// Where the aggregate accepts the first of the `events` in its stream. It is `None` while there are no events.
+    /// Where in a stream the first of the `events` may stand: for example, only at the start, if it creates the
+    /// aggregate. `None` while there are no events.
     first_place: Option<StreamPlace>,
     /// The version that the stream must have before the append. Zero requires a new stream, and `None` accepts any.
     pub(crate) expected: Option<u64>,
@@ -97,13 +98,14 @@ impl DirectAppend {
         call.at = self.at.unwrap_or(call.at);
 
         if self.contradicts_expected_version() {
-            // This append will be refused here, without being sent to the leader. But it may be the retry of an append
-            // that this node has not applied yet, so the node catches up before the lookup.
+            // `commit` would refuse this append locally, without asking the leader. But it may be the retry of a
+            // recorded append that this node has not applied yet. So catch up before looking for an earlier attempt.
             node.confirmed_head(node.limits.deadline).await?;
         }
-        // A retry must succeed even if its lease was lost after the first attempt. So the leases are read before the
-        // lookup, and a failure counts only if the lookup finds nothing. A node that has seen the loss of a lease has
-        // also applied every append under that lease, so the lookup cannot miss the first attempt.
+        // Read the leases first, but return their error only if the lookup finds no earlier attempt: a retry must
+        // succeed even if its lease was lost after the first attempt. The order matters. Once this node has seen the
+        // loss of a lease, it has also applied every append under that lease, so the lookup cannot miss the first
+        // attempt.
         let lease_conditions = self.lease_conditions(node).await;
         let inspect = PayloadShape::default;
         let lookup = commands.admission.look_up(&call, &inspect).await.map_err(reword_mismatch)?;
@@ -195,7 +197,8 @@ impl DirectAppend {
         let required_version = match (self.first_place, self.expected) {
             (Some(StreamPlace::First), _) => Some(0),
             (Some(StreamPlace::Later), None) => {
-                // A stream that has begun exists for good, so this check needs no condition in the effect.
+                // Check now that the stream exists. The effect needs no condition for that, since a stream never ceases
+                // to exist.
                 let read = node.deadlines.by(call.until, has_begun(&*node.journal, stream));
                 let stream_exists = read.await.map_err(|_| too_late())??;
                 if !stream_exists {
@@ -243,9 +246,11 @@ impl DirectAppend {
 
         match (current_version.await, self.expected) {
             (Err(fault), _) => fault,
-            // The stream is absent as expected, so the first event must need an existing stream.
+            // The stream is absent, as the caller expected. The only reason left is that the first event needs an
+            // existing stream.
             (Ok(0), Some(0)) => Fault::stream_absent(stream),
-            // Without an expected version, only an event that creates the aggregate can conflict.
+            // No version was expected. The only reason left is that the first event creates the aggregate, and the
+            // stream already exists.
             (Ok(_), None) => Fault::stream_exists(stream, &self.events[0].name),
             // The version is as expected, but the first event would create the aggregate a second time.
             (Ok(version), Some(expected))
@@ -267,7 +272,8 @@ impl DirectAppend {
 /// Tags `event` as imported. `at` is the time at which the event originally happened.
 ///
 /// # Errors
-/// When `at` is in the future. A read with `At::Time` would stop at such an event, and miss the rest of its stream.
+/// When `at` is in the future. Such an event is refused, because a read with `At::Time` would stop at it and miss the
+/// rest of its stream.
 pub(crate) fn mark_imported(
     node: &NodeContext,
     event: &mut NewEvent,
@@ -281,9 +287,10 @@ pub(crate) fn mark_imported(
     Ok(())
 }
 
-/// Replaces the message of a `PayloadMismatch`, which usually advises the caller to use a new key.
+/// Rewords a `PayloadMismatch`, so that it does not give the usual advice to use a new key.
 ///
-/// Another release may encode the same events in different bytes. A new key would then record those events twice.
+/// The mismatch may only mean that another release has encoded the same events in different bytes. A new key would then
+/// record those events twice.
 fn reword_mismatch(fault: Fault) -> Fault {
     if fault.code() != FaultCode::PayloadMismatch {
         return fault;

@@ -5,23 +5,24 @@
 //!
 //! A call on this node passes through the children in this order:
 //!
-//! 1. [`dispatch`] takes the call through the edge layers, and [`command_log`] times, counts and logs it.
+//! 1. [`dispatch`] takes the call through the edge layers (the middleware around the whole call), and [`command_log`]
+//!    times, counts and logs it.
 //! 2. [`typed_call`] hides the Rust type of the message behind a trait, and [`encoding`] encodes and hashes the
 //!    message.
 //! 3. [`routing`] chooses the node that runs the handler. A leader, and a node without peers, skip this step.
 //! 4. [`run`] returns the recorded answer of a retry, or makes attempts until one has an answer.
 //! 5. [`attempt`] runs the handler once and commits the effect. [`stream_reader`] loads the streams for the handler,
-//!    and [`conflict`] describes an attempt that has lost against another effect.
+//!    and [`conflict`] describes why an attempt must be repeated.
 //!
-//! A command that arrives encoded passes no edge layers:
+//! Commands that arrive already encoded skip the edge layers, and enter elsewhere:
 //!
 //! - [`untyped_dispatch`] runs a command that a peer has forwarded.
 //! - [`joined`] runs the command of a send, of a saga's step or of an inbox.
 //!
 //! [`versions`] converts the payloads of other releases, and [`faults`] builds the errors of this module.
 //!
-//! A program compiles [`dispatch`], [`typed_call`] and [`encoding`] for each of its commands. The rest knows no message
-//! type, and is compiled once.
+//! [`dispatch`], [`typed_call`] and [`encoding`] are generic, so a program compiles them for each of its command types.
+//! The other modules are compiled once.
 
 mod attempt;
 pub(crate) mod command_log;
@@ -67,7 +68,8 @@ pub(crate) struct CommandPath {
     /// The projections and tables of the service that handles the command.
     views: Views,
     versions: CommandVersions,
-    /// Records in the journal that this command type has had an effect there.
+    /// Adds a marker record to the first effect of this command type. A later release can then tell that the command
+    /// has had effects in this journal.
     handled: HandledMark,
     metrics: HandlerMetrics,
 }
@@ -146,7 +148,8 @@ impl CommandPath {
                 Err(fault) if node.peers.is_none() || !is_retried_at_leader(&fault) => {
                     return Err(fault.into());
                 }
-                // This node has lost its leadership, or the commit is in doubt. The router tries the next leader.
+                // This node has lost its leadership, or does not know whether the effect has committed. The router
+                // tries the next leader.
                 Err(fault) => local_fault = Some(fault),
             }
         }
@@ -155,7 +158,7 @@ impl CommandPath {
         Box::pin(self.routed_answer(&mut run, route, report)).await
     }
 
-    /// Has the [`Router`] run the command on a suitable node, and turns the result into the answer for the caller.
+    /// Runs the command on the node that the [`Router`] chooses, and turns the result into the answer for the caller.
     async fn routed_answer(
         &self,
         run: &mut Run<'_>,
@@ -178,7 +181,8 @@ impl CommandPath {
             }
             Routed::Elsewhere(answer) => {
                 self.commands.forwarder.report_answer(&answer, &self.views, report).await;
-                // Another build may have renamed a field of the answer, which this build would silently ignore.
+                // If another build has encoded the answer, look for renamed fields, which this build would silently
+                // ignore.
                 if !self.versions.is_own_build(&self.commands.node, answer.build) {
                     (self.versions.check_peer_answer)(&self.commands.node, &answer.outcome);
                 }
@@ -216,7 +220,7 @@ impl CommandPath {
         let commands = &self.commands;
         report.position = Some(commands.node.position(offset));
 
-        // The views have usually caught up after one yield, and then no clock is read and no timer is set.
+        // Fast path: the views usually catch up while this task yields once, which saves reading the clock and a timer.
         let mut is_folded = self.views.are_at_after_yield(offset).await;
         if !is_folded {
             let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
@@ -224,8 +228,9 @@ impl CommandPath {
         }
         report.visible = is_folded;
 
-        // A balanced node may get the verdict from the leader before it has applied the effect. The effect is then not
-        // visible yet. Only a node with a deferred table waits here, since a query of such a table shows only what the
+        // A follower that ran the handler itself may get the verdict from the leader before it has applied the effect.
+        // Normally the effect is then reported as not visible. But if the node has a deferred table (one that queries
+        // wait for, and commands do not), wait until the effect is applied: a query of that table shows only what the
         // node has applied.
         let applied = commands.node.journal.applied();
         if report.visible && applied.get() < offset {

@@ -3,8 +3,8 @@
 //! [`from_tx`] is the list of the rules that apply to every transaction, and a new rule belongs there. For example,
 //! after `tx.append(…)` and `tx.send(…)` it checks that the stream may get the event, and adds the record of the send.
 //!
-//! - [`author`] declares what differs between a command and a delivery.
-//! - [`rules`] has the steps of the list that need more than a line or two.
+//! - [`author`] declares what differs between a command and the delivery of an event to a subscriber.
+//! - [`rules`] has the steps of `from_tx` that need more than a line or two.
 
 mod author;
 mod rules;
@@ -19,21 +19,22 @@ use crate::command::indexes::Indexes;
 use crate::command::people::keys::people_added;
 use crate::command::streams::{boundary_writes, not_ended};
 
-/// The part of an effect that comes from a transaction. The author adds the rest, such as an answer or a cursor.
+/// The part of an effect that comes from a transaction. The [`Author`] adds the rest, such as an answer or a cursor.
 pub(crate) struct Draft {
     pub(crate) writes: Writes,
-    /// True if one of the conditions is on a tag, and so covers views.
+    /// True if one of the conditions is on a tag. A handler adds those with `tx.require`, to guard what it read in
+    /// views.
     pub(crate) requires_tag: bool,
-    /// The states of the opened streams after the effect, as far as they are known.
+    /// The aggregate state that each stream opened by the handler will have after the effect, where it is known.
     pub(crate) states: Vec<(StreamName, AggregateState)>,
 }
 
 /// Applies all rules to `tx`, whose handler has returned, and takes what the handler has staged.
 ///
 /// The rules that may wait come first. Nothing is awaited after [`Author::prepare_sends`], and a command proposes the
-/// draft in the same poll. So a check such as that of the queues of tags still holds at the proposal, and the large
-/// effect is never stored in a future. The futures of rare rules are boxed, so that a plain command does not pay for
-/// their size.
+/// draft in the same poll. So the later checks, such as whether other commands queue for a tag, still hold at the
+/// proposal, and the large effect is never stored in a future. The futures of rare rules are boxed, so that a plain
+/// command does not pay for their size.
 pub(crate) async fn from_tx<A: Author>(
     tx: &Tx,
     run: &HandlerRun<'_>,
@@ -41,20 +42,21 @@ pub(crate) async fn from_tx<A: Author>(
 ) -> Result<Draft, A::Error> {
     let commands = run.commands;
 
-    // Begun streams: an event that cannot begin its stream needs a stream that exists.
+    // Begun streams: some events may only continue a stream, so check that their streams exist.
     let continued = tx.take_continued_streams();
     if run.has_succeeded && !continued.is_empty() {
         Box::pin(rules::check_begun_in_time(run, &continued)).await.map_err(A::not_admitted)?;
     }
 
-    // Tenants: a stream that gets events without a load must not belong to another tenant.
+    // Tenants: a stream that the handler appends to without loading it must not belong to another tenant.
     if run.has_succeeded && run.context.tenant.is_some() {
         Box::pin(commands.streams.tenants.admit_appends(tx)).await.map_err(A::not_admitted)?;
     }
 
     author.wait_for_upgrades(tx).await?;
 
-    // Replaced sends: a named send takes the place of the waiting send of that name, and keeps its cause.
+    // Replaced sends: a named send takes the place of the waiting send of that name. Look up the old send's cause (the
+    // event or command that has led to it), which the new send records.
     let mut replaced = None;
     if run.has_succeeded && tx.has_named_sends() {
         replaced = Some(Box::pin(rules::find_replaced(run, tx, author.ran_ahead())).await);
@@ -66,7 +68,8 @@ pub(crate) async fn from_tx<A: Author>(
     let answer_bytes = author.encode_answer()?;
     let mut staged = tx.finish_in_place()?;
 
-    // Guards: the conditions on tags must cover the views that the handler has read.
+    // Guards: a view that the handler has read may have lacked an event with a required tag. Tighten the conditions
+    // from `tx.require(tag)`, so that the effect fails in that case.
     let requires_tag = rules::cover_views(run, &mut staged)?;
     if !run.has_succeeded {
         rules::discard_changes(&mut staged);
@@ -84,13 +87,15 @@ pub(crate) async fn from_tx<A: Author>(
         return Err(author.too_large(largest, limit));
     }
 
-    // Ended streams: a stream that gets events at any version must not have ended. A command finds the subject of a
-    // conflict by the index of the condition, so a rule that adds other conditions must come before `accept`.
+    // Ended streams: a stream that gets events without a condition on its version must not have ended. `accept` notes
+    // the stream or tag of each condition by index, to explain a later conflict. So a new rule that adds conditions
+    // must come before `accept`.
     let appended = staged.appended_streams();
     author.accept(&staged, &appended, requires_tag)?;
     staged.conditions.extend(appended.iter().map(not_ended));
 
-    // People: new keys are recorded even for a rejection, which may contain personal data.
+    // People: record the encryption key of each new person. This applies to a rejection too, since it may contain
+    // personal data.
     let (added, records) = people_added(&staged.people);
     staged.events.extend(added);
     let events = take(&mut staged.events);

@@ -9,7 +9,7 @@ use catga_engine::{IdempotencyKey, InvalidEffect};
 
 use crate::base::status::approximately;
 
-/// The fault for the command with `id` and `key`, whose effect the engine has found invalid.
+/// The fault for a command whose effect the engine has found invalid. `id` and `key` identify the command.
 pub(crate) fn invalid_effect(
     id: MessageId,
     key: Option<&IdempotencyKey>,
@@ -26,8 +26,8 @@ pub(crate) fn invalid_effect(
     }
 }
 
-/// The fault for a new idempotency key, when the journal already remembers `most` keys. `next` is the time until the
-/// oldest key expires.
+/// The fault for a new idempotency key, when the journal is already at its limit of `most` keys. `next` is the time
+/// until the oldest key expires.
 pub(crate) fn keys_exhausted(most: usize, next: Duration) -> Fault {
     Fault::new(
         FaultCode::KeysExhausted,
@@ -49,8 +49,9 @@ pub(crate) fn mismatch(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
     )
 }
 
-/// The fault for a command that may or may not be a retry. Its bytes differ from those of the recorded command, but a
-/// `HashMap` is encoded in no stable order, and the journal has no digest that ignores the order.
+/// The fault for a command that may or may not be a retry. Its bytes differ from the recorded command's, but perhaps
+/// only because a `HashMap` was encoded in another order. A digest (a hash that ignores the order) would tell, but
+/// that command was recorded without one.
 #[cold]
 pub(crate) fn ambiguous_payload(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
     let what = key_or_id(id, key);
@@ -94,8 +95,8 @@ pub(crate) fn too_late() -> Fault {
     )
 }
 
-/// Adds a remedy to the fault of a job's command that has missed its deadline. No caller has chosen that deadline, so
-/// the message names the setting. Any other fault is returned as it is.
+/// Adds advice to the fault if a job's command has missed its deadline. The advice names `limits.deadline`, since a
+/// job's deadline comes from that setting and not from a caller. Any other fault is returned as it is.
 #[cold]
 pub(crate) fn with_remedy_for_job(fault: Fault) -> Fault {
     if fault.code() != FaultCode::DeadlineBeforeStart {

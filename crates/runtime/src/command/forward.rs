@@ -2,18 +2,20 @@
 //!
 //! The usual case is a command that is called on a follower: the follower forwards the command to the leader, and waits
 //! for the answer. A receiver that does not lead rejects the request and names the leader. The sender then tries again,
-//! with the same message id and within the same deadline. Only a balanced node (see [`balance`](super::balance)) passes
-//! a forwarded command on, namely to the node that holds the queue of the command's stream.
+//! with the same message id and within the same deadline. The receiver normally does not pass the command on. The
+//! exception is a *balanced* node, which runs handlers even as a follower (see [`balance`](super::balance)): it may
+//! pass the command to the node where the commands for that stream queue up.
 //!
-//! The receiver's side is in `node/peer_requests.rs`.
+//! The loop that sends a command again after an election is `Router::route` in `durable/routing.rs`. The receiver's
+//! side is in `node/peer_requests.rs`.
 //!
 //! Sending:
 //!
-//! 1. [`forwarder`] sends an admitted command to another node.
+//! 1. [`forwarder`] sends a command that has passed admission to another node.
 //! 2. [`leader_call`] finds the leader, and retries one request across failovers.
 //! 3. [`request_batcher`] joins simultaneous requests to one node into a batch.
-//! 4. [`orderer`] sends the effect of a handler that ran on a balanced follower to the leader.
-//! 5. [`open_session`](mod@open_session) opens this node's session in the journal, through the leader.
+//! 4. [`orderer`] lets a balanced follower, which has run the handler itself, send the effect to the leader.
+//! 5. [`open_session`](mod@open_session) opens this node's session, the source of its message ids, through the leader.
 //!
 //! Messages:
 //!
@@ -23,7 +25,7 @@
 //!
 //! Requests that any member answers, whether it leads or not:
 //!
-//! 9. [`release`] asks what the member's release contains.
+//! 9. [`release`] asks which events, commands and subscribers the member's release has.
 //! 10. [`wall_clock`] asks for the member's time.
 //! 11. [`question`] carries questions that other parts of Catga define.
 

@@ -1,8 +1,8 @@
 //! Remembers which commands have had an effect in this journal, by one empty record for each command name.
 //!
 //! The records protect data when a handler moves. Suppose that `Charge` has run here, and a new release imports it from
-//! another application. Before the first call, the runtime finds the record of `Charge`, and checks that the other
-//! application has the data that the command has left here.
+//! another application. Before the first call, the runtime finds the record of `Charge`, and then checks that the other
+//! application has the data that `Charge` wrote here.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -18,7 +18,8 @@ pub(crate) fn key(command: &str) -> StreamName {
     StreamName::from_stored(["catga.agenda/handled/", command].concat())
 }
 
-/// Adds the record of one command to the effects of that command, until the journal has the record.
+/// Makes sure that one command's record gets written, by adding it to each of the command's effects until the journal
+/// has it.
 #[derive(Default)]
 pub(crate) struct HandledMark {
     /// True once this process has stopped looking for the record, normally because it has found it.
@@ -39,11 +40,12 @@ impl HandledMark {
         let key = key(command);
         // A journal with a local replica reads a record without waiting, so one poll is enough.
         match node.journal.record(&key).now_or_never() {
-            // The mark is not settled yet, since this effect may fail to commit.
+            // Add the record, but leave `is_settled` false: this effect may fail to commit.
             Some(Ok(None)) if node.has(Feature::Jobs) => {
                 effect.records.push(RecordWrite { key, value: Some(Bytes::new()) });
             }
-            // The record is written only once the cluster supports jobs, so a later command tries again.
+            // The cluster's engine version does not support jobs yet, and the record must wait until it does. A later
+            // command tries again.
             Some(Ok(None)) => {}
             // The record exists, or the journal cannot read it at once.
             _ => self.is_settled.store(true, Ordering::Relaxed),

@@ -9,7 +9,7 @@
 //! | starting | the journal opens a session | open |
 //! | starting | the journal is full | without a session, serving only reads |
 //! | without a session | the journal has room, and opens a session | open |
-//! | open | the journal no longer knows a current id | closed |
+//! | open | the journal reports an id as expired that it should still know | closed |
 //! | closed | the journal opens a new session | open |
 //! | closed | another process has the name of this node | superseded, which is final |
 //!
@@ -34,8 +34,9 @@ const LOG_TARGET: &str = "catga_runtime::command::ids";
 /// The pause after a failed attempt to open a session.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// How often a node of a balanced cluster checks that its session is still open. Such a node may run nothing but
-/// forwarded commands. They have the ids of other sessions, so none of them would reveal that the session is closed.
+/// How often a balanced node (one that runs handlers even as a follower) checks that its session is still open. Other
+/// nodes find out when one of their own ids is refused. But a balanced node may run only forwarded commands, whose ids
+/// belong to the sessions of its peers.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Issues the message ids of one node, and owns its session.
@@ -101,7 +102,8 @@ impl MessageIds {
         SessionGuard { ids: self, id, is_local: false, in_doubt: false }
     }
 
-    /// Notes that the journal does not know `id`. Requests a new session if that shows the current one to be closed.
+    /// Notes that the journal has reported `id` as expired. For a recent id of the current session, that means that the
+    /// journal has closed the session, so a new one is requested.
     pub(super) fn note_unknown(&self, id: MessageId) {
         self.session.id_unknown(id);
     }
@@ -143,7 +145,8 @@ impl MessageIds {
         }
 
         while timeout(&*self.node.host, CHECK_INTERVAL, self.session.closed()).await.is_err() {
-            // The highest sequence is never used, so the journal calls it expired only if the session is closed.
+            // Probe with the highest possible sequence number. It is never used, so the journal reports it as expired
+            // only if the whole session is closed.
             let probe = MessageId::new(self.session.id(), u64::MAX);
             if self.node.journal.lookup(probe, None, 0) == Lookup::Expired {
                 self.session.id_unknown(probe);
@@ -208,7 +211,7 @@ impl MessageIds {
 }
 
 impl SessionGuard<'_> {
-    /// The acknowledgements that an effect with this id carries: the ids that the engine may forget.
+    /// The ids of this session that the engine may forget. An effect with this guard's id carries them to the engine.
     pub(super) fn acks(&self) -> SessionAcks {
         let MessageIds { node, session, .. } = self.ids;
         session.acks(self.id, || (node.host.now(), node.journal.low_water(self.id.session)))

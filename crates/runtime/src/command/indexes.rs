@@ -25,11 +25,13 @@ const LOG_TARGET: &str = "catga_runtime::command::indexes";
 /// The record of an index has the key `catga.index/KIND/NAME`.
 ///
 /// Its value has two bytes: the number of parts of the indexed values, and a zero. Some earlier builds write a 1 as the
-/// second byte, and then refuse values with another number of parts. Other earlier builds write an empty value.
+/// second byte, which makes those builds refuse values with another number of parts. Other earlier builds write an
+/// empty value.
 const PREFIX: &str = "catga.index/";
 
-/// The key of a record that is written together with each record of an index, on the condition that it is unchanged.
-/// So two releases that run side by side cannot record the old and the new name of an index at the same moment.
+/// The key of a record that orders all changes to the list of indexes. An effect that records an index also rewrites
+/// this record, on condition that no other effect has rewritten it meanwhile. So two releases that run side by side
+/// cannot record the old and the new name of an index at the same moment.
 const LAST_CHANGE: &str = "catga.index/changed";
 
 /// The `KIND` of a unique index. The `KIND` of a blind index is the number of digits of its hashes.
@@ -88,11 +90,11 @@ pub(crate) struct Indexes {
     declared: VecSet<Index>,
     /// The indexes that are declared with `.mixed_index(…)`, whose values may have any number of parts.
     mixed: VecSet<Index>,
-    /// The value of the record of each index. The records are read when the node starts, and again at each use of an
+    /// Each index's record value, as last read. The records are read when the node starts, and again at each use of an
     /// index whose record was missing or empty.
     recorded: Mutex<VecMap<Index, Bytes>>,
-    /// The indexes that the program has tried to use without declaring them. They become findings, since the text of
-    /// the fault may be withheld from the log.
+    /// The indexes that the program has tried to use without declaring them. They are reported as findings. The fault
+    /// that refuses such a use might go unnoticed, since its text may be withheld from the log.
     used_undeclared: Mutex<VecSet<Index>>,
     /// The indexes that have a record and have passed [`admit`](Self::admit). They cannot fail that check later, so
     /// further uses skip it.
@@ -137,12 +139,13 @@ impl Indexes {
         let index = Index::from(name);
         let last_change = StreamName::from_stored(LAST_CHANGE);
         let mut last_change_offset = None;
-        // A recorded number of parts never changes, so the journal is read only while that number is unknown. A value
-        // with another number of parts gets here at each use, but only renews the warning below.
+        // Read the journal only while the index's number of parts is unknown, since a recorded number never changes. A
+        // `name` with the wrong number of parts never enters `admitted`, and so gets here at each use. It then only
+        // renews the warning below, without a read.
         let are_parts_unknown = self.recorded.lock().get(&index).is_none_or(Bytes::is_empty);
         if are_parts_unknown {
-            // `LAST_CHANGE` is read before the list of indexes. If the list misses an index that is recorded meanwhile,
-            // the condition on this offset fails.
+            // Read `LAST_CHANGE` before the list of indexes. If another effect records an index that the list misses,
+            // it also rewrites `LAST_CHANGE`, and the condition returned below fails.
             last_change_offset =
                 self.node.journal.record(&last_change).await?.map(|record| record.offset);
             self.read_records().await?;
@@ -151,7 +154,8 @@ impl Indexes {
         if !self.declared.contains(&index) {
             self.used_undeclared.lock().insert(index.clone());
         }
-        // A program that was written for an older build declares no indexes, and must keep working.
+        // Skip the check if the program declares no indexes at all. Such a program was written for an older build, and
+        // must keep working.
         if !self.declared.is_empty() {
             self.check_declarations(&index)?;
         }
@@ -168,7 +172,7 @@ impl Indexes {
         Ok(None)
     }
 
-    /// Warns that a value does not have the number of `parts` that is recorded for `index`.
+    /// Warns that a value has the wrong number of parts. `parts` is the number that is recorded for `index`.
     fn warn_of_mixed_values(&self, index: &Index, parts: u8) {
         let message = format!(
             "the number of parts of the values of `{index}` is {parts}, and a value with another number matches none \
@@ -192,7 +196,7 @@ impl Indexes {
         index_records.chain([last_change]).collect()
     }
 
-    /// One finding for each index that has been used, and that this node does not declare.
+    /// One finding for each index that has been used but is not declared on this node.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let finding = |index: &Index| {
             let message = format!(
@@ -236,7 +240,8 @@ impl Indexes {
     /// Reads the records of all indexes from the journal into `recorded`.
     async fn read_records(&self) -> Result<(), Fault> {
         let journal = &self.node.journal;
-        // A journal that has no journal time cannot read ranges of records either.
+        // Skip a `Journal` that cannot read ranges of records. Such an implementation has no clock either, so it
+        // returns `None` from `time_ms`.
         if journal.time_ms().is_none() {
             return Ok(());
         }

@@ -13,8 +13,8 @@ use crate::command::stored::read;
 /// The key of a lease's record is this prefix, followed by the name of the lease.
 pub(crate) const PREFIX: &str = "catga.agenda/leases/";
 
-/// The maximum length of a lease's name. One effect ends all leases of a holder, and this limit keeps that effect below
-/// the maximum size of a command.
+/// The maximum length of a lease's name. All leases of a holder are ended in a single effect, which names each of them.
+/// This limit keeps that effect below the maximum size of a command.
 const NAME_BYTES_MAX: usize = 255;
 
 /// The record of a lease. It exists while the lease is held, and never changes, so its offset identifies one grant.
@@ -87,7 +87,8 @@ pub(crate) async fn held_condition(
 
     let mut current = read_grant().await?;
     if current.is_none_or(|grant| grant.token < token) {
-        // Tokens only rise, so this node may not have applied the caller's grant yet. Catch up, and read again.
+        // This node sees no grant, or an older one than the caller's (tokens only rise). It may not have applied the
+        // caller's grant yet. Catch up, and read again.
         node.confirmed_head(node.limits.deadline).await?;
         current = read_grant().await?;
     }

@@ -3,8 +3,11 @@
 //! Each restore from a backup gives the journal a new *incarnation*. Suppose that a backup ends at offset 100. In the
 //! restored journal, the events up to offset 100 keep their former incarnation, and later events get the new one.
 //!
-//! The idempotency keys and the ids of a subscriber's deliveries derive from that incarnation. So a restore changes
-//! none of them, and a new event at offset 101 never gets those of the event that was lost at that offset.
+//! When an event is delivered to a subscriber, the delivery's idempotency keys and ids derive from the event's
+//! incarnation. So the events up to offset 100 keep their keys and ids after the restore. And a new event at offset 101
+//! never gets the keys and ids of the lost event that had that offset.
+//!
+//! This file also tells whether an operator has resumed the jobs since the last restore.
 
 use std::path::Path;
 
@@ -20,7 +23,8 @@ use crate::command::stored::{read, unreadable};
 /// The key of the record that stores the [`Lineage`]. Only a restored journal has this record.
 const KEY: &str = "catga.subscriber/restores";
 
-/// The key of the record that stores the incarnation in which an operator resumed the restored jobs.
+/// The key of the record that an operator's `resume` writes. After a restore, the backup's jobs do not run until an
+/// operator resumes them. The record stores the incarnation in which that last happened.
 pub(crate) const RESUMED: &str = "catga.agenda/resumed";
 
 /// The restores that have led to this journal, oldest first.
@@ -50,8 +54,9 @@ impl Lineage {
 
     /// The incarnation in which the effect at `position` was first recorded.
     ///
-    /// The search goes back through each restore whose backup had the effect. It ends at a restore by an earlier build,
-    /// which is not in the list. That is intended: such a build has already delivered the events with other keys.
+    /// The search goes back through each restore whose backup contained the effect. An earlier build did not add its
+    /// restores to the list, so the search stops at such a restore. That is intended: that build has already delivered
+    /// the events with keys from the incarnation after its restore, and those keys must not change.
     pub(crate) fn incarnation_of(&self, position: Position) -> u64 {
         let mut incarnation = position.incarnation;
         for restore in self.restores.iter().rev() {
@@ -62,7 +67,7 @@ impl Lineage {
         incarnation
     }
 
-    /// Adds the restore that has created the data directory `dir` to the lineage, if there was such a restore.
+    /// If the data directory `dir` was created by a restore, adds that restore to the lineage.
     ///
     /// A restore leaves a file with its [`RestorePoint`] in `dir`. This function records the point in the journal, and
     /// then removes the file.
@@ -77,7 +82,7 @@ impl Lineage {
         })?;
         let Some(point) = point else { return Ok(()) };
 
-        // The list already has the point if an earlier start has recorded it, and has stopped before removing the file.
+        // Record the point only once: an earlier start may have recorded it, and then stopped before removing the file.
         if point.to == commands.node.journal.incarnation() && !self.restores.contains(&point) {
             self.restores.push(point);
             let mut writes = Writes::default();
@@ -99,7 +104,7 @@ impl Lineage {
     }
 }
 
-/// True if an operator has resumed the restored jobs in the current incarnation, so since the last restore.
+/// True if an operator has resumed the restored jobs since the last restore, that is, in the current incarnation.
 pub(crate) async fn is_resumed(journal: &dyn Journal) -> Result<bool, Fault> {
     let resumed = read::<u64>(journal, &StreamName::from_stored(RESUMED)).await?;
     Ok(resumed.is_some_and(|(_, incarnation)| incarnation == journal.incarnation()))

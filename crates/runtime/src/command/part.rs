@@ -1,4 +1,5 @@
-//! What the path of commands adds to the health and the fill levels of a node, and how it stops.
+//! Implements [`Part`] for the command path: the findings and fill levels that it reports, and its steps in a node's
+//! shutdown.
 
 use catga_journal::FillLevel;
 
@@ -9,7 +10,7 @@ use crate::command::clock_check::ClockCheck;
 use crate::command::releases::Releases;
 use crate::{Finding, FindingCode};
 
-/// The names of the events, streams and indexes that the program declares.
+/// Reports the findings about the names that the program declares for its events, streams and indexes.
 pub(crate) struct DeclaredNames<'a>(pub(crate) &'a Commands);
 
 impl Part for Commands {

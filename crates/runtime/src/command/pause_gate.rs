@@ -1,4 +1,4 @@
-//! Keeps this node's copy of the pauses that operators have set. Schedules, subscribers and sends consult the
+//! Keeps this node's in-memory copy of the pauses that operators have set. Schedules, subscribers and sends consult the
 //! [`PauseGate`] before each attempt, and do not run while they are paused.
 //!
 //! The journal stores all pauses in one record. That record stays small, since a program declares only a limited number
@@ -107,10 +107,10 @@ impl PauseRecord {
     }
 }
 
-/// The latest record of the pauses that this node has read.
+/// The newest [`PauseRecord`] that this node has read.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KnownPauses {
-    /// The offset at which the record was written. None until a record is found.
+    /// The offset at which the record was written. `None` until a record is found.
     pub(crate) offset: Option<Offset>,
     pub(crate) record: PauseRecord,
 }
@@ -121,7 +121,7 @@ pub(crate) struct PauseGate {
     /// True if any work is paused. While it is false, an attempt need not lock `known`.
     has_any: AtomicBool,
     pub(crate) known: Mutex<KnownPauses>,
-    /// The watches of the tasks that are woken when the pauses change.
+    /// One watch for each task that must be woken when the pauses change.
     watches: Mutex<Vec<Weak<RecordWatch>>>,
 }
 
@@ -159,7 +159,7 @@ impl PauseGate {
     }
 
     /// The time since the latest pause ended: zero while it lasts, and `Duration::MAX` if the work was never paused.
-    /// Failing work needs this time, since its `limits.retry_period` begins anew at the end of a pause.
+    /// Work that keeps failing is retried for `limits.retry_period`, and that period restarts when a pause ends.
     pub(crate) fn unpaused_for(&self, kind: Pausable, name: &str, now_ms: u64) -> Duration {
         let record = &self.known.lock().record;
         let Some(pause) = record.last(kind, name) else { return Duration::MAX };
@@ -169,16 +169,16 @@ impl PauseGate {
 
     /// Wakes `watch` at each change of the pauses, until the watch is dropped.
     ///
-    /// The watch reports a written key only if the change resumes sends or a schedule. Such a report makes the
-    /// scheduler scan all waiting sends again, which is too costly for every change.
+    /// Most changes only wake the watch. A change that resumes sends or a schedule also reports [`KEY`] as written,
+    /// which makes the scheduler scan all waiting sends again. That scan would be too costly at every change.
     pub(crate) fn notify_on_change(&self, watch: &Arc<RecordWatch>) {
         let mut watches = self.watches.lock();
         watches.retain(|registered| registered.strong_count() > 0);
         watches.push(Arc::downgrade(watch));
     }
 
-    /// Updates this copy from the record that `node` has applied. A node that takes over some work calls this before
-    /// its first attempt.
+    /// Updates this copy from the record that `node` has applied. A node that takes over work from another node calls
+    /// this before its first attempt, so that it does not miss a pause.
     pub(crate) fn refresh<'a>(&'a self, node: &'a NodeContext) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
             let stored = read::<PauseRecord>(&*node.journal, &StreamName::from_stored(KEY)).await?;
@@ -192,7 +192,8 @@ impl PauseGate {
     /// Adopts `record`, which was written at `offset`, and wakes the watches.
     fn update(&self, offset: Offset, record: PauseRecord) {
         let mut known = self.known.lock();
-        // The record may be unchanged, or a concurrent refresh may have read a later one.
+        // Ignore a record that is not newer than the known one. It is unchanged, or a concurrent refresh has read a
+        // later one.
         if Some(offset) <= known.offset {
             return;
         }

@@ -1,13 +1,15 @@
 //! Hashes the order of the elements within a command, which [`Format::digest`](catga_core::Format::digest) ignores.
 //!
-//! The digest must ignore order, since a `HashSet` may be encoded in another order each time. But then the tuples
-//! `("ann", "bob")` and `("bob", "ann")` have one digest too, and a different command could pass for a retry. An
-//! encoded payload does not say whether a sequence is a tuple or a set, so these hashes are computed from the value.
+//! The digest is a hash of the payload that helps to recognize a retry. It must ignore order, since a `HashSet` may be
+//! encoded in another order each time. But then the tuples `("ann", "bob")` and `("bob", "ann")` get the same digest
+//! too, and a different command could pass for a retry. The hashes in this file tell the two apart. They are computed
+//! from the Rust value, since an encoded payload does not say whether a sequence is a tuple or a set.
 //!
 //! The hashes are stored, and must never change. Like the digest, they ignore what a release may change without
 //! changing the payload's meaning: the width of numbers, the order of fields and variants, `Option` and newtypes.
 //!
-//! [`walk`] has the serializer that computes them.
+//! [`walk`] has the serializer that computes them. `has_empty_some` uses it too, to find a `Some` that a payload cannot
+//! tell from `None`.
 
 mod walk;
 
@@ -22,8 +24,8 @@ pub(crate) struct PayloadOrder {
     /// Depends on the order within tuples, arrays and lists of bytes. See [`tuple_order`].
     #[prost(fixed64, tag = "1")]
     pub(crate) tuples: u64,
-    /// Also depends on the order within lists, such as a `Vec`. A difference here is weaker evidence of another
-    /// command, since a program may collect a list from a `HashSet`.
+    /// Also depends on the order within lists, such as a `Vec`. A difference here does not prove that the commands
+    /// differ: a program may collect a list from a `HashSet`, in another order each time.
     #[prost(fixed64, tag = "2")]
     pub(crate) lists: u64,
 }
@@ -36,9 +38,9 @@ impl PayloadOrder {
     }
 }
 
-/// A hash that depends on the order within tuples, arrays and lists of bytes; zero if `value` has none.
+/// A hash that depends on the order within tuples, arrays and lists of bytes; zero if `value` contains none of these.
 pub(crate) fn tuple_order<T: Serialize>(value: &T) -> u64 {
-    // Most commands have no tuple. The search finds that out without hashing anything.
+    // Most commands have no tuple. So look for one first, in a cheap walk that hashes nothing.
     match value.serialize(Walk::FindTuple) {
         Ok(_) => 0,
         Err(Stop) => value.serialize(Walk::HashTuples).unwrap_or(0),
@@ -60,8 +62,8 @@ pub(crate) fn has_empty_some<T: Serialize>(value: &T) -> bool {
     value.serialize(Walk::FindEmptySome).is_err()
 }
 
-/// True if two hashes of the order prove that their payloads differ. Zero proves nothing, since earlier builds have
-/// recorded zero for every payload.
+/// True if two order hashes, such as those of [`tuple_order`], prove that their payloads differ. Zero proves nothing,
+/// since earlier builds have recorded zero for every payload.
 pub(crate) const fn tuples_differ(one: u64, other: u64) -> bool {
     one != other && one != 0 && other != 0
 }

@@ -1,8 +1,8 @@
 //! Commits, on the leader, the effects that peers have made. No handler runs on the leader for them.
 //!
 //! There are two kinds. [`PeerEffects::order_for_peer`] takes the effect of a handler, a subscriber or a job that ran
-//! on a balanced follower. [`PeerEffects::commit_forwarded`] takes an effect that needs no handler at all, such as the
-//! opening of a session.
+//! on a *balanced* follower, one that runs such work itself. [`PeerEffects::commit_forwarded`] takes an effect that
+//! needs no handler at all, such as the opening of a session.
 //!
 //! [`reservations`] assigns a stream to one follower if the effects of several followers conflict on it.
 
@@ -61,8 +61,8 @@ impl PeerEffects {
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
 
-        // The handler started from the leader's head in `term`. If the term has changed, another leader may have
-        // committed effects that the handler has not seen.
+        // Before it ran the handler, the follower caught up with the leader of `term`. Refuse the effect if the term
+        // has changed since: another leader may have committed effects that the handler has not seen.
         if commands.node.journal.term() != term {
             return ForwardResponse::not_leader(commands.node.journal.leadership());
         }
@@ -83,8 +83,9 @@ impl PeerEffects {
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
 
-        // Announce the effect before the permits are released, so that the next local command on each stream waits for
-        // the verdict. The leader does not know the resulting states, so it passes none on.
+        // Mark the streams as having an undecided effect before their permits are released, so that the next local
+        // command on each stream waits for the verdict. The list of states is empty, since the leader has not run the
+        // handler and does not know the aggregates' states after the effect.
         let held_streams = permits.iter().map(|permit| permit.stream().clone()).collect();
         let decision =
             EffectDecision::announce(&commands.streams.queues, attempt, held_streams, Vec::new());
@@ -106,11 +107,16 @@ impl PeerEffects {
         ForwardResponse::Ordered(OrderVerdict { committed, queue_at })
     }
 
-    /// Takes the permit of each of `streams` that no other command is using on the leader. Never waits.
+    /// Takes the permits of `streams`; a permit is the right to run the next command on a stream. Never waits: a stream
+    /// that another command is using on the leader is skipped, or causes the error below.
     ///
     /// # Errors
-    /// A conflict, if the command of `from` belongs in the queue of a stream on the leader or on a third node. The
-    /// effect is then not logged at all: if it were recorded, all commands in that queue would have to run again.
+    /// A conflict verdict that names the node to which the follower `from` must forward its command:
+    /// - the leader, if `on_conflict` is `ToLeader` and one of the streams is in use on the leader;
+    /// - another follower, if `on_conflict` is `ToPeer` and that follower has reserved one of the streams.
+    ///
+    /// The effect is then not logged at all. If it counted, all commands that the named node has queued for the stream
+    /// would have to run again.
     fn take_permits(
         &self,
         streams: &[CheckedStream],
@@ -121,7 +127,7 @@ impl PeerEffects {
         let now = commands.node.host.now();
         let mut permits = Vec::new();
         for stream in streams {
-            // Called whatever `on_conflict` says, since each effect of `from` renews its reservation.
+            // Call `check` even if its result is not needed: it also renews a reservation that `from` holds.
             let reserved_for = self.reservations.check(&stream.name, from, now);
             // A stream whose last effect has no verdict yet is still in use, although its permit is free.
             let permit = commands.streams.queues.try_get(&stream.name);
@@ -144,8 +150,8 @@ impl PeerEffects {
         Ok(permits)
     }
 
-    /// Chooses the node at which the command of `from` queues up, after the condition with the index `condition` has
-    /// failed. None means that the command runs again on `from`.
+    /// After a conflict, chooses the node to which the follower `from` must forward its command. `condition` is the
+    /// index of the condition that has failed. `None` means that the command runs again on `from`.
     fn queue_after_conflict(
         &self,
         streams: &[CheckedStream],
@@ -211,7 +217,7 @@ impl PeerEffects {
     }
 }
 
-/// The total size of the events of `effect`, by which admission weighs the effect.
+/// The total size of the event payloads in `effect`. Admission counts this as the size of the effect.
 fn payload_bytes(effect: &Effect) -> usize {
     effect.events.iter().map(|event| event.payload.len()).sum()
 }

@@ -1,14 +1,15 @@
 //! Decrypts personal data, and erases people.
 //!
-//! Each person has a key, which a record of the journal stores encrypted with a root key. A `Personal` value is
-//! encrypted with the key of its person. Erasing a person empties that record, so the events stay as they are, but
-//! their personal data can no longer be decrypted.
+//! Each person has an encryption key. That key is stored in a record of the journal, itself encrypted with one of the
+//! program's root keys. A `Personal` value is encrypted with the key of its person. Erasing a person empties that
+//! record, so the events stay as they are, but their personal data can no longer be decrypted.
 //!
 //! 1. [`keys`] reads and creates the records with the keys.
 //! 2. [`blind_index`] hashes values, so that a view can find an encrypted value.
 //! 3. [`id_types`] and [`id_tenants`] report an id that two different people may share by accident.
 //! 4. [`comparing_cipher`] reports renamed fields within personal data.
-//! 5. [`unknown_reads`] counts the `Personal` values that the program deserializes itself.
+//! 5. [`unknown_reads`] counts the `Personal` values that the program deserializes outside of any call, such as from a
+//!    WebSocket. A client could pass in another person's data that way.
 
 mod blind_index;
 pub(crate) mod comparing_cipher;
@@ -44,7 +45,8 @@ impl People {
     /// Decrypts `data`. Returns `None` if its person was erased.
     ///
     /// # Errors
-    /// When this node lacks a root key, the data cannot be decoded, or the shard that has encrypted it is down.
+    /// When this node lacks a root key, the data cannot be decoded, or the data was encrypted by another shard and that
+    /// shard is down.
     ///
     /// # Cancel safety
     /// Dropping the future has no effect.
@@ -76,16 +78,16 @@ impl People {
 
 catga_core::format_by!(Debug for People, |_, f| f.write_str("People"));
 
-/// How one shard reaches the people of all shards. Each shard keeps its own key for a person.
+/// Lets a shard ask the other shards about a person. Each shard keeps its own key for a person.
 pub(crate) trait AllShards: std::fmt::Debug + Send + Sync {
     /// The number of this shard.
     fn own(&self) -> u16;
 
-    /// Asks the shard that has encrypted `value` for its key of the person `id`; none if the person was erased.
+    /// Asks the shard that has encrypted `value` for its key of the person `id`; `None` if the person was erased.
     fn key_for<'a>(&'a self, id: &'a str, value: &'a [u8]) -> Asked<'a, Option<Bytes>>;
 
-    /// True if any shard has a record of the person `id`. If `erasure` has a reason, each shard first erases the person
-    /// with that reason.
+    /// True if any shard has a record of the person `id`. If `erasure` is `Some(reason)`, each shard first erases the
+    /// person with that reason.
     fn ask_all<'a>(&'a self, id: &'a str, erasure: Option<&'a str>) -> Asked<'a, bool>;
 }
 
@@ -138,7 +140,7 @@ pub(crate) async fn erase_here(commands: &Commands, id: &str, reason: &str) -> R
     Ok(())
 }
 
-/// Returns the person `id` with the key that decrypts `value`; none if the person was erased.
+/// Returns the person `id` with the key that decrypts `value`; `None` if the person was erased.
 pub(crate) async fn person(
     commands: &Commands,
     id: &str,
@@ -154,8 +156,9 @@ pub(crate) async fn person(
     if let Some(shards) = commands.people.shards.get() {
         match &recorded {
             RecordedPerson::Erased => {}
-            // The key of this shard is tried on the value. The value's shard mark cannot decide this, since a value
-            // that was encrypted before the application had shards has no mark.
+            // Use this shard's key if it decrypts the value. The value's shard mark (a prefix with the number of the
+            // shard that encrypted it) is not enough to decide this: a value from before the application had shards has
+            // no mark.
             RecordedPerson::Known { key, .. }
                 if with_key(key.clone())?.decrypt_bytes(value).is_ok() => {}
             // Another shard has encrypted the value.

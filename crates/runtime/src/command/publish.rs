@@ -19,7 +19,8 @@ use super::streams::not_ended;
 use crate::base::context::Feature;
 
 impl Commands {
-    /// Appends a published event to its stream, at any version at which its aggregate accepts the event.
+    /// Appends a published event to its stream, without an expected version. Fails if the aggregate could not fold the
+    /// event there, as when the event creates the aggregate and the stream already exists.
     pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
         self.streams.note_appended(EventIdentity::of::<E>());
         let (event, _) = new_event(event)?;
@@ -53,8 +54,8 @@ impl Commands {
             }
 
             if place == StreamPlace::Later {
-                // The event needs an existing aggregate. A stream that has begun exists for good, so this check needs
-                // no condition in the effect.
+                // The event needs an existing aggregate. Checking that now is enough: a stream never ceases to exist,
+                // so the effect needs no condition for it.
                 let until = self.node.host.now() + self.node.limits.deadline;
                 let read = Box::pin(has_begun(&*self.node.journal, &stream));
                 let stream_exists =
@@ -64,7 +65,8 @@ impl Commands {
                 }
             }
 
-            // Streams can end only once the cluster has an engine version that supports jobs.
+            // Require that the stream has not ended. Omit that condition while the cluster's engine version does not
+            // support jobs, since no stream can end before then.
             let can_streams_end = self.node.has(Feature::Jobs);
             let conditions = if can_streams_end { vec![not_ended(&stream)] } else { Vec::new() };
             match self.append_if(event, Vec::new(), conditions).await {
@@ -120,7 +122,7 @@ impl Commands {
             };
 
             // Another call may have begun the stream, even in an effect that this node has not applied yet. Catch up,
-            // and check the owner of the stream again.
+            // and check again which tenant the stream belongs to.
             let admit_again = async {
                 let remaining = call.until.saturating_sub(self.node.host.now());
                 self.node.confirmed_head(remaining).await?;
@@ -144,7 +146,8 @@ impl Commands {
     }
 
     /// Like [`request_writes`](Self::request_writes), for a request that a handler may make, such as cancelling a send.
-    /// The request counts as a side effect of that handler.
+    /// The request counts as a side effect of that handler, so that a later failure of the handler is not reported as
+    /// "not executed".
     pub(crate) async fn request_side_effect(&self, writes: Writes) -> Result<(), Fault> {
         // The request is counted before it starts, since it may commit even if this future is dropped.
         count_side_effects(1);

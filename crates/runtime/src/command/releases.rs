@@ -1,8 +1,11 @@
 //! Keeps a newer release from writing events that an older release in the cluster cannot read, and reports changes
 //! between releases that would lose data silently. `docs/internals/releases.md` describes the rules.
 //!
-//! Suppose that a release raises `order.placed` from version 2 to 3. Before the first event of version 3, the journal
-//! gets a *registration*: a record that names the new schema. On an upgraded node, the schema has these states:
+//! A schema is *changed* if it has a version above 1, or if its type declares a past schema (a former name or version
+//! that it can still read). Before the first event of a changed schema, the journal gets a *registration*: a record
+//! that names the schema. While a schema is *held back*, the node records no events of it.
+//!
+//! Suppose that a release raises `order.placed` from version 2 to 3. On an upgraded node, version 3 has these states:
 //!
 //! | state | transition | next state |
 //! |---|---|---|
@@ -11,7 +14,8 @@
 //! | unregistered | this node is about to record an event of the schema | registered |
 //! | unregistered, held back | another node registers the schema | registered |
 //!
-//! A node that finds a registration of a schema that it cannot read is *outdated*: it runs no commands, views or jobs.
+//! If a node finds a registration but cannot read that schema, the node is *outdated*: it runs no commands, views or
+//! jobs.
 //!
 //! These modules hold events back:
 //!
@@ -28,7 +32,7 @@
 //! 3. [`alike_variants`] reports an `untagged` enum that reads one variant as another.
 //! 4. [`moved_events`] reports events that a reader misses because their stream or tags have changed. It takes them
 //!    from an [`event_sample`].
-//! 5. [`added_tags`] adds or reports the tags that a running older release leaves out.
+//! 5. [`added_tags`] adds the tags that an older node leaves out of its events, or reports that they are missing.
 //! 6. [`renamed_fields`] reports renamed fields in stored data, and [`peer_fields`] in the messages of peers.
 //! 7. [`field_probe`] and [`variant_probe`] find such fields and variants, by decoding edited copies of a
 //!    [`payload_tree`].
@@ -79,8 +83,8 @@ pub(crate) struct Releases {
     pub(crate) own: Release,
     /// The event types of this node, and the checks on them. Set before the readers of the journal start.
     pub(crate) name_collisions: OnceLock<NameCollisions>,
-    /// Watches for new registrations. None on a node without peers, since no other node writes one there, and on a
-    /// journal that cannot list records.
+    /// Watches for new registrations. `None` if the node has no peers, since no other node can write one then, or if
+    /// the journal cannot list records.
     registrations: Option<Registrations>,
     /// Held while a registration is written, so that one task writes it for all tasks that need it.
     registering: tokio::sync::Mutex<()>,
@@ -100,7 +104,7 @@ pub(crate) struct Releases {
 struct ReleasesState {
     /// The schemas that have a registration. The journal may have events of them.
     registered: Vec<Schema>,
-    /// The result of the last survey; none if the members' answers allowed no decision.
+    /// The result of the last survey; `None` if the members' answers allowed no decision.
     last_survey: Option<SurveyResult>,
 }
 
@@ -116,7 +120,8 @@ impl Releases {
     pub(crate) async fn open(node: Arc<NodeContext>, own: Release) -> Result<Self, Fault> {
         let journal = &*node.journal;
         let has_peers = node.peers.is_some();
-        // Reading the registrations needs a range read of records. Only a journal that has a time supports that.
+        // Reading the registrations needs `Journal::records`, which lists records by prefix. Only the journals that
+        // keep a journal time support it, so `time_ms` serves as the test.
         let can_register = journal.time_ms().is_some();
         let registrations = (has_peers && can_register).then(|| Registrations::new(journal));
         let has_unregistered = can_register && own.schemas.iter().any(Schema::is_changed);
@@ -148,7 +153,7 @@ impl Releases {
         self.name_collisions.get_or_init(|| name_collisions);
     }
 
-    /// Adds to the `events` of a peer the tags that this release declares and the peer's release does not.
+    /// Completes `events`, which a peer has made, with the tags that this release declares but the peer's does not.
     pub(crate) fn add_tags(&self, events: &mut [NewEvent]) {
         if let Some(types) = self.name_collisions.get() {
             added_tags::add_missing(&self.node, types, events);
@@ -160,7 +165,7 @@ impl Releases {
         self.name_collisions.get().is_some_and(|types| offset <= types.started)
     }
 
-    /// The fault that says why this node is outdated: the journal has a schema that this release cannot read. None
+    /// The fault that says why this node is outdated: the journal has a schema that this release cannot read. `None`
     /// until the node has read such a registration.
     pub(crate) fn outdated(&self) -> Option<&Fault> {
         self.outdated.get()
@@ -174,8 +179,9 @@ impl Releases {
     /// True if this node is outdated, or has registrations to read. False means that the node can read all events
     /// that it has applied, so the caller can skip [`confirm_release`](Self::confirm_release).
     pub(crate) fn may_be_outdated(&self) -> bool {
-        // Another task may finish reading the registrations between the two checks. It sets `outdated` before it marks
-        // them as read, so in this order one of the checks is true.
+        // The order of the two checks matters, since another task may finish reading the registrations in between. That
+        // task sets `outdated` first, and then marks them as read. So if `has_unread` is false, `outdated` is already
+        // up to date.
         let registrations = self.registrations.as_ref();
         let has_unread = registrations.is_some_and(|watched| watched.unread().is_some());
         has_unread || self.outdated().is_some()
@@ -189,8 +195,8 @@ impl Releases {
     /// Reads a page like [`Journal::page`], for a reader that stores its position.
     ///
     /// # Errors
-    /// Also if this node is [outdated](Self::outdated). `filter` would then skip the events that a newer release has
-    /// renamed, and the reader would store a position after them.
+    /// If the journal fails, and also if this node is [outdated](Self::outdated). On an outdated node, `filter` would
+    /// skip the events that a newer release has renamed, and the reader would store a position after them.
     pub(crate) async fn page(
         &self,
         journal: &dyn Journal,
@@ -208,8 +214,8 @@ impl Releases {
             }
         }
 
-        // A registration is in an earlier entry of the log than its events. So if the page has passed such an event,
-        // the watch of the registrations has been notified by now.
+        // Check for new registrations only after reading the page. A registration precedes its events in the log, so if
+        // the page has skipped an event of a newer schema, this check is sure to find its registration.
         self.read_registrations(journal).await?;
         match self.outdated() {
             Some(fault) => Err(fault.clone()),
@@ -240,7 +246,8 @@ impl Releases {
         }
     }
 
-    /// Why this node should transfer the leadership: it is outdated, or holds a schema back. None if it can lead.
+    /// Why this node should hand the leadership to another node: it is outdated, or holds a schema back. `None` if it
+    /// can lead.
     pub(crate) fn reason_to_yield(&self) -> Option<String> {
         if let Some(fault) = self.outdated() {
             return Some(fault.message().to_owned());
@@ -250,7 +257,7 @@ impl Releases {
         Some(held.to_string())
     }
 
-    /// The last assessment, if the members were asked in `term`.
+    /// The result of the last survey of the members; `None` unless that survey was made in `term`.
     fn assessment(&self, term: u64) -> Option<Arc<Assessment>> {
         let state = self.state.lock();
         let survey = state.last_survey.as_ref()?;

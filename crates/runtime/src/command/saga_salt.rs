@@ -1,4 +1,4 @@
-//! The salt that goes into the ids of `saga.id(…)`.
+//! The salt: a number, normally random, that is mixed into the ids that `saga.id(…)` returns.
 //!
 //! Suppose that two installations each run a saga with the key `order-17`, and both call one bank. Without a salt they
 //! would send the same id, and the bank would take the second payment for a retry of the first.

@@ -4,7 +4,8 @@
 //! The payload is then *upcast*: decoded with the past schema that the program declares for version 1, and encoded
 //! again in the current schema.
 //!
-//! [`CommandSchemas`] has the schemas of one command and its reply. [`payload_schemas`] upcasts either kind of payload.
+//! [`CommandSchemas`] has the schemas of one command and its reply, and also compares a stored command with a new one.
+//! [`payload_schemas`] upcasts either kind of payload.
 
 mod payload_schemas;
 
@@ -20,9 +21,9 @@ use crate::command::payload_order::{PayloadOrder, tuples_differ};
 pub(crate) struct CommandSchemas {
     /// The version of the command in this build.
     pub(crate) version: u32,
-    /// Hashes an encoded payload, ignoring the order of its elements.
+    /// Computes the *digest* of an encoded payload: a hash that ignores the order of its elements.
     pub(crate) digest: fn(&[u8]) -> u64,
-    /// Hashes the order of the elements in an encoded command; none if the payload does not decode.
+    /// Hashes the order of the elements in an encoded command; `None` if the payload does not decode.
     pub(crate) order: fn(&[u8]) -> Option<PayloadOrder>,
     pub(crate) command: &'static PayloadSchemas,
     pub(crate) reply: &'static PayloadSchemas,
@@ -48,8 +49,8 @@ impl CommandSchemas {
             .map_err(|why| format!("the stored command `{name}` {why}"))
     }
 
-    /// Upcasts a reply that was recorded under `version` of the command `name`. If no version was recorded, the
-    /// schemas that decode the reply must agree on its value.
+    /// Upcasts a reply that was recorded under `version` of the command `name`. If no version was recorded, every
+    /// schema is tried, and all that can decode the reply must yield the same value.
     pub(crate) fn reply_of(
         &self,
         name: &str,
@@ -65,8 +66,9 @@ impl CommandSchemas {
 
     /// True if the `stored` command equals `other`, which is a payload in the current schema.
     ///
-    /// Both must have the same digest, and their elements must be in the same order. `order` chooses which hash of
-    /// [`PayloadOrder`] decides the latter.
+    /// Both must have the same digest, and their elements must be in the same order. `order` picks the hash of
+    /// [`PayloadOrder`] that checks this: `tuples` covers the order within tuples and arrays, and `lists` also that
+    /// within lists such as a `Vec`.
     ///
     /// # Errors
     /// When `stored` cannot be upcast.
@@ -88,15 +90,15 @@ impl CommandSchemas {
         Ok(is_same_digest && !tuples_differ(order_of(&payload), order_of(other)))
     }
 
-    /// Upcasts a command from the past schema `version`, and returns the digest of the result. None if no past schema
+    /// Upcasts a command from the past schema `version`, and returns the digest of the result. `None` if no past schema
     /// applies, or if the upcast fails.
     pub(crate) fn upcast_digest(&self, version: u32, payload: &[u8]) -> Option<u64> {
         let upcast = self.command.upcast_stored(version, payload)?.ok()?;
         Some((self.digest)(&upcast))
     }
 
-    /// Upcasts a `payload` that was stored under the version `schema`. `schemas` are those of the command or those of
-    /// its reply. The payload stays as it is if no past schema applies.
+    /// Upcasts a `payload` that was stored under the version `schema`. `schemas` is either `self.command` or
+    /// `self.reply`. The payload stays as it is if no past schema applies.
     fn upcast_to_current(
         &self,
         schemas: &PayloadSchemas,
@@ -119,7 +121,8 @@ pub(crate) fn reply_since<M: Request>() -> u32 {
     current_since(M::VERSION, |past| M::past_reply(past).is_some())
 }
 
-/// The version after the last one below `version` that has a past schema; zero if none has one.
+/// The version since which the schema is unchanged: one above the newest past schema, or zero if there is no past
+/// schema. For example, if `version` is 5 and only 1 and 2 have past schemas, the result is 3.
 fn current_since(version: u32, has_past: fn(u32) -> bool) -> u32 {
     let last_past = (1..version).rfind(|past| has_past(*past));
     last_past.map_or(0, |past| past + 1)

@@ -2,8 +2,8 @@
 //!
 //! - The key **of the process** is random at each start, and is kept only in memory. `tx.new_id()` uses it in the
 //!   commands that are called on this node.
-//! - The key **of the journal** is stored in a record, so backups have it too. `tx.new_id()` uses it in subscribers.
-//!   It also keys the hashes of commands with `Private` fields.
+//! - The key **of the journal** is stored in a record, so backups have it too. `tx.new_id()` uses it in subscribers. It
+//!   is also the key with which commands that have `Private` fields are hashed.
 
 use std::sync::{Arc, OnceLock};
 
@@ -51,18 +51,19 @@ impl Secrets {
         Self { of_process: random_key(&*node.host), of_journal: OnceLock::new(), node }
     }
 
-    /// The key for the ids of a subscriber that gets the event at `offset`.
+    /// The key that `tx.new_id()` uses while a subscriber handles the event at `offset`.
     ///
-    /// None if the event is older than the secret, or if there is no secret. An earlier build may have delivered such
+    /// `None` if the event is older than the secret, or if there is no secret. An earlier build may have delivered such
     /// an event with ids that use no key. A second delivery, such as after a restore, must get the same ids.
     pub(crate) async fn for_delivery(&self, offset: Offset) -> Result<Option<HashKey>, Fault> {
         let secret = self.of_journal().await?;
         Ok(secret.filter(|secret| secret.recorded_at < offset).map(|secret| secret.key))
     }
 
-    /// The key for the hash by which a retry is told from another command with the same idempotency key.
+    /// The secret key for hashing a command's payload. That hash tells a retry from a different command that reuses the
+    /// idempotency key.
     ///
-    /// None while an older build may still run. That build hashes without a key, so it would mistake a retry for
+    /// `None` while an older build may still run. That build hashes without a key, so it would mistake a retry for
     /// another command.
     pub(crate) async fn for_hashes(&self) -> Result<Option<HashKey>, Fault> {
         if self.node.journal.engine().active < JOURNAL_SECRET {
@@ -84,7 +85,7 @@ impl Secrets {
         Ok(writes)
     }
 
-    /// The secret of the journal; none while this node has applied no record of it.
+    /// The journal's secret; `None` until this node has applied its record.
     async fn of_journal(&self) -> Result<Option<&JournalSecret>, Fault> {
         if let Some(secret) = self.of_journal.get() {
             return Ok(Some(secret));

@@ -1,11 +1,12 @@
-//! Tracks causes: which event or job has led to a command. Also has the few facts about sends that a command needs.
+//! Tracks causes: which event or job has led to a command. It also has the little that the command path must know about
+//! sends.
 //!
 //! Sends are not stored or run here. The feature folder [`sends`](crate::sends) owns their records, their schedules,
 //! their retries and their dead letters. A command reaches that folder only through the function [`StageSends`].
 //!
-//! Most of this module is about causes, because each send records its cause, and the cause decides which events a saga
-//! gets. For example, a subscriber of `Placed` sends a command that begins a saga. That saga gets all events since
-//! `Placed`, however late it begins.
+//! Most of this module is about causes. Each send records its cause, and the cause decides which events a saga gets
+//! while it waits with `saga.next`. For example, a subscriber of `Placed` sends a command that begins a saga. That saga
+//! gets all events since `Placed`, however late it begins.
 //!
 //! - [`cause`] has [`Cause`], and explains chains, links and rounds. Read it first.
 //! - [`chain`] identifies all the work that goes back to one cause.
@@ -47,21 +48,21 @@ use crate::command::commit::Writes;
 
 /// Makes the records for the sends of a transaction.
 ///
-/// The function lies in the feature folder `sends`. It is passed in when the node starts, so that `command` does not
-/// depend on that folder.
+/// The function is defined in the feature folder `sends`. It is passed in when the node starts, so that `command` does
+/// not depend on that folder.
 pub(crate) type StageSends = fn(&Commands, &[StagedSend], &SendOrigin<'_>) -> Result<Writes, Fault>;
 
 /// The command or delivery whose transaction has sends.
 pub(crate) struct SendOrigin<'a> {
     pub(crate) context: &'a Context,
-    /// The id that the sends record as their causation.
+    /// The id that the sends record as their `causation`: the message that caused them.
     pub(crate) id: MessageId,
-    /// The seed for the [`ids`] of the sends.
+    /// The text from which the sends' [`ids`] are derived. It names this command or delivery.
     pub(crate) origin: String,
     /// True if a job, such as a send or a saga, runs the command.
     pub(crate) is_job: bool,
-    /// The cause that the sends pass on; none if the transaction itself is their cause.
+    /// The cause that the sends pass on; `None` if the transaction itself is their cause.
     pub(crate) cause: Option<&'a Cause>,
-    /// The causes of the waiting sends that the transaction replaces; none if it has no named sends.
+    /// The causes of the waiting sends that the transaction replaces; `None` if it has no named sends.
     pub(crate) replaced: Option<&'a names::Replaced>,
 }

@@ -18,16 +18,16 @@ use xxhash_rust::xxh3::xxh3_128;
 /// The ordinary format, which every build reads. A format that older builds must not read needs a higher number.
 const FORMAT: u8 = 1;
 
-/// The format of a send that is bound to another application. An older build would ignore the binding, and run the send
-/// a second time.
+/// The format of a send that has been assigned to another application, which runs it. An older build would ignore the
+/// assignment, and run the send a second time.
 pub(crate) const FORMAT_OF_CALLS: u8 = 2;
 
 /// The format of a saga's first event, if the saga has a salt for its ids. An older build would ignore the salt, and
 /// repeat the steps with other ids.
 pub(crate) const FORMAT_OF_SALTS: u8 = 3;
 
-/// The format of a send with a key or a limit. An older build would ignore the key and begin a second saga, or ignore
-/// the limit and exceed it.
+/// The format of a send with a saga key or a concurrency limit. An older build would ignore the key and begin a second
+/// saga, or ignore the limit and exceed it.
 pub(crate) const FORMAT_OF_KEYS: u8 = 4;
 
 /// Encodes `value` in the ordinary format.
@@ -56,7 +56,7 @@ pub(crate) fn decode<T: Message + Default>(key: &StreamName, value: &Bytes) -> R
     }
 }
 
-/// Reads and decodes the record `key`, and returns it with the offset of its last write; none if it does not exist.
+/// Reads and decodes the record `key`, and returns it with the offset of its last write; `None` if it does not exist.
 pub(crate) async fn read<T: Message + Default>(
     journal: &dyn Journal,
     key: &StreamName,
@@ -112,7 +112,7 @@ pub(crate) struct StoredContext {
     /// The trace context, in the form of the W3C header of this name.
     #[prost(string, optional, tag = "4")]
     traceparent: Option<String>,
-    /// With `cause_sequence`, the message id of the call that has caused the job. Zero if the job has no cause.
+    /// This and `cause_sequence` form the message id of the call that caused the job. Zero if the job has no cause.
     #[prost(uint64, tag = "5")]
     cause_session: u64,
     #[prost(uint64, tag = "6")]

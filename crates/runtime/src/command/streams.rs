@@ -3,7 +3,7 @@
 //! For example, two deposits into one account take turns, so that they do not conflict. Each `tx.load` starts from a
 //! cached state or a snapshot if there is one, and folds only the newer events.
 //!
-//! This file has [`Streams`], which owns the parts below, and the waits of a command in the queue of a stream.
+//! This file has [`Streams`], which owns the parts below. Its methods let a command wait for its turn at a stream.
 //!
 //! - [`source`] answers the reads of a `Tx`, above all the load of an aggregate.
 //! - [`aggregate_cache`] keeps the states of recently loaded aggregates in memory.
@@ -51,10 +51,11 @@ pub(crate) struct Streams {
     pub(crate) tenants: StreamTenants,
     /// The queues of the streams that commands are using.
     pub(super) queues: Arc<StreamQueues>,
-    /// The queues of contended tags. They are separate from `queues`, since a tag may have the name of a stream.
+    /// The queues of contended tags. They are separate from `queues`, since a tag and a stream may have the same name.
     tag_queues: Arc<StreamQueues>,
     aggregates: AggregateCache,
-    /// Set before the node serves. It stays empty if the node has no disk, or cannot identify its build.
+    /// Set before the node serves. It stays empty if the node has no disk, or cannot identify its build (only the build
+    /// that wrote a snapshot may use it).
     pub(crate) snapshots: OnceLock<Arc<Snapshots>>,
 }
 
@@ -79,9 +80,10 @@ impl Streams {
         }
     }
 
-    /// Waits for the permit of `stream`, and then for the decision on the last effect that was proposed for the stream.
+    /// Waits for the permit of `stream`, which is the right to run next on it. Then waits until the journal has decided
+    /// the last effect that was proposed for the stream.
     ///
-    /// Returns none if no stream is given, if the queue stalls, or if the deadline `until` passes in the queue.
+    /// Returns `None` if no stream is given, if the queue stops moving, or if the deadline `until` passes in the queue.
     pub(crate) async fn wait_for_stream(
         &self,
         stream: Option<&StreamName>,
@@ -103,7 +105,8 @@ impl Streams {
         until: Duration,
     ) {
         let _wait = StreamWait::for_verdict(&self.node, Contended::Stream, stream);
-        // Without this mark, the commands in the queue would mistake a slow log for a stalled holder, and leave.
+        // Tell the queued commands that the permit's holder is waiting for the log. Otherwise they would take a slow
+        // log for a stuck holder, and leave the queue.
         self.queues.set_awaits_decision(stream, true);
         self.has_counted(effect, until).await;
         self.queues.set_awaits_decision(stream, false);
@@ -111,15 +114,16 @@ impl Streams {
 
     /// Waits for the decision on `effect`. Returns true if the effect is known to have counted.
     pub(crate) async fn has_counted(&self, effect: &UndecidedEffect, until: Duration) -> bool {
-        // Any payload hash works here: the lookup of a recorded command returns `Known` or `PayloadMismatch`.
+        // The payload hash 0 is a dummy. For a recorded command, the lookup returns `Known` or `PayloadMismatch`, and
+        // never `New`.
         let is_recorded = |id| self.node.journal.lookup(id, None, 0) != Lookup::New;
         effect.counted(&*self.node.host, &self.node.deadlines, until, is_recorded).await
     }
 
     /// Looks for the reason why a command conflicts on `stream` again, although the stream has not changed.
     ///
-    /// The cached state is evicted, in case it is the reason. An ordinary conflict needs no eviction, since the cached
-    /// state then only lacks the newer events.
+    /// The cached state is evicted, in case it is wrong and causes the conflict. An ordinary conflict needs no
+    /// eviction, since the cached state then only lacks the newer events.
     ///
     /// # Errors
     /// When the stream belongs to another tenant, or has ended.

@@ -4,15 +4,16 @@
 //! file has [`Views`], which waits until the views of one service have reached an offset. The folds themselves are in
 //! the feature folder [`views`](crate::views).
 //!
-//! The children implement `Tx::require`, which makes a handler run again if its views lacked an event with a tag:
+//! The children implement *guards*. A handler that decides from a view calls `tx.require(tag)`. If the view had not yet
+//! folded some event with that tag, the effect does not count and the handler runs again.
 //!
-//! - [`guard`] chooses the offset from which such events count.
+//! - [`guard`] chooses the offset after which an event with the tag makes the handler run again.
 //! - [`all_views`] describes the views of the node for the guards.
 //! - [`reach`] works out which views the guard of each service covers, while the node is built.
 //! - [`tag_checks`] looks for mistakes in the required tags, with the help of the next three.
 //! - [`tags`] finds a required tag that matches no event.
 //! - [`void_guards`] watches the handlers that require a tag and do not record it.
-//! - [`claims`] makes two handlers conflict that claim the same value under different tags.
+//! - [`claims`] makes two handlers conflict if they take the same value, such as a user name, under different tags.
 
 mod all_views;
 mod claims;
@@ -39,17 +40,18 @@ use crate::base::race::yield_now;
 pub(crate) struct Views {
     /// How far each of the service's own views has folded.
     own: Arc<[Arc<Watermark>]>,
-    /// The views that `Tx::require` covers in the service. They include the views of the services that it asks.
+    /// The views that `Tx::require` covers in the service. They include the views of the other services that it can
+    /// query.
     pub(crate) guarded: Arc<GuardedViews>,
 }
 
 impl Views {
-    /// Creates views that serve only for waiting. Their guard covers no view.
+    /// Creates a `Views` that is only used to wait for `watermarks`. Its `guarded` set is empty.
     pub(crate) fn new(watermarks: Vec<Arc<Watermark>>) -> Self {
         Self { own: watermarks.into(), guarded: Arc::default() }
     }
 
-    /// Waits until each view has folded up to `offset` or is quarantined.
+    /// Waits until each view has folded up to `offset` or is quarantined (stopped for good after a failure).
     pub(crate) async fn reach(&self, offset: Offset) {
         for folded in &*self.own {
             folded.reach(offset).await;

@@ -2,8 +2,8 @@
 //!
 //! An [`EventImport`] parses lines in the process that has the input, and submits them in batches to any node. The
 //! leader checks each line against the event types of the program. It records one effect for each line, since an effect
-//! has only one time and one tenant. Each effect also updates the record of the import, which says how many lines are
-//! done. So an interrupted import can be repeated, and then continues after those lines.
+//! has only one time and one tenant. Each effect also updates the import's progress record in the journal, which says
+//! how many lines are done. So an interrupted import can be repeated, and then continues after those lines.
 //!
 //! The format:
 //! - [`line`](mod@line): the fields of one line.
@@ -13,7 +13,7 @@
 //! An import, in the order of its stages:
 //! - [`splitter`]: splits the input into lines.
 //! - [`import`]: skips the lines that are already recorded, and collects the others into batches.
-//! - [`batch`]: carries a batch to the leader, and its receipt back.
+//! - [`batch`]: carries a batch to the leader, and brings back the *receipt*, which says how many lines are recorded.
 //! - [`recording`]: checks the lines on the leader, and commits their effects.
 //! - [`personal`]: encrypts the personal data in a line.
 //!
@@ -41,8 +41,8 @@ pub use self::import::{EventImport, ImportProgress};
 use crate::node::NodeInner;
 use crate::{Node, Unanswered};
 
-/// The name of the question that carries a batch to the leader. With an empty body, the question only tests whether a
-/// member runs a build that knows imported events.
+/// The name of the *question* (a request from one member to another) that carries a batch to the leader. With an empty
+/// body, the question only tests whether a member runs a build that knows imported events.
 pub(crate) const QUESTION: &str = "import-events";
 
 /// The event types that the program has declared as *portable*, which means that they can be imported and exported.

@@ -46,7 +46,7 @@ pub struct Events {
     before: Option<HistoryCursor>,
     /// True if the newest events are read first.
     is_back: bool,
-    /// The tenant of the call that has created the selection. None reads the events of all tenants.
+    /// The tenant of the call that has created the selection. If it is `None`, the events of all tenants are read.
     tenant: Option<Arc<str>>,
 }
 
@@ -56,7 +56,8 @@ pub struct Events {
 pub struct EventPage {
     /// The events, oldest first unless they are read [backwards](Events::backwards).
     pub events: Vec<RecordedEvent>,
-    /// The cursor of the next page, for [`Events::resume`]. The cursor of the last page resumes at future events.
+    /// The cursor of the next page, for [`Events::resume`]. Resuming from the last page's cursor later returns the
+    /// events that have been recorded since.
     pub next: HistoryCursor,
     /// False if no more events are available now. If few events match, it may be true for a short or empty page.
     pub has_more: bool,
@@ -107,7 +108,8 @@ impl Events {
 
     /// The events at or after `time`, wherever they are in the journal.
     ///
-    /// An event has the time of the node that was called, so a later event may have an earlier time.
+    /// An event's time comes from the clock of the node that received the call, so a later event may have an earlier
+    /// time.
     pub fn since(mut self, time: Timestamp) -> Self {
         self.selection.since = Some(time);
         self

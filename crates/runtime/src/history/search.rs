@@ -15,9 +15,9 @@ const PAGE: usize = 16;
 /// Returns the offset up to which a reader needs no more events: the offset before its first unread event, or else the
 /// offset at which the search has stopped.
 ///
-/// A reader stores its position rarely while no event matches its `filter`, so it may be much further than its stored
-/// position says. The search begins at that `stored` position, and may stop at the offset `needed`. `is_read` is true
-/// for the events in between that the reader has processed or does not need.
+/// `stored` is the position that the reader last stored. The reader may be far ahead of it, since it rarely stores its
+/// position while no event matches its `filter`. The search begins at `stored`, and may stop once it has reached
+/// `needed`. `is_read` must return true for each event that the reader has processed or does not need.
 pub(crate) async fn read_upto(
     journal: &dyn Journal,
     stored: Offset,

@@ -1,8 +1,8 @@
 //! The task that ends the leases of processes that have died, are paused or are cut off. Every node runs it.
 //!
-//! A holder renews its leases by rewriting its [`HolderRecord`]. If this node sees such a record unchanged for the
-//! holder's lease time, it deletes the record and the holder's leases. The node measures that time with its own
-//! monotonic clock only, so the wall clocks of the nodes need not agree.
+//! A *holder* is a process that holds leases. It renews them by rewriting its [`HolderRecord`]. If this node sees such
+//! a record unchanged for the holder's lease time, it deletes the record and the holder's leases. The node measures
+//! that time with its own monotonic clock only, so the wall clocks of the nodes need not agree.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ const LOG_TARGET: &str = "catga_runtime::jobs::leases::expiry";
 /// The shortest pause between two scans of the holder records, since a holder may write thousands of times a second.
 const SCAN_PAUSE: Duration = Duration::from_millis(100);
 
-/// A longer lease time raises a finding, since nothing ends the leases of a dead holder before that time is over.
+/// A lease time above this raises a finding, since nothing ends the leases of a dead holder before that time is over.
 const USUAL_TIME_MAX: Duration = Duration::from_mins(10);
 
 /// The holders that the last scan has found, by their ids.
@@ -47,7 +47,8 @@ struct WatchedHolder {
 /// `started_at` is the offset that this node had applied before this process could hold a lease.
 pub(super) async fn run(scheduler: &Scheduler, started_at: Offset) {
     let node = &scheduler.node;
-    // A journal without journal time supports no jobs, and no leases either.
+    // Nothing to do if the journal keeps no clock of its own (*journal time*). Such a journal supports neither jobs nor
+    // leases.
     if node.journal.time_ms().is_none() {
         return;
     }
@@ -93,14 +94,15 @@ async fn scan_and_expire(
     let mut scan = RecordScan::new(&*node.journal, holder_record::PREFIX, "");
     let mut found = Holders::new();
     while let Some(ScannedRecord { offset, record, .. }) = scan.next::<HolderRecord>().await? {
-        // After a restore, the time of a holder from the backup begins only when an operator resumes the journal.
+        // Skip a holder whose record came from a restored backup until an operator resumes the journal. Only then does
+        // its lease time begin to run.
         let is_of_backup = record.incarnation != node.journal.incarnation();
         if is_of_backup && scheduler.awaits_resume().await? {
             continue;
         }
 
-        // A node without peers has locked its data directory. So a holder from before its start was a former process of
-        // this node, which has ended, and the leases of that holder expire at once.
+        // On a node without peers, expire a holder from before the node's start at once. Such a node locks its data
+        // directory, so that holder can only be an earlier process of this node, which has ended.
         let has_ended = node.peers.is_none() && offset <= started_at && !is_of_backup;
         let lease_time = Duration::from_millis(if has_ended { 0 } else { record.lease_time_ms });
         if lease_time > USUAL_TIME_MAX {
@@ -135,7 +137,7 @@ fn long_lease_time_finding(lease_time: Duration) -> Finding {
 /// Deletes the record of `holder` and the records of all its leases in one effect, on condition that the holder record
 /// is still the one written at `recorded_at`.
 ///
-/// That one condition covers the leases too, since a lease changes only together with the record of its holder.
+/// The lease records need no conditions of their own: every effect that changes one also changes its holder's record.
 async fn expire(scheduler: &Scheduler, holder: u64, recorded_at: Offset) -> Result<(), Fault> {
     let mut writes = Writes::default();
     if !Failpoint::ExpiryWithoutCondition.is_active() {

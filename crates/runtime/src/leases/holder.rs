@@ -1,6 +1,10 @@
 //! The holder: the task that acquires, renews and releases the leases of this process in the journal.
 //!
-//! | state | meaning | event | next state |
+//! The program's tasks note in the in-memory [`LeaseTable`] which leases they want, and the holder writes the matching
+//! records: one per lease, and one *holder record* for the whole process. An effect of the holder is *in doubt* if the
+//! holder has not learnt whether it has committed, for example after a timeout.
+//!
+//! | state | meaning | trigger | next state |
 //! |---|---|---|---|
 //! | unused | no task has asked for a lease yet | a task asks for one | unrecorded |
 //! | unrecorded | there is no holder record | an effect that acquires leases commits | lagging |
@@ -11,9 +15,9 @@
 //! | | | an effect commits that releases the last lease | unrecorded |
 //! | | | the holder finds its record deleted: its leases have expired | unrecorded |
 //!
-//! Each effect of the holder writes its [`HolderRecord`], on condition that the record is unchanged. So each effect
-//! also renews all leases. An effect is *in doubt* if the holder has not learnt whether it has committed. Once a later
-//! effect has committed, the condition of an effect in doubt fails, so it cannot commit late.
+//! Each effect of the holder writes its [`HolderRecord`], on condition that the record is unchanged. Rewriting that
+//! record is what renews leases, so each effect renews all of them. The condition also keeps an effect in doubt from
+//! committing late: once a later effect has changed the record, the earlier effect's condition fails.
 //!
 //! This file has the loop of the task, and reads and writes the holder record. [`step`] decides which leases the next
 //! effect acquires and releases.
@@ -42,7 +46,8 @@ use crate::command::leases;
 use crate::command::stored::encode;
 use crate::scheduler::Scheduler;
 
-/// The pause after a failed step is at most the lease time divided by this number, so that a renewal gets many tries.
+/// The pause after a failed step is at most the lease time divided by this number, so that a renewal can be tried many
+/// times before the leases are lost.
 const PAUSES_PER_LEASE_TIME: u32 = 30;
 
 /// The lower bound for the time limits that this file derives from the lease time, which may be very short.
@@ -57,20 +62,23 @@ struct Holder<'a> {
     id: u64,
     /// The offset that this node had applied when it first asked for a lease.
     began_at: Offset,
-    /// The offset at which the holder record was last written. None if there is no such record.
+    /// The offset at which the holder record was last written. `None` if there is no such record.
     recorded_at: Option<Offset>,
-    /// When the last effect that has committed was sent. Leases are valid from then, not from the response: another
-    /// node may have seen the effect, and begun to count the lease time, long before the response arrives.
+    /// When the holder sent its last successful effect. Leases are valid from then, not from the response: another node
+    /// may have seen the effect, and begun to count the lease time, long before the response arrives.
     renewed_at: Duration,
-    /// The leases that the journal may have for this holder although no waiter has got them. The effect that acquires
-    /// them is in doubt, or has committed too late. A later step releases them.
+    /// The leases that the journal may record as this holder's, although they were never given to a task of the
+    /// program. The effect that acquires them is either in doubt, or took so long that they were already lost. A later
+    /// step releases them.
     names_in_doubt: VecSet<Arc<str>>,
-    /// True if an effect that creates the holder record is in doubt. That effect could commit whenever the record is
-    /// absent, so the holder must not use its id again after the record is deleted.
+    /// True if an effect that creates the holder record is in doubt. That effect's condition is that the record is
+    /// absent, so it could still commit after the record has been created and deleted again. The holder therefore takes
+    /// a new id when its record is deleted.
     needs_new_id: bool,
-    /// The number of conflicts since the last effect that has committed.
+    /// How many of the holder's effects have conflicted since its last successful one.
     conflicts: usize,
-    /// True once the holder has seen that the journal was not restored, or was resumed after its restore.
+    /// True once the holder has seen that the journal may grant leases: it was never restored from a backup, or an
+    /// operator has resumed it since.
     is_resumed: bool,
     turns: Turns,
 }
@@ -133,7 +141,7 @@ impl Holder<'_> {
             {
                 return;
             }
-            // There is nothing to catch up with, or the journal has closed. Neither must end the wait.
+            // The holder is not lagging, or the journal has closed. Neither is a reason to wake up, so never complete.
             pending().await
         };
         let changed =
@@ -169,8 +177,8 @@ impl Holder<'_> {
         }
     }
 
-    /// Commits `writes`, which acquire the leases `acquired`, in one effect with the holder record. That record is
-    /// rewritten if `keeps_record`, and deleted otherwise.
+    /// Commits `writes` in one effect together with the holder record, which is rewritten if `keeps_record` and deleted
+    /// otherwise. `acquired` names the leases that `writes` acquire.
     ///
     /// Returns the offset of the effect, or `None` after a conflict.
     async fn commit(
@@ -205,8 +213,8 @@ impl Holder<'_> {
             return Err(fault);
         }
 
-        // The next step must read the effect that has won the conflict. The wait for that effect is short, because a
-        // node that lags must go on renewing.
+        // Wait until this node has applied the effect that won the conflict, so that the next step reads its records.
+        // Keep the wait short, since even a lagging node must go on renewing.
         self.conflicts += 1;
         node.confirmed_head(self.table.margin().max(TIME_LIMIT_MIN)).await?;
         Ok(None)
@@ -219,7 +227,7 @@ impl Holder<'_> {
             writes.require(key.clone(), self.recorded_at);
         }
 
-        // Rounded up, so that no other node waits for less than the lease time of this process.
+        // Round up, so that other nodes never expire these leases before this process's full lease time has passed.
         let lease_time_ms = self.table.lease_time.as_nanos().div_ceil(1_000_000);
         let record = HolderRecord {
             id: self.id,

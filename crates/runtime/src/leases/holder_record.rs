@@ -18,11 +18,12 @@ pub(super) struct HolderRecord {
     /// The holder's `limits.lease_time`. Other nodes wait this long for a renewal, whatever their own setting is.
     #[prost(uint64, tag = "2")]
     pub(super) lease_time_ms: u64,
-    /// The incarnation of the journal at this write. After a restore, it identifies a record from the backup.
+    /// The incarnation of the journal at this write. A restore from a backup changes the incarnation, so a record with
+    /// another value came from the backup.
     #[prost(fixed64, tag = "3")]
     pub(super) incarnation: u64,
-    /// The wall time of this write. No lease ends because of this time: it only tells `try_acquire` that the holder is
-    /// overdue.
+    /// The wall time of this write. Expiry does not use it. It only lets `try_acquire` guess that the holder has died,
+    /// and wait for the expiry instead of returning `None`.
     #[prost(uint64, tag = "4")]
     pub(super) renewed_ms: u64,
 }

@@ -1,17 +1,17 @@
 //! A lease that this process has acquired: [`Lease`] is the program's handle, and [`Grant`] has the state behind it.
 //!
-//! | state | meaning | event | next state |
+//! | state | meaning | trigger | next state |
 //! |---|---|---|---|
 //! | held | the program may act | a renewal commits in time | held |
 //! | | | no renewal commits in time, the node stops, or the run of a singleton ends | lost |
 //! | | | the program releases the lease, or drops its last clone | ended |
 //! | lost | the program must stop its work | the program releases the lease, or drops its last clone | ended |
-//! | | | the margin passes, which is a tenth of the lease time | ended |
+//! | | | the *margin*, a tenth of the lease time, has passed | ended |
 //! | ended | another process may get the lease | the holder task has deleted the record of the lease | released |
 //! | any | | the holder task finds that the lease has expired, or that task is dropped | released |
 //!
 //! No field stores the state: it follows from a deadline, the clock and three flags. So the program sees the loss of a
-//! lease even if the holder task, which renews it, is stuck.
+//! lease even if the *holder task*, the background task that renews and releases this process's leases, is stuck.
 
 use std::fmt;
 use std::sync::Arc;
@@ -29,7 +29,8 @@ use crate::scheduler::SIGNALLED;
 /// is dropped.
 ///
 /// A process that was paused may still act after its lease has passed to another process. So pass the
-/// [`token`](Self::token) to whatever the lease protects.
+/// [`token`](Self::token) to whatever the lease protects, which can then reject a token lower than one that it has
+/// seen.
 #[derive(Clone)]
 #[must_use = "the lease is released when this is dropped"]
 pub struct Lease(Arc<Handle>);
@@ -40,17 +41,19 @@ struct Handle {
     table: Arc<LeaseTable>,
 }
 
-/// The state of one acquired lease, from when it is recorded until it is released. The table of this process has a
-/// reference too, so a grant outlives the program's [`Lease`].
+/// The state of one acquired lease, from when it is recorded until it is released. The [`LeaseTable`] has a reference
+/// too, so a grant outlives the program's [`Lease`].
 pub(super) struct Grant {
     pub(super) name: Arc<str>,
     token: u64,
-    /// When the lease is lost, by the monotonic clock. The clock is read under this lock, so that a lease that one
-    /// thread has seen as lost is never extended by another.
+    /// When the lease is lost, by the monotonic clock. Read the clock only while holding this lock. Otherwise one
+    /// thread could extend a lease that another thread has just seen as lost.
     valid_until: Mutex<Duration>,
-    /// Signalled when the lease is revoked, to wake the callers of [`Lease::lost`].
+    /// Signalled when the lease is *revoked*, which makes it lost before its deadline. This wakes the callers of
+    /// [`Lease::lost`].
     revoked: Watermark,
-    /// True once the program has released the lease or dropped its last clone. It needs no time to stop then.
+    /// True once the program has released the lease or dropped its last clone. The lease then ends at once, without the
+    /// margin.
     is_given_up: AtomicBool,
     /// Signalled when the lease reaches the state *released*.
     released: Watermark,
@@ -66,8 +69,8 @@ impl Lease {
         &self.0.grant.name
     }
 
-    /// The fencing token. It is greater than the token of each earlier holder of this lease. After a restore, this is
-    /// true only if the wall clocks have passed the time of the last grant.
+    /// The fencing token. It is greater than the token of each earlier holder of this lease. After a restore from a
+    /// backup, this is true only if the wall clocks show a later time than when the lease was last acquired.
     pub fn token(&self) -> u64 {
         self.0.grant.token
     }
@@ -77,7 +80,7 @@ impl Lease {
         self.0.grant.time_left(&*self.0.table.host).is_some()
     }
 
-    /// Ready once the lease is lost: no renewal has succeeded for nine tenths of `limits.lease_time`, the node
+    /// Completes once the lease is lost: no renewal has succeeded for nine tenths of `limits.lease_time`, the node
     /// stops, or a clone has released it. The program has the last tenth to stop its work. A lost lease stays lost.
     ///
     /// # Panics
@@ -151,11 +154,11 @@ impl Grant {
         }
     }
 
-    /// How long the lease is still held without another renewal. None if the lease is no longer held.
+    /// How long the lease is still held without another renewal. `None` if the lease is no longer held.
     pub(super) fn time_left(&self, host: &dyn Host) -> Option<Duration> {
         let valid_until = self.valid_until.lock();
-        // `revoke` also moves `valid_until` to the present, but that is not enough in a test with virtual time. There,
-        // a plain thread reads a different clock than the tasks do.
+        // Check the flag as well as the deadline. `revoke` moves `valid_until` to the present, but in a test with
+        // virtual time, a plain thread reads a different clock than the tasks do, and might still see time left.
         let is_revoked = self.revoked.get() >= SIGNALLED;
         let left = valid_until.saturating_sub(host.now());
         if is_revoked || left.is_zero() { None } else { Some(left) }

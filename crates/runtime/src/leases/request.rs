@@ -16,8 +16,9 @@ pub struct LeaseRequest {
 }
 
 impl LeaseRequest {
-    /// Waits until this process holds the lease, also through an outage of the journal. Waiters have no order. If
-    /// another task of this process holds the lease, the caller waits as it would for another process.
+    /// Waits until this process holds the lease, and keeps waiting through an outage of the journal. Waiters are served
+    /// in no guaranteed order. If another task of this process holds the lease, the caller waits as it would for
+    /// another process.
     ///
     /// # Errors
     /// `invalid-message` for an empty name or one of more than 255 bytes, `overloaded` if the process holds or waits
@@ -32,8 +33,8 @@ impl LeaseRequest {
 
     /// Acquires the lease, or returns `None` if the lease is already held.
     ///
-    /// If the holder is overdue with its renewal, it has probably died. The call then waits for the lease to expire,
-    /// which takes up to the lease time.
+    /// If the current holder has not renewed the lease for a whole lease time, it has probably died. The call then
+    /// waits for the lease to expire, which takes up to the lease time.
     ///
     /// # Errors
     /// As [`acquire`](Self::acquire), and when the journal cannot grant the lease now.

@@ -25,7 +25,8 @@ const LOG_TARGET: &str = "catga_runtime::node::leases::singleton";
 /// lasts for this time after the last failure.
 const STREAK_GAP: Duration = Duration::from_mins(10);
 
-/// A run of this length resets the backoff, so that a task with occasional errors works for most of the time.
+/// A run that lasts at least this long resets the backoff, so that a task with occasional errors works for most of the
+/// time.
 const LASTING_RUN: Duration = Duration::from_secs(1);
 
 /// The error text of a run that was dropped because its lease was lost.
@@ -59,8 +60,8 @@ struct FailureStreak {
     last_error: String,
 }
 
-/// Revokes the lease when a run ends, even if the program has kept a clone of the lease. A thread with such a clone
-/// sees the loss, and still has the usual margin to stop before another node gets the lease.
+/// Marks the lease as lost when a run ends, even if the program has kept a clone of the lease. A thread with such a
+/// clone sees the loss, and has the usual tenth of the lease time to stop before another node gets the lease.
 struct RevokeOnDrop(Lease);
 
 impl Singleton {
@@ -82,8 +83,8 @@ impl Singleton {
         }
     }
 
-    /// Starts a task that runs the singleton again and again until the node drains. Also registers the health check
-    /// that reports its failures.
+    /// Starts a task that runs the singleton again and again until the node begins to shut down. Also registers the
+    /// health check that reports its failures.
     pub(crate) fn spawn(self, node: &Node) -> Task {
         let context = node.0.context.clone();
         let streak = Arc::<Mutex<FailureStreak>>::default();
@@ -99,7 +100,7 @@ impl Singleton {
 
         let scheduler = node.0.jobs.scheduler.clone();
         let leases = node.0.leases.clone();
-        // A singleton that only waits for its lease must not keep the node running.
+        // Hold the node weakly: a singleton that is only waiting for its lease must not keep a dropped node running.
         let weak_node = Arc::downgrade(&node.0);
         let runs = async move {
             let mut short_runs = 0_u32;
@@ -144,9 +145,11 @@ impl Singleton {
         );
 
         let context = node.0.context.clone();
-        // An error may quote personal data, so its text is cleaned before it is logged or reported.
+        // An error may quote personal data, so `clean` below encrypts its text if the node has root keys. `watch` marks
+        // the start of the run, so that `clean` can tell whether a person was erased since.
         let watch = context.error_texts.watch();
-        // The task is dropped inside of `CatchPanic` when the lease is lost, so a panic in a destructor is caught too.
+        // `unless` drops the program's task when the lease is lost. It is inside `CatchPanic`, so that a panic in one
+        // of the task's destructors is caught too.
         let run = CatchPanic::new(async {
             unless(held.lost(), async { (self.run)(node, held.clone()).await }).await
         });

@@ -8,7 +8,8 @@ use crate::Listing;
 use crate::command::leases::{self, LeaseRecord};
 use crate::scheduler::listing::RecordScan;
 
-/// A lease that is recorded in the journal. Its holder may have died, since such a lease is listed until it expires.
+/// A lease that is recorded in the journal. Its holder may have died: a dead holder's lease is still listed until it
+/// expires.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct LeaseStatus {

@@ -1,8 +1,8 @@
 //! The table of the leases that this process holds or waits for. It is in memory, and does no I/O.
 //!
 //! The tasks of the program add waiters to the table, and the [holder task](super::holder) answers them. For each name,
-//! the table has a queue of waiters and at most one [`Grant`]. So two tasks of one process exclude each other, as two
-//! processes do.
+//! the table has a queue of waiters and at most one [`Grant`], the state of an acquired lease. So two tasks of one
+//! process exclude each other, as two processes do.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,8 +22,8 @@ use crate::base::lifecycle::shutting_down;
 /// The maximum number of leases that one process holds or waits for.
 const NAMES_MAX: usize = 1024;
 
-/// The answer to a waiter. Only an impatient waiter is answered with `None`, which means that the lease is already
-/// held, or with a fault.
+/// The answer to a waiter. A waiter from `acquire` only ever gets the lease. An *impatient* waiter, from `try_acquire`,
+/// may instead get a fault, or `None` if the lease is already held.
 type Answer = Result<Option<Lease>, Fault>;
 
 /// The leases that this process holds or waits for, and the settings that a [`Lease`] needs.
@@ -70,14 +70,15 @@ pub(super) enum Patience {
     Impatient,
 }
 
-/// The leases of the table at one moment, sorted by what the holder task must do with them.
+/// The leases of the table at one moment, grouped by what the holder task must do with them.
 #[derive(Default)]
 pub(super) struct Survey {
     /// The leases to acquire: they have waiters and no grant.
     pub(super) wanted: Vec<Arc<str>>,
-    /// The leases to keep: each is held, or is lost while the program still has time to stop its work.
+    /// The leases to keep: those that are held, and those that are lost (not renewed in time, or revoked) but whose
+    /// [margin](LeaseTable::margin) has not passed yet.
     pub(super) kept: Vec<Arc<Grant>>,
-    /// The leases to release: the program has given them up, or its time to stop is over.
+    /// The leases to release: the program has given them up, or they are lost and their margin has passed.
     pub(super) ended: Vec<Arc<str>>,
 }
 
@@ -110,7 +111,7 @@ impl LeaseTable {
             return Err(shutting_down());
         }
         if slots.by_name.len() >= NAMES_MAX && !slots.by_name.contains_key(name) {
-            // Some slots may have only waiters that were cancelled.
+            // Before refusing, free the slots whose waiters have all been cancelled.
             slots.prune();
             if slots.by_name.len() >= NAMES_MAX {
                 let message = format!(
@@ -127,8 +128,8 @@ impl LeaseTable {
         Ok(receiver)
     }
 
-    /// Sorts the leases for a step of the holder task. Also refuses the impatient waiters for each lease that this
-    /// process keeps, since another of its tasks has that lease.
+    /// Groups the leases for a step of the holder task. Also answers the impatient waiters for each kept lease with
+    /// `None`, since another task of this process has that lease.
     pub(super) fn survey(&self) -> Survey {
         let mut slots = self.slots.lock();
         let now = self.host.now();
@@ -165,7 +166,7 @@ impl LeaseTable {
     }
 
     /// Stores `grant`, and gives its lease to the first waiter that is not cancelled. If there is no such waiter, the
-    /// lease is dropped here, so the holder task releases it again.
+    /// [`Lease`] is dropped here, which makes the holder task release it.
     pub(super) fn hand_out(self: &Arc<Self>, grant: Grant) {
         let grant = Arc::new(grant);
         let mut slots = self.slots.lock();

@@ -1,8 +1,11 @@
-//! Computes the base of fencing tokens. The token of a lease is this base plus the offset of the lease's record.
+//! Computes the *base* of fencing tokens. A fencing token is a number that grows with each *grant* (acquisition) of a
+//! lease, so that an external system can reject a former holder. It is the base plus the offset at which the lease's
+//! record was written.
 //!
 //! Offsets rise and the base never falls, so tokens rise. But offsets repeat after a restore, or when a store has lost
 //! its last records. So a grant also raises the base when needed, to keep tokens near the wall time in microseconds.
-//! Tokens then rise across a restore too, provided that the clocks have passed the time of the last grant.
+//! Tokens then rise across a restore too, provided that the wall clocks show a later time than at the last grant before
+//! the restore.
 
 use std::time::Duration;
 
@@ -18,11 +21,12 @@ use crate::scheduler::Scheduler;
 /// The key of the [`BaseRecord`].
 const KEY: &str = "catga.agenda/token-base";
 
-/// How far tokens may lag behind the wall time before a grant raises the base. Grants of different leases conflict with
-/// each other only when one of them raises the base.
+/// How far tokens may lag behind the wall time before a grant raises the base. The base is not raised at every grant,
+/// because raising it conflicts with concurrent grants of all other leases.
 const LAG_MAX_US: u64 = 1_000_000;
 
-/// How long a grant waits for the members to confirm the wall clock, if it may also keep the recorded base.
+/// How long a grant waits for the other members to confirm that this node's wall clock agrees with theirs. After that,
+/// the grant goes on with the recorded base.
 const CONFIRMATION_WAIT: Duration = Duration::from_millis(300);
 
 /// The record of the base, which all leases of a journal share.
@@ -30,16 +34,18 @@ const CONFIRMATION_WAIT: Duration = Duration::from_millis(300);
 struct BaseRecord {
     #[prost(uint64, tag = "1")]
     base: u64,
-    /// The incarnation of the journal at this write. After a restore, it shows that the base is from the backup.
+    /// The incarnation of the journal at this write. A restore from a backup changes the incarnation, so a record with
+    /// another value came from the backup.
     #[prost(fixed64, tag = "2")]
     incarnation: u64,
 }
 
-/// Returns the base for the leases that `writes` acquire. Adds the condition that the recorded base is unchanged, and
-/// the new record if the base changes.
+/// Returns the base for the leases that `writes` acquire. Adds to `writes` the condition that the base's record is
+/// unchanged, and a new record if the base changes.
 ///
-/// The same effect may renew other leases, so this waits at most `wait_max` for the members to confirm the wall clock.
-/// Only the first grant of an incarnation cannot do without the confirmation, and waits for up to `limits.deadline`.
+/// Before raising the base, this waits for the members to confirm the wall clock. It waits at most `wait_max`, since
+/// the same effect may have to renew other leases in time. The exception is an incarnation's first grant, in a new or
+/// just restored journal: it cannot do without the confirmation, and waits for up to `limits.deadline`.
 ///
 /// # Errors
 /// If the record cannot be read, or if the clock is not confirmed for the first grant of an incarnation.
@@ -66,8 +72,8 @@ pub(super) async fn base(
 
     let mut base = stored_base;
     if should_raise && !Failpoint::TokenIgnoresClock.is_active() {
-        // The members must confirm the clock. One clock that is years ahead would issue tokens that are greater than
-        // all the tokens after a later restore.
+        // Use the wall clock only if the members confirm it. A clock that is years ahead would issue huge tokens. After
+        // a restore, the new tokens would come from a correct clock, and be smaller than those.
         let wait =
             if is_first_grant { node.limits.deadline } else { wait_max.min(CONFIRMATION_WAIT) };
         let _ = timeout(&*node.host, wait, clock.confirm_wall()).await;

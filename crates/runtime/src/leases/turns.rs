@@ -1,7 +1,8 @@
 //! Lets processes take turns at a lease that several of them keep asking for.
 //!
 //! The leader sees each release before the other nodes do, so without these rules it would win the lease every time:
-//! - A process that has been using a lease for [`TURN_TIME`] pauses after its next release, before it asks again.
+//! - A process may release and reacquire a lease freely for [`TURN_TIME`], its *turn*. At the first release after that,
+//!   it pauses before it asks again.
 //! - A process that has waited for another holder asks only after a short random delay, so the waiters have equal
 //!   chances.
 //!
@@ -22,14 +23,15 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// The longest random delay of a process that has waited for another holder.
 const DELAY_MAX: Duration = Duration::from_millis(40);
 
-/// The turns of this process at the leases that it has used lately, by the name of the lease.
+/// This process's turn for each lease that it has used lately, by lease name.
 #[derive(Default)]
 pub(super) struct Turns(VecMap<Arc<str>, LeaseTurn>);
 
-/// The turn of this process at one lease. All times are those of the monotonic clock.
+/// This process's turn for one lease. All times are readings of the monotonic clock.
 #[derive(Default)]
 struct LeaseTurn {
-    /// When the turn began: the first grant since the last pause, or since another process held the lease.
+    /// When the turn began: the first time that this process acquired the lease after its last pause, or after another
+    /// process held it. `None` between turns.
     began_at: Option<Duration>,
     /// This process does not ask for the lease before this time.
     not_before: Duration,
@@ -40,8 +42,8 @@ struct LeaseTurn {
 }
 
 impl Turns {
-    /// Keeps the turns at the leases that are `in_use`. The turn at any other lease is forgotten once its pause is over
-    /// and the lease has been unused for [`PAUSE_MIN`].
+    /// Marks the leases `in_use` as used now, and removes stale entries. An entry is stale once its pause is over and
+    /// its lease has been unused for [`PAUSE_MIN`].
     pub(super) fn retain<'a>(&mut self, in_use: impl Iterator<Item = &'a Arc<str>>, now: Duration) {
         for name in in_use {
             self.turn_at(name).used_at = now;
@@ -54,8 +56,8 @@ impl Turns {
         self.turn_at(name).began_at.get_or_insert(now);
     }
 
-    /// Notes that this process has released the lease `name`, by an effect that took `commit_time`. If the turn has
-    /// lasted for [`TURN_TIME`], it ends and a pause begins.
+    /// Notes that this process has released the lease `name`, by an effect that took `commit_time` to commit. If the
+    /// turn has lasted for [`TURN_TIME`], it ends and a pause begins.
     pub(super) fn note_released(&mut self, name: &Arc<str>, commit_time: Duration, now: Duration) {
         let turn = self.turn_at(name);
         turn.used_at = now;
@@ -76,8 +78,8 @@ impl Turns {
         turn.has_waited = true;
     }
 
-    /// Returns when this process may ask for the lease `name`, which is free. The first call after a wait for another
-    /// holder draws the random delay.
+    /// Returns when this process may ask for the lease `name`, which is free. If another process has held the lease
+    /// since the last call, this adds a new random delay.
     pub(super) fn next_try(&mut self, name: &Arc<str>, host: &dyn Host) -> Duration {
         let turn = self.turn_at(name);
         if std::mem::take(&mut turn.has_waited) {

@@ -1,8 +1,9 @@
 //! Makes the backups of a node, on request or by a schedule, and counts them in the metrics.
 //!
-//! The journal copies its own files, and [`ViewCopies`] adds the views. This module decides what else a backup gets:
-//! the list of erased people, a note that jobs are held, and the permission to remove older backups. A value of
-//! [`Backups`] names the destination, which is a directory or a bucket, and carries these options.
+//! The journal copies its own files, and [`ViewCopies`] adds the views. This module sets the remaining options of a
+//! backup: the list of erased people to store with it, a note if the node's jobs are *held* (kept from running), and
+//! which older backups it may remove. A [`Backups`] value carries these options, and names the destination: a directory
+//! or a bucket.
 //!
 //! - [`schedule`]: where scheduled backups go and how often, from the program and from the settings.
 //! - [`timer`]: the task that follows the schedule.
@@ -41,7 +42,7 @@ pub(crate) struct BackupMaker {
     failures: Counter,
     /// The time of the last backup. The gauge is registered only once there is a backup, so that it never shows zero.
     last_backup_time: OnceLock<Gauge>,
-    /// Tells the destinations of backups about the people who are erased after a backup.
+    /// Writes each new erasure of a person to the backup destinations, without waiting for the next backup.
     pub(crate) erasures: LaterErasures,
     /// The destination of the scheduled backups, if the node has a schedule.
     pub(crate) scheduled: OnceLock<Backups>,
@@ -72,7 +73,8 @@ impl BackupMaker {
         })
     }
 
-    /// Starts the task that follows `schedule`. From then on, the destination of the schedule also gets each erasure.
+    /// Starts the task that follows `schedule`. From then on, each erasure of a person is also written to the
+    /// schedule's destination.
     pub(crate) fn start(self: &Arc<Self>, mut schedule: BackupSchedule) -> Task {
         let node = &self.commands.node;
         schedule.into = (node.locate)(schedule.into);
@@ -115,7 +117,8 @@ impl BackupMaker {
                 Err(error) => Box::pin(std::future::ready(Err(error))),
             };
 
-            // A task awaits the backup, so that the metrics count the result even if the caller drops this future.
+            // Await the backup in a separate task, so that the metrics count the result even if the caller drops this
+            // future.
             let maker = Arc::downgrade(self);
             let (result_tx, result_rx) = oneshot::channel();
             let task = async move {
@@ -127,7 +130,7 @@ impl BackupMaker {
                 if let Some(maker) = maker.upgrade() {
                     maker.count(made.is_ok());
                     if made.is_ok() {
-                        // A restore of this backup must also repeat the erasures that come after it.
+                        // Write future erasures to this destination too, so that a restore of this backup repeats them.
                         let is_configured = false;
                         maker.erasures.list_in(&maker.commands, destination, is_configured);
                     }
@@ -165,8 +168,9 @@ async fn prepare(
     let head = node.confirmed_head(node.limits.deadline).await?;
 
     let mut into = keep_all_while_module_moves(commands, into).await;
-    // A copy must not remove the backups of the journal from which it was restored. A damaged index must not prevent a
-    // backup, so a journal that cannot be read here counts as a copy.
+    // Allow the removal of old backups of the journals that this one has replaced. Do not allow it if this journal may
+    // be a test copy: a copy restored from production must not remove production's backups. If the check fails, as with
+    // a damaged index, assume a test copy rather than fail the backup.
     if !may_be_copy(commands).await.unwrap_or(true) {
         into = into.removing_former_journals();
     }
@@ -194,10 +198,11 @@ fn task_aborted() -> BackupError {
     Fault::internal("the backup task was aborted").into()
 }
 
-/// True if this journal may be a copy, such as one for a rehearsal, and not the successor of a lost journal.
+/// True if this journal may be a *test copy*: restored from a backup to try something out, while the original still
+/// runs. The other reason for a restore is to replace a lost journal.
 ///
-/// The sign of a copy is that its jobs are held: either by `CATGA_HOLD_JOBS`, or because no operator has run `resume`
-/// since the restore.
+/// A test copy is recognized by its held jobs. They are held either by `CATGA_HOLD_JOBS`, or because no operator has
+/// run `resume` since the restore.
 async fn may_be_copy(commands: &Commands) -> Result<bool, Fault> {
     if commands.node.supervisor.is_held() {
         return Ok(true);

@@ -1,4 +1,5 @@
-//! Keeps a checkpoint of the journal and its views in the database that has the log, so that the log can be cut.
+//! If the log is kept in a database, stores a checkpoint of the journal and its views there too. The log can then be
+//! *cut*: the records that the checkpoint covers are deleted.
 //!
 //! With `journal.checkpoint_in_database`, the database has at every moment either the whole log, or a checkpoint and
 //! all records after that checkpoint. So a dump of the database is enough to start a node. A checkpoint has the format
@@ -8,12 +9,12 @@
 //! |---|---|---|
 //! | due | copies the journal and the views into the database | written |
 //! | written | checks that no needed view is missing, and reads the checkpoint back | accepted, or else discarded |
-//! | accepted | cuts the log, removes older checkpoints, and lets retention forget | replaced by a later checkpoint |
+//! | accepted | cuts the log, removes older checkpoints, and unblocks retention | replaced by a later checkpoint |
 //!
 //! `docs/internals/tape.md` gives the reasons for the design.
 //!
 //! - [`port`]: the steps that the backend implements, since only the backend knows the log.
-//! - [`coverage`]: tells retention whether the views in the accepted checkpoint allow it to forget an event.
+//! - [`coverage`]: makes retention keep an event until the views in the accepted checkpoint have folded it.
 
 mod coverage;
 pub(crate) mod port;
@@ -35,22 +36,24 @@ use crate::views::stored_view::StoredView;
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::database_checkpoint";
 
-/// The longest pause after a successful round. Each round costs the database three transactions.
+/// The longest pause after a successful [round](DatabaseCheckpointer::round). Each round costs the database three
+/// transactions.
 const ROUND_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// The pauses after failed checkpoints. They grow long, since each attempt writes everything that is new since the last
 /// successful checkpoint.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_hours(1));
 
-/// The age at which a checkpoint is replaced if the journal has later effects. Compacted events and the keys of erased
-/// people leave the database only when the checkpoint that has them is replaced.
+/// A checkpoint of this age is replaced, unless the journal has not changed since. This limits how long deleted data
+/// stays in the database: an old checkpoint still contains compacted events and the keys of erased people.
 const AGE_MAX: Duration = Duration::from_hours(24);
 
-/// The least age of a checkpoint that is replaced for the sake of retention, in multiples of `limits.forget_interval`.
+/// The minimum age of a checkpoint before it is replaced at retention's request, in multiples of
+/// `limits.forget_interval`.
 const RETENTION_ROUNDS: u32 = 15;
 
-/// Retention waits another [`RETENTION_ROUNDS`] for each 4 MiB that the last checkpoint has written. With the default
-/// limits, the checkpoints that retention requests therefore write about 16 MiB an hour at most.
+/// That minimum age grows by another [`RETENTION_ROUNDS`] intervals for each 4 MiB that the checkpoint has written.
+/// With the default limits, the checkpoints that retention requests therefore write about 16 MiB an hour at most.
 const PACED_BYTES: u64 = 4 << 20;
 
 /// The task that adds checkpoints to the database. It runs on every node, and acts only on the leader.
@@ -81,7 +84,7 @@ impl DatabaseCheckpointer {
         Self { node, database, copies, coverage: Arc::new(ViewCoverage::new(views)) }
     }
 
-    /// Runs rounds until the node drains.
+    /// Runs rounds until the node begins to shut down.
     pub(crate) async fn run(self) {
         let node = &self.node;
         let work = node.supervisor.work(WorkKind::Task, "checkpoint in the database");
@@ -109,7 +112,7 @@ impl DatabaseCheckpointer {
         }
     }
 
-    /// Maintains the database and adds a checkpoint if one is due, provided that this node leads.
+    /// On the leader, removes obsolete log records and checkpoints, and adds a checkpoint if one is due.
     async fn round(&self) -> Result<(), RoundError> {
         if !self.node.leads() {
             self.coverage.reset();
@@ -124,7 +127,8 @@ impl DatabaseCheckpointer {
         Ok(())
     }
 
-    /// Lets the backend remove what the accepted checkpoint replaces, and returns the state of the checkpoints.
+    /// Lets the backend remove the log records and older checkpoints that the accepted checkpoint has made obsolete.
+    /// Returns the state of the checkpoints.
     async fn maintain(&self) -> Result<DatabaseCheckpoint, RoundError> {
         let stored = self.database.maintain().await.map_err(RoundError::Maintaining)?;
         if !stored.is_accepted {
@@ -133,7 +137,8 @@ impl DatabaseCheckpointer {
         Ok(stored)
     }
 
-    /// True if a new checkpoint is needed: by the log, because of the age of the newest checkpoint, or by retention.
+    /// True if a new checkpoint is needed, for one of three reasons: the backend asks for one, the newest checkpoint
+    /// has reached [`AGE_MAX`], or retention needs newer copies of the views.
     async fn is_due(&self, stored: &DatabaseCheckpoint) -> bool {
         if stored.is_due {
             return true;
@@ -164,8 +169,9 @@ impl DatabaseCheckpointer {
     /// Writes a new checkpoint, and then either accepts or discards it.
     async fn add_checkpoint(&self) -> Result<(), String> {
         let journal = &*self.node.journal;
-        // This is read before the views are copied. Retention goes on meanwhile, and may request later events that the
-        // copies do not include.
+        // Before copying the views, read up to which offsets retention wants to forget. Retention may raise those
+        // offsets during the copy. The copies may lack the additional events, so this checkpoint must not allow
+        // forgetting them.
         let needed = self.coverage.needed_views(journal).await;
         let writing = self.copies.clone().back_up(self.database.backups(), journal.applied().get());
         let checkpoint = writing.await.map_err(|error| error.to_string())?;

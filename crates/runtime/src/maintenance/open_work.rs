@@ -1,8 +1,9 @@
 //! Finds the age of the oldest unfinished work: a dead letter, a waiting send or an open saga.
 //!
-//! Such work may still repeat or compensate a step in the program's own database. The inbox that cleans a table of
-//! commands in that database therefore asks for this age, and keeps the rows that the work may need. For example, a
-//! saga that has been paused for two months must still find the steps that it ran before the pause.
+//! Such work may still repeat or compensate a step that ran in the program's own database. That database's command
+//! table has a row for each step, and an inbox deletes the old rows. The inbox asks for this age, so that it keeps the
+//! rows that the work may need. For example, a saga that has been paused for two months must still find the steps that
+//! it ran before the pause.
 
 use std::time::Duration;
 
@@ -44,9 +45,11 @@ pub(crate) async fn open_for(node: &NodeContext) -> Result<Duration, Fault> {
     Ok(Duration::from_millis(now_ms.saturating_sub(since_ms)))
 }
 
-/// Returns the wall time of the effect at `offset`. A record has no time of its own, only the offset of its effect.
+/// Returns the wall time of the effect at `offset`. This is how a record is dated, since a record has no time of its
+/// own, only the offset of the effect that wrote it.
 ///
-/// The time of the last earlier event is only a fallback, since a service that only sends commands records no events.
+/// If the effect cannot be found, this falls back to the last event up to `offset`. That time can be far too early,
+/// since a service that only sends commands records no events.
 async fn effect_time_ms(journal: &dyn Journal, offset: Offset) -> Result<u64, Fault> {
     let mut search = EffectSearch::between(Offset(offset.0.saturating_sub(1)), offset);
     match journal.find_effect(&mut search).await {

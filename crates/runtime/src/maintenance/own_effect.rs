@@ -8,7 +8,8 @@ use crate::command::commit::{InternalEffect, Writes};
 
 /// Commits `writes` and `directive` as one effect that no job or call has caused, and returns the engine's verdict.
 ///
-/// Unlike the commit of a job, this also works on a node whose release is outdated.
+/// Unlike `Committer::commit_writes`, which jobs use, this also commits on a node whose release is too old to read all
+/// of the journal's events.
 pub(crate) async fn commit(
     commands: &Commands,
     writes: Writes,

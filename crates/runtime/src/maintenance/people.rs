@@ -1,10 +1,10 @@
 //! Maintains the keys that protect personal data, and makes sure that a restore brings no erased person back.
 //!
-//! The data of each person is encrypted with a key of that person. The journal stores these keys, encrypted in turn
-//! with a *root key* that the program supplies. An *erasure* destroys the key of one person, which makes the data
-//! unreadable. [`crate::command::people`] does the encrypting and the erasing.
+//! Each person's data is encrypted with that person's own key. The journal stores these keys, encrypted in turn with a
+//! *root key* that the program supplies. An *erasure* destroys the key of one person, which makes the data unreadable.
+//! [`crate::command::people`] does the encrypting and the erasing.
 //!
-//! - [`root_key_check`]: checks at the start that this node has the root keys of the journal.
+//! - [`root_key_check`]: checks that a starting node has the root keys that the journal uses.
 //! - [`rotation`]: encrypts the keys of all people with a new root key.
 //! - [`erasures`]: stores the list of erased people with each backup, and repeats these erasures after a restore.
 //! - [`later_erasures`]: keeps that list up to date between two backups.

@@ -2,7 +2,7 @@
 //!
 //! A *rehearsal* decodes the command of each waiting send, and replays each open saga against its recorded steps. It
 //! runs no handler and no step. For example, if a release removes a command that a waiting send still names, the
-//! rehearsal reports that send, which would otherwise fail only once this build leads.
+//! rehearsal reports that send. Otherwise the problem would show only once a node with this build becomes the leader.
 //!
 //! A rehearsal has two uses:
 //! - [`rehearse`] checks all jobs without a running node, as on a restored backup, and returns a [`Rehearsal`].
@@ -33,10 +33,11 @@ use crate::{Finding, FindingCode, sagas, sends};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::rehearsal";
 
-/// The most sends that a running node checks in one rehearsal, and also the most sagas.
+/// In one rehearsal, a running node checks at most this many sends, and at most this many sagas.
 const NODE_JOBS_MAX: usize = 10_000;
 
-/// The longest time that a running node spends on one rehearsal. Its start waits for the first rehearsal.
+/// The longest time that a running node spends on one rehearsal. This also limits how long the first rehearsal delays
+/// the node's start.
 const NODE_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The interval at which a node repeats the rehearsal while jobs fail in it.
@@ -46,7 +47,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 /// segment, for example, is usually repaired within seconds.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The most findings in a [`Rehearsal`], and also the most warnings.
+/// A [`Rehearsal`] lists at most this many findings, and at most this many warnings.
 const FINDINGS_MAX: usize = 100;
 
 /// The result of [`Builder::rehearse`](crate::Builder::rehearse).
@@ -100,7 +101,8 @@ async fn check_jobs(
         _ => true,
     };
     let build = host.and_then(|host| host.build_id());
-    // With balanced execution, another node may have the handler of a command that this build lacks.
+    // With balanced execution, jobs run on any node that has their handler. So skip the commands that this build does
+    // not know: another node may handle them.
     let is_balanced = commands.is_some_and(|commands| commands.balancer.balance.is_some());
     let must_check = |command: &str| !is_balanced || catalog.get(command).is_ok();
     let mut doubts = FieldsInDoubt::new();
@@ -127,7 +129,7 @@ async fn check_jobs(
         rehearsal.sagas += 1;
         let id = SagaId::of_job(&open.name);
         let command = id.parts().command;
-        // A saga that is paused because it has crashed the process could do so again in a replay.
+        // Skip a saga that was paused for crashing the process, since a replay could crash the process again.
         let has_crashed = open.record.block.as_ref().is_some_and(|block| block.is_by_crash);
         if must_check(&command)
             && !has_crashed
@@ -159,7 +161,7 @@ fn keyed_by_text(finding: Finding) -> (String, Finding) {
 /// Runs `check` for the job `name`.
 ///
 /// The check runs code of the program, which may crash the process. A running node therefore has an `inspector`, which
-/// fails without running the check if this job has crashed the process several times.
+/// returns an error instead of running the check if this job has already crashed the process several times.
 fn inspect(
     inspector: Option<&Inspector<'_>>,
     name: &str,
@@ -173,7 +175,7 @@ fn inspect(
 
 /// Rehearses the jobs on a starting node. If the rehearsal fails, this returns a task that repeats it until it passes.
 pub(crate) async fn rehearse_at_start(scheduler: &Arc<Scheduler>) -> Option<Task> {
-    // A process that holds its jobs runs none of their code, not even in a replay.
+    // Skip the rehearsal under `CATGA_HOLD_JOBS`: such a process must run no code of its jobs, not even in a replay.
     if scheduler.node.supervisor.is_held() {
         return None;
     }
@@ -213,7 +215,7 @@ struct FailedRehearsal {
     repeat_after: Duration,
 }
 
-/// Rehearses on a running node, and raises or clears the finding `rehearsal-failed`. Returns none if nothing failed.
+/// Rehearses on a running node, and raises or clears the finding `rehearsal-failed`. Returns `None` if nothing failed.
 async fn rehearse_and_report(scheduler: &Scheduler) -> Option<FailedRehearsal> {
     let checked = check_jobs(&scheduler.catalog, scheduler.journal(), Some(scheduler)).await;
     let repeat_after = if checked.is_ok() { REPEAT_INTERVAL } else { RETRY_INTERVAL };

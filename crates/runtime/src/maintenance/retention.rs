@@ -1,8 +1,16 @@
-//! Retention: forgets the events before the end or the new beginning of a stream, once no reader needs them.
+//! Retention: forgets the old events of a stream, once nothing needs them any more.
 //!
-//! The effect that ends a stream, or begins it again, also adds an *entry* to a queue in the journal. The entry is
-//! *due* when the time for which the old events are kept has passed, for example 90 days after an order was closed.
-//! Each node runs the task [`Retention`], which goes through these phases:
+//! A program marks events as old in two ways. `end` closes a stream for good, as when an order is completed.
+//! `begin_again` lets the stream go on from an event that replaces its past, such as an opening balance. In both cases,
+//! the events before that point can be *forgotten*: reads no longer return them. They must first have been processed by
+//! every *reader*: the views and subscribers of all members, and other applications that import events.
+//!
+//! If the aggregate declares a retention period, such as `ended = "90d"`, the effect that records the `end` or
+//! `begin_again` also adds an *entry* (a record, unrelated to log entries) to a queue in the journal. Ended sagas have
+//! a second queue. An entry becomes *due* when its period is over. Periods are measured in *journal time*, which the
+//! leaders count on their monotonic clocks.
+//!
+//! Each node runs the task [`Retention`]. One *round* of the task goes through these phases:
 //!
 //! | phase | what the node does | next phase |
 //! |---|---|---|
@@ -17,10 +25,10 @@
 //!
 //! - [`queue`]: reads the due entries.
 //! - [`readers`]: checks how far the readers of this node have read.
-//! - [`importers`]: records how far each application that imports events has copied.
-//! - [`progress`]: the report in which a follower tells the leader the result of that check.
+//! - [`importers`]: records how far each importing application has copied this journal's events.
+//! - [`progress`]: the report in which a follower tells the leader how far its readers have read.
 //! - [`forgetting`]: the leader's pass over the due entries.
-//! - [`blockers`]: the reasons for which a due entry must wait.
+//! - [`blockers`]: the reasons why a due entry may be *blocked*, which means that its events must be kept for now.
 //! - [`batch`]: the effect that forgets the events of many entries.
 //! - [`compaction`]: a separate task, which frees the disk space of forgotten events.
 
@@ -53,49 +61,51 @@ use crate::sagas::SagaRuntime;
 use crate::scheduler::Scheduler;
 use crate::views::copies::ViewCopies;
 
-/// The least time between two reads of the queues while nothing is due. Each new entry wakes the task, and every saga
-/// adds an entry, so a busy node would otherwise read the queues all the time.
+/// The minimum time between two reads of the queues while nothing is due. Every saga that ends adds an entry, and every
+/// new entry wakes the task. Without this pause, a busy node would read the queues all the time.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The longest sleep before the journal time is read again.
+/// While the task waits for an entry to become due, it checks the journal time at least this often.
 const SLEEP_MAX: Duration = Duration::from_hours(1);
 
-/// The pause after a round, for each due entry that is left. The next round reads all of these entries again, and the
-/// pause limits that work to 1% of a core.
+/// After a round, the task pauses at least this long per due entry that is still queued: 100 s for 100,000 entries.
+/// Every round reads all due entries again, and the pause limits that work to 1% of a core.
 const PAUSE_PER_ENTRY: Duration = Duration::from_millis(1);
 
-/// The most due entries that wait for a copy of a view that backups share. With more entries, retention ignores the
-/// copy, since [`PAUSE_PER_ENTRY`] would otherwise add up to hours.
+/// Retention delays forgetting so that backups can reuse a [view copy](Retention::view_copies), but only while at most
+/// this many entries are due. Otherwise the backlog could grow until [`PAUSE_PER_ENTRY`] adds up to hours.
 const BLOCKED_BY_COPIES_MAX: u32 = 500_000;
 
 /// The task that forgets events. It runs on every node.
 pub(crate) struct Retention {
     pub(crate) scheduler: Arc<Scheduler>,
-    /// A saga that waits for an event keeps the stream of that event from being forgotten.
+    /// Used to find the sagas that wait for an event. An event that such a saga may still need is not forgotten.
     pub(crate) sagas: Arc<SagaRuntime>,
     pub(crate) readers: Readers,
-    /// The copies of views for backups and for other members. A copy is usable only while all later events are kept.
+    /// The *view copies*: the files of a view as they were at some offset, made for a backup or for another member.
+    /// Whoever installs a copy must fold the events after that offset, so forgetting one of them makes the copy
+    /// useless.
     pub(crate) view_copies: Arc<ViewCopies>,
 }
 
-/// A summary of the entries that are due in one round. Each member checks its readers against this summary.
+/// A summary of the entries that are due in one round. It tells a member how far its readers must have read.
 #[derive(Clone, Copy, Debug, Default)]
 struct DueSummary {
     /// The journal time at which the entries were read.
     read_at_ms: u64,
     /// The number of entries.
     count: u32,
-    /// The highest offset of any entry. A reader that has passed this offset blocks none of the entries.
+    /// The highest offset of any entry. A reader that has reached this offset needs none of the due events.
     last_offset: Offset,
-    /// The latest journal time at which one of the entries became due.
+    /// When the most recently due entry became due, in journal time.
     last_due_ms: u64,
 }
 
 impl Retention {
-    /// Runs until the node drains.
+    /// Runs until the node begins to shut down.
     pub(crate) async fn run(self) {
         let scheduler = &self.scheduler;
-        // Entries become due by journal time, which not every journal implements.
+        // Do nothing if this `Journal` implementation has no journal time, since no entry could ever become due.
         if scheduler.node.journal.time_ms().is_some() {
             unless(
                 scheduler.draining(),
@@ -116,7 +126,8 @@ impl Retention {
         let mut queues = RetentionQueues::new(&*node.journal);
         let interval = node.limits.forget_interval;
 
-        // A former process may have left snapshots from before events that are forgotten.
+        // Delete the aggregate snapshots that are older than the first kept event of their stream. An earlier process
+        // may have left some behind.
         if let Some(snapshots) = commands.streams.snapshots.get() {
             snapshots.sweep(node).await?;
         }
@@ -139,10 +150,13 @@ impl Retention {
             }
 
             let due = self.prepare_due_entries(&queues).await?;
-            // Retention and backups take turns, so that no backup gets a copy of a view that is about to be outdated.
+            // `turn.release` below allows the events up to an offset to be forgotten, which could make a running
+            // backup's view copy useless. So if a view has newly due events, wait for the running backups, and keep new
+            // ones out until that call.
             let turn = self.view_copies.retention_turn().await;
             let mut progress = self.readers.progress(commands, due).await?;
-            // A copy that backups share counts as one more reader, since a restore folds the later events into it.
+            // Successive backups reuse one view copy for a while. Treat that copy as one more reader, which has read up
+            // to `copy.after`: a restore must fold the events after that offset into the copy.
             if let Some(copy) = turn.hold()
                 && copy.after.0 < progress.upto
                 && due.count <= BLOCKED_BY_COPIES_MAX
@@ -165,7 +179,8 @@ impl Retention {
                 }
                 blocked
             } else {
-                // Only the leader knows which entries are blocked. This node may have the finding from when it led.
+                // Only the leader knows which entries are blocked, so a follower clears the finding that it may have
+                // raised while it was the leader.
                 node.findings.clear(FindingCode::ForgettingOverdue);
                 progress.report(commands, due).await?;
                 due.count
@@ -176,8 +191,8 @@ impl Retention {
 
     /// Reads the due entries, and returns their summary.
     ///
-    /// This also prepares the node for the loss of their events. It tells the copies of views which events are due, and
-    /// drops the cached states and snapshots of aggregates that are older than the first kept event.
+    /// This also prepares the node for the loss of their events. It tells `view_copies` which events are due. It also
+    /// drops an aggregate's cached state and snapshot if they are older than the first event that its stream will keep.
     async fn prepare_due_entries(&self, queues: &RetentionQueues) -> Result<DueSummary, Fault> {
         let commands = &*self.scheduler.commands;
         let read_at_ms = commands.balancer.journal_time_ms();

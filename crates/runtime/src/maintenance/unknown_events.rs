@@ -3,8 +3,9 @@
 //! For example, a release renames the event `OrderPlaced` to `OrderCreated`, and declares no past schema with the old
 //! name. Views read the history by the names of events, so they would skip the old events without any error.
 //!
-//! The search covers the whole history up to the start of this node. The start waits for the first pages, and a
-//! background task reads the rest. A part that cannot be read becomes a [`Gap`], which the task tries again later.
+//! The search covers all events that were recorded before this node started. The node's start waits for the first
+//! pages, and a background task reads the rest. A part that cannot be read becomes a [`Gap`], which the task tries
+//! again later.
 //!
 //! - [`bookmark`]: stores how far the search has come, so that the next start of the same executable continues there.
 
@@ -32,16 +33,17 @@ const LOG_TARGET: &str = "catga_runtime::upkeep::unknown_events";
 /// The number of events in one read.
 const PAGE: usize = 256;
 
-/// The number of reads that the start of a node waits for, so that a short history has its findings at once.
+/// A starting node waits for this many reads. A short history is thus searched completely before the start returns.
 const START_READS: usize = 16;
 
 /// The number of reads between two writes of the bookmark. Each write costs a sync.
 const BOOKMARK_INTERVAL: u64 = 400;
 
-/// The most findings that one search raises. Further unknown events are reported once these have been corrected.
+/// One search raises at most this many findings. Further unknown events are reported once these have been corrected.
 const FINDINGS_MAX: usize = 16;
 
-/// A failed read postpones the next sixteenth of the history. So the first pass leaves at most this many gaps.
+/// After a failed read, the search skips `1 / GAPS_MAX` of the history, and returns to that gap later. So the first
+/// pass leaves at most this many gaps.
 const GAPS_MAX: u64 = 16;
 
 /// The wait before the gaps are read again. It grows with each attempt, since damage may last for a long time.
@@ -56,9 +58,9 @@ struct Search {
     end: Offset,
     /// The events that have a finding already.
     reported: VecSet<UnknownEvent>,
-    /// The parts of the history that were postponed, in the order of their offsets.
+    /// The parts of the history that were skipped after failed reads, in the order of their offsets.
     gaps: Vec<Gap>,
-    /// The number of offsets that a failed read postpones.
+    /// How many offsets the search skips after a failed read.
     gap_length: u64,
 }
 
@@ -75,8 +77,8 @@ struct Gap {
     upto: Offset,
 }
 
-/// Searches the beginning of the history, and returns the task that searches the rest. Returns none if nothing is left,
-/// or if the program has no aggregates.
+/// Searches the beginning of the history, and returns the task that searches the rest. Returns `None` if nothing is
+/// left, or if the program has no aggregates.
 ///
 /// `bookmarks` is the directory for the [`Bookmark`]. Without one, each start searches the whole history.
 pub(crate) fn search(
@@ -126,7 +128,8 @@ impl Search {
             let program_hash = host.executable_hash()? ^ event_types.declared_hash();
             Some(Bookmark { files, program_hash })
         });
-        // The stamp shows that the journal still has the history that was searched. After a restore it may not.
+        // Continue from the bookmark only if the journal still has the history that was searched; after a restore it
+        // may not. The bookmark's *stamp*, a hash that identifies the last searched effect, must match the journal's.
         if let Some((searched_upto, stored_stamp)) = bookmark.as_ref().and_then(Bookmark::read)
             && searched_upto <= self.end
             && stamp(journal, searched_upto).await == Some(stored_stamp)
@@ -171,12 +174,14 @@ impl Search {
         }
     }
 
-    /// Reads the page after `upto`, and reports its unknown events. If the read fails, this skips a gap instead.
+    /// Reads the page after `upto`, and reports its unknown events. If the read fails, this skips ahead, and notes the
+    /// skipped offsets as a [`Gap`].
     async fn read_page(&mut self, event_types: &NameCollisions) {
         let node = &self.commands.node;
         let page = match node.journal.page(self.upto, &Filter::All, PAGE).await {
             Ok(page) => page,
-            // A damaged segment has a finding of its own. The search goes on, so that the damage hides no later event.
+            // Raise no finding, since a damaged history file is reported elsewhere. Continue after the gap, so that the
+            // damage hides no later event.
             Err(fault) => {
                 tracing::warn!(target: LOG_TARGET, %fault, at = %self.upto, "cannot search this part of the history for unknown events; trying again later");
                 let gap_end = self.end.min(Offset(self.upto.0 + self.gap_length));

@@ -37,8 +37,9 @@ pub trait Backend: fmt::Debug + Send + 'static {
         let _ = backups;
     }
 
-    /// Forbids the backend to found a new, empty journal while `backups` has a backup. This concerns only backends that
-    /// keep the journal on the disks of the nodes. A backend that wraps another one must pass the call on.
+    /// Forbids the backend to create ("found") a new, empty journal while `backups` contains a backup. This concerns
+    /// only backends that keep the journal on the disks of the nodes. A backend that wraps another one must pass the
+    /// call on.
     ///
     /// Called before `check` if the node has a schedule of backups, unless the program has chosen to
     /// [found anyway](crate::Builder::found_anyway).
@@ -60,17 +61,17 @@ pub trait Backend: fmt::Debug + Send + 'static {
 pub struct Parts {
     /// The node's journal.
     pub journal: Arc<dyn Journal>,
-    /// Stores the checkpoints of projections; none if the journal is in memory.
+    /// Stores the checkpoints of projections; `None` if the journal is in memory.
     pub views: Option<ViewStore>,
-    /// Stores the cursors of subscribers with `each = "node"`; none if the journal is in memory.
+    /// Stores the cursors of subscribers with `each = "node"`; `None` if the journal is in memory.
     pub cursors: Option<CursorStore>,
     /// The node's data directory, if it has one.
     pub data_dir: Option<PathBuf>,
-    /// Sends requests to the other nodes; none for a single process.
+    /// Sends requests to the other nodes; `None` for a single process.
     pub peers: Option<Arc<dyn PeerCalls>>,
     /// True if the node is [balanced](crate::Builder::balanced), regardless of the builder's setting.
     pub is_balanced: bool,
-    /// The listener that is open while the node starts, if peers must reach the node before its server runs.
+    /// A listener that the backend has already opened, so that peers can reach the node before its HTTP server runs.
     pub listener: Option<Arc<dyn OpenListener>>,
     /// See [`with_locator`](Self::with_locator).
     pub(crate) locate: fn(Backups) -> Backups,
@@ -96,8 +97,8 @@ impl Parts {
 
     /// Sets the directory for the checkpoints of the node's projections.
     ///
-    /// The journal must then apply the same effects again after a restart, or change its
-    /// [`incarnation`](Journal::incarnation).
+    /// A checkpoint is valid only for the effects from which it was folded. So after a restart the journal must either
+    /// have the same effects as before, or have a new [`incarnation`](Journal::incarnation).
     #[must_use]
     pub fn with_views(mut self, files: Arc<dyn Files>, dir: impl Into<PathBuf>) -> Self {
         self.views = Some(ViewStore::new(files, dir));
@@ -137,9 +138,9 @@ impl Parts {
 
     /// Sets the connection to the other nodes. Durable commands then run on the leader.
     ///
-    /// The journal must report an unknown outcome immediately, like a [`Replica`] that keeps no effects in doubt
-    /// ([`ReplicaOptions::with_doubtful_max`]). The node then retries at the next leader while it waits for its own
-    /// journal.
+    /// If the outcome of a commit becomes unknown, the journal must report that at once instead of waiting to find out.
+    /// A [`Replica`] does so with [`ReplicaOptions::with_doubtful_max`] set to zero. The node then retries at the next
+    /// leader, and meanwhile watches whether the effect appears in its own journal.
     #[must_use]
     pub fn with_peers(mut self, peers: Arc<dyn PeerCalls>) -> Self {
         self.peers = Some(peers);

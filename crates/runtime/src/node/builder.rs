@@ -1,6 +1,6 @@
 //! [`Builder`], with which a program declares its services, layers and options, and then starts its node.
 //!
-//! The builder runs no constructor of a service before the start. A method either sets an option, or queues a
+//! No service is constructed before the node starts. Each builder method either sets an option, or queues a
 //! [`BuildStep`]. The start runs these steps in order on an [`Assembly`], which collects the handlers and all
 //! configuration errors. The journal is opened only if there is no such error.
 //!
@@ -10,7 +10,7 @@
 //! - [`module`] groups services under a name.
 //!
 //! What happens at the start:
-//! - [`start`] runs the steps and opens the journal, unless [`help`] finds that the process was asked for help.
+//! - [`start`] runs the steps and opens the journal, unless [`help`] finds an argument such as `--help`.
 //! - [`overrides`] applies the configuration, which may replace the backend through [`any_backend`].
 //! - [`assembly`] collects what the steps add, and [`wiring`] gives each service its dependencies.
 //! - [`unused_layers`] reports the layers that wrap nothing.
@@ -61,7 +61,7 @@ pub struct Builder<B = Memory, E = Identity, H = Identity> {
     edge_layers: Arc<E>,
     /// The handler layers that have been added so far. They wrap each attempt of a handler and each delivery.
     handler_layers: Arc<H>,
-    /// In the order of the builder's calls.
+    /// The queued steps, in the order in which the builder's methods were called.
     steps: Vec<BuildStep>,
 }
 
@@ -78,7 +78,7 @@ struct Options {
     person_ids_are_global: bool,
     saga_id_salt: Option<u64>,
     schedules: Vec<Schedule>,
-    /// Applies the configuration at the start; none if the program has no configuration.
+    /// Applies the configuration at the start; `None` if the program has no configuration.
     config_override: Option<ConfigOverride>,
     is_balanced: bool,
     /// The steps of [`Builder::remote`] and [`Builder::shard`]. They must know all handlers of the node, so they run
@@ -103,7 +103,7 @@ struct UntypedBuilder {
     steps: Vec<BuildStep>,
 }
 
-/// The name of a node to which neither the program nor the configuration gives a name.
+/// The node's name, unless the program or the configuration sets another.
 const DEFAULT_NAME: &str = "node1";
 
 /// The deferred work of one call of the builder, such as constructing a service. It runs when the node starts.
@@ -208,7 +208,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Declares that an id of `Tx::person` means the same person in all tenants.
+    /// Declares that an id passed to `Tx::person` means the same person in all tenants.
     ///
     /// Without this option, the node reports the finding `person-id-shared` when two tenants use the same id, unless
     /// the id contains a UUID.
@@ -270,7 +270,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self.options.unused_layers.use_handler_layers();
         self.steps.push(Box::new(move |assembly| {
             let views = assembly.wiring.views.take_views();
-            // Without a service, none of the earlier subscriptions can be a part of this subscriber.
+            // Subscriber methods with the same name share a subscription only within one service. This subscriber has
+            // no service, so pass an index that excludes all earlier subscriptions.
             let first_of_service = assembly.subscriptions.all().len();
             assembly.add_subscriber(subscriber, handler_layers, views, first_of_service);
         }));
@@ -287,8 +288,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Declares a `Unique` or a [`BlindIndex`](crate::BlindIndex), so that the node notices if a release renames it.
     ///
     /// If the journal has an index that the node does not declare, the node reports the finding `index-undeclared`.
-    /// While that finding lasts, using a new index of the same sort fails with a fault, since the new index would be
-    /// empty. Using an undeclared index also fails, unless the node declares no index at all.
+    /// While that finding lasts, the first use of a new index of the same sort (unique or blind) fails with a fault.
+    /// The new index may be the old one under another name, and it would start out empty. Using an undeclared index
+    /// also fails, unless the node declares no index at all.
     ///
     /// ```
     /// # use catga::prelude::*;

@@ -1,6 +1,6 @@
 //! What a program gets from `node.send(…)`, `node.ask(…)` and `node.append(…)`: calls that it can adjust and await.
 //!
-//! - [`sending`], [`asking`] and [`appending`] have the three kinds of call, and [`options`] what all of them accept.
+//! - [`sending`], [`asking`] and [`appending`] have the three kinds of call, and [`options`] their common options.
 //! - [`future`] starts the handler of a command or a query, and [`limited`] applies a deadline and a read level to it.
 //! - [`client`] restricts the calls of a node to the messages of one contract.
 

@@ -3,9 +3,12 @@
 //! send, and that the send has caused a payment.
 //!
 //! An effect does not name its author, so this module infers the author from the records that the effect writes. An
-//! effect that moves the cursor of a subscriber comes from that subscriber. An effect that deletes the pointer of a
-//! send, which is the record that says when the send is due, comes from an attempt at that send. The module keeps no
-//! state.
+//! effect that moves the cursor of a subscriber comes from that subscriber. Each send has a *pointer*, a record that
+//! says when the send is due. An effect that deletes this pointer comes from an attempt at that send. The module keeps
+//! no state.
+//!
+//! It also reads the details that the tree shows, such as the state of a send or a saga. And `history_readers` tells a
+//! compaction what it must keep of old effects.
 
 use catga_core::{Fault, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::RecordWrite;
@@ -53,7 +56,7 @@ pub enum Actor {
     Call {
         /// The name of the command.
         command: Option<String>,
-        /// The calling application. None for a send or a step that has run in the name of a user, since only the user
+        /// The calling application. `None` for a send or a step that has run in the name of a user, since only the user
         /// is recorded then.
         application: Option<String>,
     },
@@ -70,7 +73,7 @@ pub enum Actor {
     Copy {
         /// The application that the events come from.
         application: String,
-        /// The position of the events in that application; none if the import is removed.
+        /// The position of the events in that application; `None` if the import has since been removed.
         position: Option<Position>,
     },
 }
@@ -81,7 +84,7 @@ impl<'n> Trails<'n> {
         &*self.inner().context.journal
     }
 
-    /// The fields of the command in the `record` of a send, as JSON; none if the record cannot be decoded.
+    /// Decodes a send's `record`, and returns its command's fields as JSON; `None` if the record cannot be decoded.
     pub fn send_input(self, key: &StreamName, record: &bytes::Bytes) -> Option<serde_json::Value> {
         let record: SendRecord = decode(key, record).ok()?;
         Some(crate::payload_json(&record.command.payload))
@@ -99,7 +102,7 @@ impl<'n> Trails<'n> {
         let mut sends = Vec::new();
         let mut sagas = Vec::new();
         for record in &effect.records {
-            // Only the record of a new send has a label that is not empty.
+            // A non-empty label marks the record of a new send, and is the name of its command; see `label` below.
             if !record.label.is_empty() {
                 let name = &record.key.as_str()[sends::PREFIX.len()..];
                 sends.push((name.to_owned(), record.label.clone()));
@@ -113,7 +116,8 @@ impl<'n> Trails<'n> {
         Ok(Some(Trail { effect, actor, sends, sagas }))
     }
 
-    /// Infers which work has recorded `effect`. An effect without the marks of background work is that of a command.
+    /// Infers which work has recorded `effect`. If it shows no sign of a send, a subscriber or an import, it is
+    /// attributed to a command.
     async fn actor(self, effect: &EffectOutline) -> Result<Actor, Fault> {
         if let Some(attempt) = send_attempt(effect) {
             return Ok(attempt);
@@ -137,10 +141,11 @@ impl<'n> Trails<'n> {
         Ok(command_or_call(effect))
     }
 
-    /// Reads the result of `command` from `event`, which is an event of a saga.
+    /// Reads the result of a saga's step, or the answer of the saga, from the saga's `event`. `command` is the command
+    /// that gave the result; it is needed to find the code of a rejection.
     ///
-    /// Returns the offset of the event that the saga has waited for, and the code of the rejection or the fault. Each
-    /// is none if the result lacks it, or if `event` holds no result.
+    /// Returns a pair. The first part is the offset of the received event, if the step was a wait for an event. The
+    /// second is the error code, if the result is a rejection or a fault. Both are `None` if `event` holds no result.
     pub fn result(
         self,
         event: &RecordedEvent,
@@ -150,7 +155,7 @@ impl<'n> Trails<'n> {
         sagas::result_in(event, command, catalog).unwrap_or_default()
     }
 
-    /// The saga with this stream; none if it has ended.
+    /// The saga with this stream; `None` if it has ended.
     ///
     /// # Errors
     /// When the journal cannot be read.
@@ -158,7 +163,7 @@ impl<'n> Trails<'n> {
         OpenSaga::read(self.journal(), stream).await
     }
 
-    /// The state of the send `name` that the effect at `sent_at` has created; none if that send has run, or was
+    /// The state of the send `name`, which was created by the effect at `sent_at`; `None` if that send has run, or was
     /// replaced or removed.
     ///
     /// # Errors
@@ -169,7 +174,8 @@ impl<'n> Trails<'n> {
         else {
             return Ok(None);
         };
-        // A later send may have taken the name. A record has `sent_at` only once it has been rewritten.
+        // Compare the offsets of creation, since a later send may have reused the name. `record.sent_at` is set only
+        // when the record is rewritten. Until then, the record's own offset is that of its creation.
         let created_at = record.sent_at.unwrap_or(offset.0);
         if created_at != sent_at.0 {
             return Ok(None);
@@ -194,7 +200,7 @@ impl<'n> Trails<'n> {
         node.subscriptions.readers(&node.context).await
     }
 
-    /// For each restore in the past of this journal, the position of the restored backup. The oldest comes first.
+    /// The positions of the backups from which this journal has been restored, oldest first.
     ///
     /// # Errors
     /// When the journal cannot be read.
@@ -202,7 +208,7 @@ impl<'n> Trails<'n> {
         Ok(Lineage::read(self.journal()).await?.restores())
     }
 
-    /// Decrypts a recorded error text, unless an erasure has hidden it.
+    /// Decrypts a recorded error text, unless it is hidden because it may quote a person who has since been erased.
     pub fn shown(self, mut error: String) -> String {
         self.inner().context.error_texts.show(&mut error);
         error
@@ -213,19 +219,21 @@ impl<'n> Trails<'n> {
     }
 }
 
-/// The attempt at a send that has recorded `effect`; none if the effect deletes no pointer of a send.
+/// If an attempt at a send has recorded `effect`, returns that attempt. `None` if the effect deletes no send's pointer.
 fn send_attempt(effect: &EffectOutline) -> Option<Actor> {
     let records = &effect.records;
     let mut deleted = records.iter().filter(|record| record.is_deleted);
     let name = deleted.find_map(|record| send_of_pointer(&record.key))?;
 
-    // A successful attempt deletes the record of the send, and that deletion has no label, so it is not in `records`.
+    // Work out whether the attempt has succeeded. A success deletes the send's record, but `label` leaves that deletion
+    // out of `records`. So look for the signs of a failure instead.
     let send_key = sends::key(name);
     let is_done = match records.iter().rfind(|record| record.key == send_key) {
         // A failed attempt writes the record again, with the empty label. Any other label is that of a new send with
         // the same name, which a successful attempt has created.
         Some(written) => !written.label.is_empty(),
-        // The failed attempt at a large send leaves the record as it is, and only writes a new pointer.
+        // The record was not rewritten. The attempt has still failed if it wrote a new pointer, since that is all that
+        // a failed attempt at a large send writes.
         None => !records
             .iter()
             .any(|record| !record.is_deleted && send_of_pointer(&record.key) == Some(name)),
@@ -233,7 +241,8 @@ fn send_attempt(effect: &EffectOutline) -> Option<Actor> {
     Some(Actor::Send { name: name.to_owned(), is_done })
 }
 
-/// The command that has recorded `effect`, which is a call if it has come from another application.
+/// The actor for a command's `effect`: `Actor::Call` if the command came from another application, and `Actor::Command`
+/// otherwise.
 fn command_or_call(effect: &EffectOutline) -> Actor {
     // The scope of an idempotency key has two lines: the owner of the key, and the name of the command.
     let scope = effect.key.as_ref().and_then(|key| key.scope.rsplit_once('\n'));
@@ -262,8 +271,8 @@ fn send_of_pointer(key: &StreamName) -> Option<&str> {
     Some(pointer::parse(key.as_str())?.job)
 }
 
-/// Chooses the writes that a search returns with an effect, by giving each a label. A write without a label is left
-/// out.
+/// Chooses the writes that a search returns with an effect, by giving each a label, which may be empty. A write that
+/// gets `None` is left out.
 ///
 /// | write | label |
 /// |---|---|
@@ -274,7 +283,8 @@ fn label(write: &RecordWrite) -> Option<String> {
     let key = &write.key;
     if key.as_str().starts_with(sends::PREFIX) {
         let value = write.value.as_ref()?;
-        // A compaction empties the later writes of a send. They must keep the empty label.
+        // The value is empty if this write was a rewrite of the send, and a compaction has dropped its value. Give it
+        // the same empty label as before the compaction, without decoding it.
         if value.is_empty() {
             return Some(String::new());
         }
@@ -289,8 +299,8 @@ fn label(write: &RecordWrite) -> Option<String> {
     reveals_actor.then(String::new)
 }
 
-/// Tells a compaction what it must keep of old effects: the writes that trees of causes read, and the answers from
-/// which subscribers and importing applications learn the cause of an event.
+/// Tells a compaction what it must keep of old effects: the writes that `label` selects, and the recorded answers that
+/// carry the cause of an event. Subscribers and importing applications read those answers.
 pub(crate) fn history_readers() -> HistoryReaders {
     let mut readers = HistoryReaders::default();
     readers.label = label;

@@ -22,7 +22,7 @@ impl ClusterChanges {
         Self(Box::pin(unfold(reader, StatusReader::advance).fuse()))
     }
 
-    /// Waits for the next status. A slow reader gets only the latest status. Returns none once the node drains or has
+    /// Waits for the next status. A slow reader gets only the latest status. Returns `None` once the node drains or has
     /// failed.
     ///
     /// # Cancel safety
@@ -45,7 +45,7 @@ catga_core::format_by!(Debug for ClusterChanges, |_, f| f.write_str("ClusterChan
 /// The state of a [`ClusterChanges`] between two items.
 struct StatusReader {
     node: Node,
-    /// The status that the stream has yielded last; none before the first item.
+    /// The status that the stream has yielded last; `None` before the first item.
     last: Option<ClusterStatus>,
 }
 
@@ -57,7 +57,7 @@ impl StatusReader {
         Some((status, self))
     }
 
-    /// Waits until the leadership differs from that in the last status. None if the node drains or fails first.
+    /// Waits until the leadership differs from that in the last status. `None` if the node drains or fails first.
     async fn next_status(&self) -> Option<ClusterStatus> {
         let node = &self.node;
         let journal = &*node.0.context.journal;

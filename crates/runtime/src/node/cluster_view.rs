@@ -108,8 +108,9 @@ impl ClusterView {
     /// ids.
     ///
     /// # Errors
-    /// See [`MembershipError`]. The transfer is rejected if `name` has events that a member cannot read, cannot
-    /// read the events in the journal, or cannot write a table that another member can.
+    /// See [`MembershipError`]. The transfer is rejected if `name` is unfit to lead: its release has event schemas that
+    /// some member cannot read, or it cannot read the events in the journal, or it cannot write a table that another
+    /// member can write.
     ///
     /// # Cancel safety
     /// Dropping the future may or may not stop the transfer.
@@ -151,7 +152,7 @@ impl ClusterView {
             }
         }
 
-        // Balanced nodes announce their URLs, which fills the gaps of the backend.
+        // Where the backend knows no URL, use the one that the member has announced. Only balanced nodes announce URLs.
         if let Some(balance) = &self.node.0.commands.balancer.balance {
             for member in members.iter_mut().filter(|member| member.endpoint.is_none()) {
                 member.endpoint = balance.directory.endpoint_of(&member.name);
@@ -172,7 +173,7 @@ impl ClusterView {
         members
     }
 
-    /// Why `member` would give the leadership away at once; none if it can lead, or does not answer.
+    /// Why `member` would give the leadership away at once; `None` if it can lead, or does not answer.
     async fn reason_to_yield(&self, member: &NodeName) -> Option<String> {
         let context = &self.node.0.context;
         if *member == context.name {

@@ -68,7 +68,7 @@ impl NodeInner {
     /// Returns the read level that this node itself must reach, if the caller asks for `level`.
     ///
     /// If another application or another shard answers the query, this node has nothing to wait for. The level is then
-    /// put into `envelope`, for the application that answers.
+    /// passed on in `envelope`, so that the answering application waits instead.
     fn local_level(
         &self,
         message: &dyn Any,
@@ -85,7 +85,8 @@ impl NodeInner {
             return applications::pass_level(envelope.get_or_insert_default(), level);
         }
 
-        // On a shard, the position that the caller has seen may belong to the journal of another shard.
+        // The position that the caller has seen may belong to another shard's journal. If so, or if the caller is a
+        // client, `read_level` drops the position and makes the read linearizable.
         if own_shard.is_some()
             && let Some(envelope) = envelope
         {
@@ -94,7 +95,8 @@ impl NodeInner {
         level
     }
 
-    /// Waits until the journal and the views that the handler of `message_type` reads are current enough for the call.
+    /// Waits until this node is current enough for the call. That concerns the journal, and each view that the handler
+    /// of `message_type` reads.
     ///
     /// This function is not generic, so that a program has one copy of its code for all messages.
     async fn wait_for_level(

@@ -31,7 +31,7 @@ use crate::{
 
 const LOG_TARGET: &str = "catga_runtime::node::features";
 
-/// How many people are loaded concurrently for a decryption. Loading one may take a call to another shard.
+/// How many people's encryption keys `load_people` loads concurrently. Loading one may take a call to another shard.
 const CONCURRENT_PEOPLE_MAX: usize = 16;
 
 impl Node {
@@ -123,7 +123,7 @@ impl Node {
         Sagas(&self.0.jobs.sagas)
     }
 
-    /// The outline of the function of each saga that this node has.
+    /// The structure of each saga's function on this node, which the dashboard draws as a diagram.
     pub fn saga_outlines(&self) -> &[crate::SagaOutline] {
         &self.0.program.outlines
     }
@@ -187,7 +187,7 @@ impl Node {
         Schedules(&self.0.jobs.sends).list().await
     }
 
-    /// Removes the record of a schedule that the program does not have any more.
+    /// Removes the record of a schedule that the program no longer has.
     ///
     /// # Errors
     /// `not-found`, or `wrong-state` if this node has the schedule.
@@ -234,7 +234,8 @@ impl Node {
     /// The projections and tables that have not yet folded all effects up to `offset`.
     #[doc(hidden)]
     pub fn views_behind(&self, offset: Offset) -> ViewSet {
-        // The entry of any message will do, since each entry also refers to all views of the node.
+        // `views` has one entry per message type. Any entry will do, since its `guarded` refers to all views of the
+        // node.
         let any_entry = self.0.views.values().next();
         any_entry.map_or(ViewSet::STOPPED, |views| views.guarded.behind(offset))
     }
@@ -268,8 +269,8 @@ impl Node {
     }
 
     /// Re-encrypts the keys of all people with the current root key, and returns how many changed. Erased people have
-    /// no key. Once the former root key is destroyed, nothing that it encrypted can be decrypted, even in copies and
-    /// backups.
+    /// no key. Once the former root key is destroyed, nothing that was encrypted with it can be decrypted, even in
+    /// copies and backups.
     ///
     /// Runs on the leader. After an error, call it again to continue.
     #[doc(hidden)]
@@ -309,15 +310,16 @@ impl Node {
     /// `dir` then repeats the erasures that came after its backup.
     ///
     /// A server with a backup directory calls this. Call it after each start if the program makes its backups itself.
-    /// If an erasure cannot be noted, the health has the finding `work-failing`. While `dir` has had no backups since
-    /// the start, there is only a warning in the log.
+    /// If an erasure cannot be noted, the health has the finding `work-failing`. But if `dir` has contained no backup
+    /// since the node started, that failure is only logged as a warning.
     pub fn list_erasures_in(&self, dir: impl AsRef<Path>) {
         self.list_erasures_beside(Backups::new(dir.as_ref()));
     }
 
     /// As [`list_erasures_in`](Self::list_erasures_in), also for a bucket whose options are set in code.
     pub fn list_erasures_beside(&self, backups: impl Into<Backups>) {
-        // The program names this directory on purpose, unlike a directory where it has only made a backup.
+        // The flag says that the program has asked for this directory explicitly. It is false for a directory that gets
+        // the erasures only because a backup was made there.
         let is_named = true;
         self.0.backups.erasures.list_in(&self.0.commands, backups.into(), is_named);
     }

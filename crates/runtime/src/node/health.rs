@@ -1,14 +1,14 @@
 //! What a node reports about itself: its health, the status of its views and modules, its fill levels and its metrics.
 //!
 //! The health is a list of findings. A blocking finding makes the node not ready, and any other finding makes it
-//! degraded. Each [`Part`] of the node reports its own findings, and this module collects them. The children have the
+//! degraded. Each [`Part`] of the node reports its own findings, and this module collects them. Its submodules have the
 //! checks and measurements that belong to no single part:
 //!
 //! - [`checks`] runs the checks that the program has added, and remembers when each finding began.
 //! - [`nearly_full`] warns when a bounded table or queue approaches its limit.
 //! - [`disk_space`], [`memory`] and [`processor`] read the resources of the machine.
 //! - [`balance`] warns of sagas and commands that no node of a balanced cluster can run.
-//! - [`unstarted`] warns of background work that this node has, and the leader has not started.
+//! - [`unstarted`] warns if this node's program has background work that the leader has not started.
 
 pub(crate) mod balance;
 pub(crate) mod checks;
@@ -80,7 +80,7 @@ impl Node {
         Health { ready: not_ready.is_empty(), degraded, not_ready, findings }
     }
 
-    /// Adds a check to the health, such as one of a server's certificate.
+    /// Adds a health check, for example one that watches a server's certificate.
     ///
     /// `check` returns the current findings, and must not block. It returns `None` once the thing that it checks no
     /// longer exists, and the node then removes the check.
@@ -192,7 +192,7 @@ impl Part for Monitoring {
 }
 
 /// The background task that checks the health of `node` periodically, until the node is dropped. Each round also frees
-/// the copies of views that are no longer used.
+/// the view copies that were made for peers or backups and are no longer used.
 pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
     let Some(mut unstarted) = node.upgrade().map(|node| UnstartedWork::of(&Node(node))) else {
         return;

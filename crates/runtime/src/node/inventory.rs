@@ -21,7 +21,7 @@ pub struct Inventory {
     pub imports: BTreeMap<String, BTreeSet<&'static str>>,
     /// For each application that may call this one, the names of the messages and events that it may use.
     pub exports: BTreeMap<String, BTreeSet<&'static str>>,
-    /// For each imported group of shards, by the name of the group, the applications that are its shards.
+    /// Maps the name of each imported group of shards to the applications in that group.
     pub shards: BTreeMap<String, Vec<String>>,
     /// The application of this node, if that application is one of those shards.
     pub shard: Option<String>,
@@ -37,7 +37,7 @@ pub struct DeclaredRequest {
     pub version: u32,
     /// The kind of its handler: `transaction`, `plain`, `saga`, `remote` or `import`.
     pub handler: &'static str,
-    /// The service or the imported application that handles it; none for a handler on other nodes.
+    /// The service or the imported application that handles it; `None` for a handler on other nodes.
     pub owner: Option<String>,
 }
 
@@ -45,7 +45,7 @@ pub struct DeclaredRequest {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct DeclaredEvent {
-    /// The version of its schema; none if only outboxes read it.
+    /// The version of its schema; `None` if only outboxes read it.
     pub version: Option<u32>,
     /// The category of its stream, if it declares one.
     pub category: Option<&'static str>,
@@ -55,7 +55,7 @@ pub struct DeclaredEvent {
     pub readers: BTreeSet<(&'static str, &'static str)>,
 }
 
-/// Registers one reader, such as a projection, with each event type that this visitor is shown.
+/// Adds one reader, such as a projection, to the `readers` of each event type that it visits.
 pub(crate) struct ReaderVisitor<'a> {
     inventory: &'a mut Inventory,
     /// The kind of the reader, as in [`DeclaredEvent::readers`].

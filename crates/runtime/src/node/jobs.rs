@@ -17,7 +17,8 @@ use crate::sends::{SendJob, SendRuntime};
 
 /// All kinds of job. A draining node waits for the workers of each kind in this order.
 ///
-/// So a kind must precede the kinds that its jobs may wait for: a send may wait for a saga, and comes first.
+/// If jobs of one kind can wait for jobs of another, the waiting kind must come first, so that the other is still
+/// running meanwhile. For example, a send may wait for a saga, so sends come before sagas.
 fn kinds() -> [Registration<Jobs>; 2] {
     [
         Registration::of(|jobs: &Jobs| SendJob::new(&jobs.sends)),
@@ -54,7 +55,7 @@ impl Jobs {
         kinds().iter().map(|kind| kind.queue).collect()
     }
 
-    /// Starts the task that runs jobs whenever this node owns them.
+    /// Starts the scheduler's task. It runs jobs only while this node is the one in the cluster that is to run them.
     pub(super) fn spawn_scheduler(&self) -> Task {
         let jobs = self.clone();
         let run = async move { jobs.scheduler.run(&kinds(), &jobs).await };

@@ -20,7 +20,8 @@ use crate::node::health::memory::ProcessMemory;
 use crate::node::health::processor::ProcessorSeconds;
 use crate::{Node, SubscriberState};
 
-/// Returns the fill level of a bounded table outside the node; none once the table no longer exists.
+/// Returns the fill level of a bounded table outside the node, such as the connections of a server; `None` once the
+/// table no longer exists.
 type ExternalTable = Box<dyn Fn() -> Option<FillLevel> + Send + Sync>;
 
 /// The metrics that are read from the state of the node for each scrape. The help texts in [`new`](Self::new) say what

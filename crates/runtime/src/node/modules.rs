@@ -30,7 +30,7 @@ pub(crate) struct ModuleParts {
 }
 
 impl ModuleParts {
-    /// Collects all subscribers and views that the builder has so far, and the dependencies that services have
+    /// Collects all subscribers and views that the builder has so far, and the outside systems that services have
     /// requested since the previous call.
     ///
     /// The builder calls this before and after it adds a module, and takes the [difference](Self::without).

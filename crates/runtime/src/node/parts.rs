@@ -1,4 +1,5 @@
-//! The list of a node's parts, from which its health, its fill levels and its shutdown are made.
+//! Lists the parts of a node. The node goes through this list to collect its health findings, to report how full its
+//! bounded tables and queues are ("fill levels"), and to shut down.
 
 use super::health::{balance, disk_space, memory, nearly_full};
 use super::{Node, modules, pauses};
@@ -15,8 +16,8 @@ struct NodeCheck<'a> {
 }
 
 impl Node {
-    /// All parts, in the order of their findings and fill levels. Within one phase of a shutdown, they stop in this
-    /// order.
+    /// All parts. Their findings and fill levels are reported in this order, and within each phase of a shutdown they
+    /// stop in this order.
     pub(super) fn parts(&self) -> Vec<Box<dyn Part + '_>> {
         let inner = &*self.0;
         let context = &*inner.context;
@@ -44,9 +45,10 @@ impl Node {
             Box::new(&inner.dependencies),
             Box::new(subscribers),
             Box::new(&*inner.jobs.sends),
-            // After the views, so that a crash while they close still counts as one.
+            // Stopping the supervisor marks the shutdown as orderly. It comes after the views, so that the next start
+            // still detects a crash that happens while they close.
             Box::new(&*context.supervisor),
-            // After the supervisor, since the finding of a pause replaces the supervisor's finding that the work fails.
+            // After the supervisor, since this check removes the supervisor's `work-failing` findings for paused work.
             Box::new(check(pauses::update_findings)),
             Box::new(&commands.clock),
             Box::new(&*commands.releases),

@@ -1,8 +1,8 @@
 //! Stores the passes with which operators log in to the dashboard. Each pass is a record of the journal,
 //! `catga.agenda/pass/ID`, so that it works at every node.
 //!
-//! A record has only the hash of the pass's secret. A revoked or expired pass is not deleted until a new pass needs its
-//! place, so that the holder can be told why the pass no longer works.
+//! A record has only the hash of the pass's secret. A revoked or expired pass is kept, so that its holder can be told
+//! why it no longer works. It is deleted only to make room for a new pass.
 
 use std::time::Duration;
 
@@ -22,14 +22,15 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 const PREFIX: &str = "catga.agenda/pass/";
 
-/// The key of an empty record that each addition rewrites, on condition that the record is unchanged. So concurrent
-/// additions conflict, and cannot together exceed [`PassRecord::COUNT_MAX`].
+/// The key of an empty record that serializes the additions of passes. Each addition rewrites this record, on condition
+/// that it has not changed since the addition read it. So concurrent additions conflict, and cannot together exceed
+/// [`PassRecord::COUNT_MAX`].
 const GUARD: &str = "catga.agenda/passes";
 
 /// How long an addition may take. That is long enough for an election.
 const ADD_WAIT: Duration = Duration::from_secs(3);
 
-/// How long a node tries to catch up with the leader, since another node may just have added a pass.
+/// How long a lookup waits for this node to catch up with the leader, in case another node has just added a pass.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
 
 /// For `catga-http`: the stored form of one pass.
@@ -44,7 +45,8 @@ pub struct PassRecord {
     /// The name of its holder.
     #[prost(string, tag = "3")]
     pub name: String,
-    /// The incarnation of the journal in which it was created. It is valid only there, so a restore ends all passes.
+    /// The journal's incarnation when the pass was created. The pass is valid only in that incarnation. A restore gives
+    /// the journal a new one, and so invalidates all passes.
     #[prost(fixed64, tag = "4")]
     pub incarnation: u64,
     /// When it expires, in milliseconds since the Unix epoch.
@@ -65,10 +67,10 @@ impl PassRecord {
         format!("{:016x}", first_bytes.map_or(0, u64::from_be_bytes))
     }
 
-    /// A sort key by which the lowest pass is the first to be removed for a new pass.
+    /// A sort key that decides which pass is removed to make room for a new one: the lowest goes first.
     ///
-    /// Passes that are revoked or do not belong to `incarnation` are lowest. Within each group, the earliest expiry is
-    /// lowest.
+    /// Passes that are revoked or do not belong to `incarnation` rank below all others. Within each of these two
+    /// groups, the pass that expires first ranks lowest.
     pub fn rank(&self, incarnation: u64) -> (bool, u64) {
         let is_in_force = self.incarnation == incarnation && !self.is_revoked;
         (is_in_force, self.expires_ms)
@@ -138,7 +140,7 @@ impl PassRecords {
         Ok(found.map(|(_, pass)| pass).filter(|pass| pass.hash == hash))
     }
 
-    /// Lists the passes of this incarnation. Without a quorum, it lists those that this node knows.
+    /// Lists the passes, except those from before a restore. Without a quorum, it lists those that this node knows.
     ///
     /// # Errors
     /// When a record cannot be read.
@@ -194,7 +196,8 @@ async fn read_pass(journal: &dyn Journal, id: &str) -> Result<Option<(Offset, Pa
 async fn read_all(journal: &dyn Journal) -> Result<Vec<ScannedRecord<PassRecord>>, Fault> {
     let mut scan = RecordScan::new(journal, PREFIX, "");
     let mut all = Vec::new();
-    // A journal without journal time cannot read ranges of records, and stores no passes.
+    // Skip the scan if the journal has no clock (`time_ms` is `None`). Such a journal cannot read ranges of records
+    // either, and stores no passes.
     while journal.time_ms().is_some()
         && let Some(scanned) = scan.next().await?
     {

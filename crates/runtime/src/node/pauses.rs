@@ -1,4 +1,5 @@
 //! Lets operators pause and resume a schedule, a subscriber or the sends of a command, on all nodes of the cluster.
+//! Also lets them run such work at once, and shows the pauses in the node's health.
 //!
 //! All pauses are in one record of the journal, of which each node keeps a copy in its `PauseGate`. A pause takes three
 //! steps:
@@ -28,8 +29,9 @@ use crate::{Finding, FindingCode, Node, Pausable, Question, Questions, Unanswere
 
 /// The question that makes a member apply the current pauses.
 ///
-/// The body is `KIND/NAME`, where `NAME` may be empty. The member also wakes the subscriber `NAME`, if it has one. The
-/// answer lists the names of the member's work of the kind `KIND`, one a line.
+/// The body is `KIND/NAME`, where `NAME` may be empty. The member answers with the names of all its work of that kind,
+/// one per line. For example, the answer to `schedule/` lists its schedules. If the member has a subscriber called
+/// `NAME`, it also wakes that subscriber.
 ///
 /// The wait is short, since operators pause work during outages, when a member may well be down.
 pub(crate) const QUESTION: Question =
@@ -105,21 +107,21 @@ impl<'a> Pauses<'a> {
         Ok(())
     }
 
-    /// Ends a pause, also of work that the program no longer has. Returns false if the work was not paused.
+    /// Ends a pause, even if the program no longer has the paused work. Returns false if the work was not paused.
     ///
     /// # Errors
     /// If the work was not paused, the errors of [`pause`](Self::pause).
     pub async fn resume(self, kind: Pausable, name: &str) -> Result<bool, Fault> {
         let was_paused = self.record(kind, name, Change::Resume).await?;
         if !was_paused {
-            // The name may be mistyped, which the operator should learn from an error.
+            // Check that the work exists, so that a mistyped name gives the operator an error.
             self.ask_members(kind, name, None).await?;
         }
         Ok(was_paused)
     }
 
-    /// Fires a schedule one extra time, lets a subscriber retry at once, or [runs](crate::Sends::run_now) the one send
-    /// `name`.
+    /// Depending on `kind`, fires the schedule `name` one extra time, lets the subscriber `name` retry at once, or
+    /// [runs](crate::Sends::run_now) a send. In the last case, `name` names a single send, and not a command.
     ///
     /// # Errors
     /// As [`pause`](Self::pause), and `wrong-state` during a pause.
@@ -167,8 +169,8 @@ impl<'a> Pauses<'a> {
                 writes.put(StreamName::from_stored(KEY), encode(&record));
                 let written = node.commands.request_writes(writes).await;
                 if !conflicts.must_repeat(written)? {
-                    // The change is recorded, whatever the members say. A member that does not answer finds the record
-                    // by itself.
+                    // Ignore errors, since the change is already recorded. A member that does not answer will see the
+                    // change in its journal.
                     let _ = self.ask_members(kind, name, None).await;
                     return Ok(true);
                 }
@@ -178,7 +180,7 @@ impl<'a> Pauses<'a> {
 
     /// Asks all members the [`QUESTION`], so that they apply the current pauses.
     ///
-    /// Fails if no member that answers has the work `name`, or if a member is too old to know pauses.
+    /// Fails if none of the answers lists the work `name`, or if a member's build is too old to support pauses.
     fn ask_members(
         self,
         kind: Pausable,
@@ -206,8 +208,9 @@ impl<'a> Pauses<'a> {
                             let names = String::from_utf8_lossy(&answer);
                             known_names.lock().extend(names.lines().map(str::to_owned));
                         }
-                        // An older build passes the question to its operator routes, which do not know it or are
-                        // missing.
+                        // Both errors mean that the member's build is too old for pauses. Such a build does not know
+                        // this question, and passes it on to its operator routes. Those answer `OlderBuild`. If the
+                        // member serves no operator routes, the error is `NoOperatorRoutes`.
                         Err(Unanswered::OlderBuild | Unanswered::NoOperatorRoutes) => {
                             let message =
                                 format!("{member} would ignore this request: upgrade it first");
@@ -233,8 +236,8 @@ impl<'a> Pauses<'a> {
 }
 
 impl Change<'_> {
-    /// Applies this change to the entry of the work `name` in `record`. Returns false if the work is already paused or
-    /// resumed as the operator wants it.
+    /// Applies this change to the entry of the work `name` in `record`. Returns false if nothing changes: for a pause
+    /// of paused work, and for a resume of work that is not paused.
     fn apply(self, record: &mut PauseRecord, kind: Pausable, name: &str, now_ms: u64) -> bool {
         let mut entry =
             StoredPause { kind: kind.as_str().into(), name: name.into(), ..StoredPause::default() };
@@ -244,7 +247,8 @@ impl Change<'_> {
                 entry.reason = reason.to_owned();
                 entry.since_ms = now_ms;
             }
-            // An ended pause keeps its times, since schedules and retries must know when they were paused.
+            // Keep the entry of an ended pause, with its start and end. A schedule needs them to tell which of its
+            // occurrences fell into the pause, and the retry period of failing work restarts at the end.
             (Self::Resume, Some(since_ms)) => {
                 entry.since_ms = since_ms;
                 entry.resumed_ms = Some(now_ms);
@@ -282,7 +286,7 @@ pub(crate) fn answer(node: &NodeInner, body: Bytes) -> BoxFuture<'_, Result<Byte
     })
 }
 
-/// The names by which an operator can pause the work of this `kind` that the program of `node` has.
+/// The names of all work of this `kind` on `node`, as an operator gives them to pause that work.
 fn names_of_work(node: &NodeInner, kind: Pausable) -> Vec<&str> {
     match kind {
         Pausable::Schedule => {
@@ -297,8 +301,8 @@ fn names_of_work(node: &NodeInner, kind: Pausable) -> Vec<&str> {
     }
 }
 
-/// Shows the pauses in the health. Each node removes its findings that paused work is failing, and the leader adds one
-/// finding for each pause.
+/// Shows the pauses in the health. Each node removes its `work-failing` findings for paused work, and the leader adds
+/// one finding for each pause.
 pub(crate) fn update_findings(node: &Node, findings: &mut Vec<Finding>) {
     let node = &*node.0;
     for Pause { kind, name, by, reason, since } in active_pauses(node) {

@@ -2,8 +2,9 @@
 //! it concerns, and encodes the response.
 //!
 //! Most requests are work for the leader, such as a forwarded command or an effect to commit, and they may arrive in a
-//! batch. Any member answers the requests for its wall clock, its release and its announcement, and [`questions`].
-//! The sending side and the format of the requests are in `command::forward`.
+//! batch. Other requests need no leader: any member answers [`questions`], and reports its wall clock, its release and
+//! its *announcement*, which lists what a balanced node can run. The sending side and the format of the requests are in
+//! `command::forward`.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -28,10 +29,10 @@ use crate::command::forward::wall_clock::wall_clock_response;
 use crate::command::forward::{ForwardResponse, Placement};
 use crate::node::{NodeInner, questions};
 
-/// How long the response to a batch waits for the slowest command of the batch.
+/// How long the response to a batch waits for the batch's slowest command, unless [`min_wait_for`] extends the wait.
 ///
-/// A short wait is enough, since one log entry usually completes all commands. Besides, the sender does not need the
-/// response for a recorded command: the sender also completes that command when it applies the effect.
+/// A short wait is enough, since the commands of a batch usually commit in one log entry. Besides, the sender needs no
+/// response for a recorded command: it also learns the answer when it applies the effect.
 const BATCH_RESPONSE_WAIT: Duration = Duration::from_millis(25);
 
 /// Handles the requests of peers until the node is dropped. The reference is weak, since the node owns the connection
@@ -66,8 +67,8 @@ impl PeerRequests for PeerRequestHandler {
 impl NodeInner {
     /// The response to a peer that asks what this node's release contains.
     fn describe_release(&self) -> Bytes {
-        // A node that is stopping or has failed reports no release, so that its release does not block new event
-        // schemas.
+        // Report no release while this node is stopping or has failed. Peers use a new event schema only if each
+        // reported release can read it. A node that is leaving must not hold them back.
         if !self.context.lifecycle.is_running() || self.context.journal.failure().is_some() {
             return ForwardResponse::retry(shutting_down()).encode();
         }
@@ -82,8 +83,9 @@ impl NodeInner {
 
     /// Handles the requests of a batch concurrently, and returns their responses in the order of the requests.
     ///
-    /// A command that takes longer than [`BATCH_RESPONSE_WAIT`] continues in a background task. Its response is
-    /// `Running`, and the sender asks for the answer again.
+    /// The batch waits for [`BATCH_RESPONSE_WAIT`], or longer if [`min_wait_for`] demands it for one of the requests. A
+    /// request that is still running after that continues in a background task. Its response is `Running`, and the
+    /// sender asks for the answer again.
     async fn handle_batch(self: Arc<Self>, from: NodeName, requests: Vec<Bytes>) -> Bytes {
         let mut responses = vec![None; requests.len()];
         let decode = |request| PeerRequest::decode(request, self.context.limits.command_bytes);
@@ -131,13 +133,14 @@ impl NodeInner {
             return self.exchange_announcement(from, announcement);
         }
 
-        // This check still passes in the first part of a shutdown. A draining leader may wait 30 s for its jobs, and it
-        // must commit for its peers meanwhile, since no other node can.
+        // Reject peers only late in a shutdown, once this node has stopped waiting for its work in flight. A draining
+        // leader may wait 30 s for its jobs, and it must commit for its peers meanwhile, since no other node can.
         if let Err(leaving) = self.context.lifecycle.check_peer() {
             return ForwardResponse::retry(leaving);
         }
 
-        // All other requests need the leader, except a command that a balanced peer has placed on this node on purpose.
+        // All other requests need the leader, with one exception: a balanced follower runs a command that was sent to
+        // it on purpose. It still rejects a command that was meant for the leader.
         let balancer = &self.commands.balancer;
         let leadership = self.context.journal.leadership();
         let runs_anywhere = balancer.balance.is_some()
@@ -165,9 +168,9 @@ impl NodeInner {
             RequestBody::Command(command) => {
                 match self.remote_handlers.get(command.name.as_str()) {
                     Some(handler) => handler.run(command).await,
-                    // The command has come here only because its stream is reserved for this node, which had a
-                    // different command for that stream. The sender has the handler, and can run the command itself
-                    // after `retry`.
+                    // After a conflict, the leader has chosen this node to run all commands on this stream for a while,
+                    // but this node lacks the handler for this command. Respond with `retry`, since the sender has the
+                    // handler and can run the command itself.
                     None if command.placement == Placement::Queue => {
                         ForwardResponse::retry(no_handler(&self.context.name, &command.name))
                     }
@@ -177,8 +180,8 @@ impl NodeInner {
         }
     }
 
-    /// Stores the `announcement` of the peer `from`, and responds with this node's announcement. A leader adds its
-    /// head.
+    /// Stores the `announcement` of the peer `from`, and responds with this node's announcement. A leader also sends
+    /// its head, that is, its term and how far it has applied the journal.
     fn exchange_announcement(
         &self,
         from: &NodeName,
@@ -197,8 +200,10 @@ impl NodeInner {
 
 /// How long the response to a batch must wait for `request`, if the request is still running.
 ///
-/// An order is an effect whose handler has run on the sender. The batch waits for an order until its deadline, since an
-/// order that is sent again would be written to the log again. An order waits only for the log, never for a handler.
+/// This is zero except for an *order*, which asks the leader to commit an effect whose handler has run on the sender.
+/// The batch waits for an order until the order's deadline. Responding `Running` would make the sender repeat the
+/// order, which would then be written to the log twice. The wait is usually short, since an order waits only for the
+/// log, and never for a handler.
 fn min_wait_for(request: &Result<PeerRequest, ReadRequestError>) -> Duration {
     match request {
         Ok(PeerRequest { body: RequestBody::Order(_), remaining }) => *remaining,

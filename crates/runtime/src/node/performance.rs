@@ -1,5 +1,7 @@
 //! Gives the operator routes access to a node's measurements of its recent calls: the slow and failed commands, the
 //! streams with the most contention ("hot streams"), and the profiler. `base::telemetry` takes the measurements.
+//!
+//! It also converts the text of an error to the form that may be stored, and back for an operator.
 
 use std::time::Duration;
 
@@ -27,7 +29,7 @@ impl<'n> Performance<'n> {
         self.0.recorder.start(self.0.host.now());
     }
 
-    /// True if the node measures the stages of commands, which needs `telemetry::start()`.
+    /// True if the node measures how long each stage of a command takes. That needs `telemetry::start()`.
     pub fn has_stages(self) -> bool {
         self.0.tracer.is_some()
     }
@@ -37,8 +39,8 @@ impl<'n> Performance<'n> {
         SlowCommands::threshold(self.0.tracer.as_deref())
     }
 
-    /// Returns the last `most` slow commands, and the last `most` failed ones. With a `message`, the lists have only
-    /// the commands of that name.
+    /// Returns two lists of up to `most` entries each: the latest slow commands, and the latest failed commands. If
+    /// `message` is given, the lists have only the commands of that name.
     ///
     /// The texts of their errors are decrypted for an operator, so they must not be stored or logged.
     pub fn slow_and_failed(self, message: Option<&str>, most: usize) -> [NotedCommands; 2] {
@@ -46,10 +48,10 @@ impl<'n> Performance<'n> {
     }
 
     /// Converts the `text` of an error to the form that may be stored: shortened, and encrypted if the node has root
-    /// keys.
+    /// keys for personal data.
     ///
-    /// `since` is the offset that was applied when the failed call began. If a person is erased after that offset, the
-    /// text is no longer shown, since it may quote that person's data.
+    /// `since` is the offset up to which the journal was applied when the failed call began. If a person is erased
+    /// after that offset, the text is no longer shown, since it may quote that person's data.
     pub fn kept_error(self, since: Offset, text: &str) -> String {
         let cleaned = self.0.error_texts.clean(ErrorWatch(since), text);
         shortened(&cleaned)
@@ -67,8 +69,8 @@ impl<'n> Performance<'n> {
         self.0.recorder.covered(self.0.host.now())
     }
 
-    /// Returns the contention of all streams together in the last minute, and a list of the `most` hottest streams. The
-    /// erasure of a person restarts the counts.
+    /// Returns the contention of all streams together in the last minute, and a list of the hottest streams with up to
+    /// `most` entries. The erasure of a person restarts the counts.
     pub fn hot_streams(self, most: usize) -> (Contention, Vec<HotStream>) {
         HotStreams::read(self.0, most)
     }

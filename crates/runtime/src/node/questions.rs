@@ -1,8 +1,8 @@
 //! Lets the members of a cluster ask each other questions. A question has a name and a body of bytes, and needs neither
 //! a leader nor a quorum, so operators can still inspect a cluster that is down.
 //!
-//! The runtime itself answers three questions: those for the copy of a view, for an import of events, and about pauses.
-//! It passes all other questions to a [`Responder`], which a server with operator routes registers.
+//! The runtime itself answers three questions: one fetches a copy of a view, one imports events, and one applies
+//! pauses. It passes all other questions to a [`Responder`], which a server with operator routes registers.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

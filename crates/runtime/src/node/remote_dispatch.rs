@@ -2,7 +2,8 @@
 //! balanced cluster. A program declares such a command with [`Builder::remote`](crate::Builder::remote).
 //!
 //! The edge layers run on this node. Inside them, the command is validated, admitted and forwarded to a node with the
-//! handler, and the answer of that node is decoded.
+//! handler, and the answer of that node is decoded. If the handler is a saga, this node records its start instead of
+//! forwarding the command.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -27,11 +28,12 @@ use crate::sagas::{SagaRuntime, call_saga};
 
 /// Stands in the registry in place of the handler of one remote command.
 pub(crate) struct RemoteDispatch<E> {
-    /// Needed since the remote handler may be a saga. It also leads to the rest of the node.
+    /// Runs the call if the remote handler is a saga. Also gives access to the node's context and its `Commands`.
     pub(crate) sagas: Arc<SagaRuntime>,
     /// The layers that run on the node that is called, wherever the handler runs.
     pub(crate) edge: Arc<E>,
-    /// All views of the node, since no local service declares which views the callers read.
+    /// The views that must show the command's events before it is answered. These are all views of the node, since the
+    /// command has no local service that would narrow them down.
     pub(crate) views: Views,
     /// The schemas of the command and of its answer, since the peer may run another build.
     pub(crate) versions: CommandVersions,
@@ -98,8 +100,8 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
         let RemoteDispatch { sagas, views, versions, .. } = dispatch;
         let commands = &sagas.scheduler.commands;
 
-        // Only the announcements of the peers tell whether the handler is a saga. A saga is not forwarded: this node
-        // begins or joins it in the journal.
+        // A saga is not forwarded: this node records its start in the journal, or waits for it if it has already begun.
+        // Whether the handler is a saga is known only from the lists of handlers that the peers have announced.
         let balance = commands.balancer.balance.as_ref();
         if balance.is_some_and(|balance| balance.directory.is_saga(M::NAME)) {
             if let Some(stopwatch) = stopwatch {
@@ -118,7 +120,8 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
 
         let mut call = commands.admission.admit_call(M::NAME, &payload, hashes, context).await?;
         if has_private {
-            // A plain hash of the command would let a reader of the journal test guesses of its private fields.
+            // Hash the command with a secret key. With a plain hash, anyone who can read the journal could guess the
+            // command's private fields and check each guess against the hash.
             Box::pin(commands.admission.use_keyed_hashes(&mut call)).await?;
         }
         let report = report.insert(Report::new(call.id));
@@ -133,7 +136,8 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
         call.enter(Stage::Show);
         let answer = answer.inspect_err(|fault| commands.ids.check_expired(call.id, fault))?;
         commands.forwarder.report_answer(&answer, views, report).await;
-        // Another build may have renamed a field of the answer, which decoding alone might not notice.
+        // If the answer comes from another build, check its fields. That build may have renamed one, which decoding
+        // alone might not notice.
         if !versions.is_own_build(&commands.node, answer.build) {
             peer_fields::check_answer::<M>(&commands.node, &answer.outcome);
         }

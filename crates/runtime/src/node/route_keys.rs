@@ -43,9 +43,9 @@ pub(crate) struct RouteRecords {
     /// Two routers of one node may have the same path with different commands, on two ports or below two prefixes. Such
     /// a command must not be mistaken for the command of another release.
     served: parking_lot::Mutex<Vec<StreamName>>,
-    /// Tells when a record was written, which outdates `stored`.
+    /// Reports each write of a route's record, after which the cache `stored` must be read again.
     watch: OnceLock<Arc<RecordWatch>>,
-    /// A cache of the keys of all records in the journal, sorted. None if the keys must be read first.
+    /// A cache of the keys of all records in the journal, sorted. `None` if the keys must be read first.
     stored: Mutex<Option<Vec<StreamName>>>,
 }
 
@@ -66,7 +66,7 @@ impl RouteRecords {
 
         if stored.is_none() {
             let mut keys = Vec::new();
-            // A journal without journal time cannot read ranges of records, so the list stays empty there.
+            // Leave the list empty if `time_ms` is `None`, since such a `Journal` cannot read ranges of records either.
             let mut next = journal.time_ms().is_some().then(|| PREFIX.to_owned());
             while let Some(from) = next {
                 let page = journal.records(PREFIX, &from, PAGE_LEN).await?;
@@ -85,7 +85,7 @@ pub struct RouteKeys {
     node: Node,
     /// The command with which this release serves the route.
     command: &'static str,
-    /// The common beginning of the keys of this route's records. The name of a command follows it.
+    /// The key prefix of this route's records, `catga.agenda/route/HASH/`. The name of a command follows it.
     prefix: String,
     /// The key of the record for `command`.
     record: StreamName,
@@ -109,7 +109,8 @@ impl RouteKeys {
     /// Checks the key of a call before the call runs, and writes the record of the route if it is missing.
     ///
     /// # Errors
-    /// When only another command of the route has recorded the key, or the journal cannot be read.
+    /// When the key is recorded for another command of this route but not for this command, or when the journal cannot
+    /// be read.
     pub async fn admit(&self, context: &Context) -> Result<(), Fault> {
         self.record_once().await;
         let Some(other) = self.other_command_with_key(context).await? else { return Ok(()) };
@@ -163,7 +164,8 @@ impl RouteKeys {
         let mut writes = Writes::default();
         writes.put(self.record.clone(), Bytes::new());
         let write = commands.request_writes(writes);
-        // The future does nothing until it is awaited. An engine without this feature must not get such a record.
+        // Write only if the journal's engine has `Feature::Jobs`, since an older engine must not get such a record.
+        // Nothing is written otherwise, because `write` does nothing until it is awaited.
         node.has(Feature::Jobs)
             && matches!(timeout(&*node.host, WRITE_WAIT, write).await, Ok(Ok(())))
     }
@@ -184,8 +186,8 @@ impl RouteKeys {
         Ok(None)
     }
 
-    /// The commands that have a record for this route among the sorted keys `stored`, without those that this node
-    /// serves at the route.
+    /// Returns the commands with which other releases have served this route. `stored` has the sorted keys of the
+    /// records of all routes. Commands that this node itself serves at the route are left out.
     fn other_commands(&self, stored: &[StreamName]) -> Vec<String> {
         let served = &self.node.0.serving.routes.served;
         let first = stored.partition_point(|key| key.as_str() < self.prefix.as_str());

@@ -58,7 +58,7 @@ impl Node {
         listener.is_for_clients().then(|| listener.local_addr())
     }
 
-    /// Takes over the listener that was opened while the node started. Returns none if no listener was opened, if it
+    /// Takes over the listener that was opened while the node started. Returns `None` if no listener was opened, if it
     /// was taken before, or if the node has stopped.
     ///
     /// # Cancel safety

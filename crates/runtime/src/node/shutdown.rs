@@ -13,20 +13,21 @@ const LOG_TARGET: &str = "catga_runtime::node::shutdown";
 const ABORT_WAIT: Duration = Duration::from_secs(5);
 
 impl Node {
-    /// Shuts down gracefully. Returns true if all calls and deliveries in flight completed. A second call
-    /// returns at once. A node with exports first stops serving them, and gives their handlers `drain_wait`.
+    /// Shuts down gracefully. Returns true if all calls and deliveries in flight completed. A second call returns at
+    /// once. A node with exports first stops serving them, and waits up to `drain_wait` for their running handlers.
     ///
-    /// 1. The node rejects new calls. Calls, sends and steps in flight and deliveries with `each = "cluster"` have
-    ///    [`Limits::drain_wait`](crate::Limits::drain_wait) to complete; those subscribers then record their cursors.
-    ///    These sends, steps and deliveries can still call the node. In the first half of that time, they can also call
-    ///    its sagas. While the node waits for them, it still commits the commands of its peers.
-    ///    Singletons are dropped at once, and the other leases are lost and released at the end of this step.
+    /// 1. The node rejects new calls, and waits up to [`Limits::drain_wait`](crate::Limits::drain_wait) for the work in
+    ///    flight: calls, sends, saga steps, and deliveries to subscribers with `each = "cluster"`. Those subscribers
+    ///    then record their cursors. The sends, steps and deliveries can still call the node, and in the first half of
+    ///    `drain_wait` they can also call its sagas. While the node waits, it still commits the commands of its peers.
+    ///    Singletons are dropped at once. The holders of all other leases lose them at the end of this step, and the
+    ///    node releases those leases.
     /// 2. A leader transfers its leadership within 5 s.
-    /// 3. Deliveries to subscribers with `each = "node"` have the rest of that time to complete. They can still call
-    ///    the node. With sagas and a data directory, the last of them begin in step 1. Then the listener for peers
-    ///    closes.
-    /// 4. The node writes their cursors and the last checkpoints of its projections, and closes its tables, within
-    ///    10 s each, and closes the journal.
+    /// 3. Deliveries to subscribers with `each = "node"` have the rest of `drain_wait` to complete, and can still call
+    ///    the node. If the node has sagas and a data directory, these subscribers begin no new delivery after step 1.
+    ///    Then the listener for peers closes.
+    /// 4. The node writes the cursors of those subscribers, writes the last checkpoints of its projections, and closes
+    ///    its tables. Each of the three may take up to 10 s. Finally it closes the journal.
     ///
     /// Code that blocks its thread cannot be stopped. The node stops 5 s later without it, but dropping the runtime of
     /// tokio still waits for that thread: end the process if this returns false.
@@ -53,7 +54,7 @@ impl Node {
         shutdown.restart_wait();
         let shutdown = &shutdown;
 
-        // Sends, steps and deliveries may need the admission of commands, so they end first.
+        // Finish the sends, steps and deliveries before the commands, since they may still send commands themselves.
         let idle = async {
             let deliveries = self.stop_parts(Phase::FinishDeliveries, shutdown);
             self.0.jobs.scheduler.stop(deliveries).await;
@@ -77,7 +78,7 @@ impl Node {
         drop(self.take_listener().await);
         self.abort_tasks(shutdown).await;
 
-        // After the tasks, so that no cursor and no view changes while it is written.
+        // Write the cursors and views only now that the tasks have ended, so that nothing changes them meanwhile.
         self.stop_parts(Phase::Flush, shutdown).await;
         self.stop_parts(Phase::Close, shutdown).await;
         node.journal.shutdown().await;

@@ -34,7 +34,7 @@ pub(super) struct Starting {
     pub(super) name: NodeName,
     pub(super) host: Arc<dyn Host>,
     pub(super) limits: Limits,
-    /// True if no job may begin an attempt in this process.
+    /// True if an operator has set CATGA_HOLD_JOBS, so that no job may begin an attempt in this process.
     pub(super) is_held: bool,
     /// The salt for the ids of sagas, if the builder has chosen one.
     pub(super) saga_id_salt: Option<u64>,
@@ -48,7 +48,7 @@ pub(super) struct Starting {
 }
 
 impl Starting {
-    /// Runs all stages. This future and that of the launch are boxed, since both are large.
+    /// Runs all stages. The returned future and the future of `launch` are boxed, since both are large.
     pub(super) fn run(mut self) -> BoxFuture<'static, Result<Node, StartError>> {
         Box::pin(async move {
             match self.prepare().await {

@@ -29,8 +29,8 @@ impl Node {
         all
     }
 
-    /// Resumes a paused subscriber. Returns false if no subscriber of that name is paused on this node, or if the jobs
-    /// of this node are held.
+    /// Resumes a paused subscriber. Returns false if no subscriber of that name is paused on this node, or if this node
+    /// was started with CATGA_HOLD_JOBS.
     pub fn resume_subscriber(&self, name: &str) -> bool {
         !self.0.context.supervisor.is_held() && self.0.subscriptions.resume(name)
     }
@@ -47,7 +47,7 @@ impl Node {
     /// With `each = "cluster"` the event becomes a dead letter. With `each = "node"` this node never gets it.
     ///
     /// This also works on a bridge that is not paused: the message or event that the bridge is retrying becomes a dead
-    /// letter at its next failure. The same holds for a subscriber whose event waits for an open breaker.
+    /// letter at its next failure. The same holds for a subscriber whose event waits because a circuit breaker is open.
     pub fn skip_event(&self, subscriber: &str) -> bool {
         self.subscriber_admin().skip_event(subscriber)
     }
@@ -148,8 +148,8 @@ impl Node {
         self.record_request(subscriber, position, index, DeadLetterRequest::Discard, expected).await
     }
 
-    /// Lists the dead letters that were discarded by one of the last 1,000 requests for `subscriber`. Each is given by
-    /// its position and its index. A table discards whole effects, so its entries have no index.
+    /// Lists the dead letters of `subscriber` that were discarded by one of its last 1,000 retry or discard requests.
+    /// Each is given by its position and its index. A table discards whole effects, so its entries have no index.
     ///
     /// # Errors
     /// When no leader confirms the head of the journal.
@@ -166,8 +166,8 @@ impl Node {
         Ok(events.iter().map(|&(offset, index)| (position(offset), Some(index))).collect())
     }
 
-    /// Lists the subscribers and bridges that have a cursor, but are missing from the program of this node and of all
-    /// running balanced nodes. [Remove](Self::remove_subscriber) each, or
+    /// Lists the subscribers and bridges that still have a cursor, although neither this node nor any running balanced
+    /// node has them in its program. [Remove](Self::remove_subscriber) each, or
     /// [hand it over](Self::hand_over_subscriber).
     ///
     /// # Errors
@@ -179,11 +179,12 @@ impl Node {
     /// Deletes the cursor and the dead letters of a subscriber or a bridge that the program no longer has. The events
     /// that it has not processed are never delivered. For a subscriber with `each = "node"`, call this on each node.
     ///
-    /// A cluster-wide subscriber that returns under this name gets no event from before its removal.
+    /// If a later release adds a cluster-wide subscriber of this name again, it gets no event from before the removal.
     ///
     /// # Errors
-    /// `NotFound` without such a cursor. `WrongState` if a member still has the subscriber, or does not say whether it
-    /// has. Also `WrongState` while a module waits for its [hand-over](crate::ImportHandle::hand_over).
+    /// `NotFound` without such a cursor. `WrongState` if a member still has the subscriber, or does not report which
+    /// subscribers it has. Also `WrongState` while a module that moves to another application waits for its
+    /// [hand-over](crate::ImportHandle::hand_over).
     ///
     /// # Cancel safety
     /// After dropping the future, the subscriber may or may not be removed.
@@ -198,17 +199,18 @@ impl Node {
         self.subscriber_admin().remove_subscriber(name).await
     }
 
-    /// Hands a subscriber or a bridge that the program no longer has over to `successor`, which this node must have.
+    /// Passes the unfinished work of `name`, a subscriber or a bridge that the program no longer has, to `successor`.
+    /// This node must have `successor`.
     ///
-    /// With `each = "cluster"`, the successor gets the dead letters with the events behind them, and the events that
-    /// neither of the two has processed. When this returns, the request is durable, and the node that runs the
-    /// successor carries it out later. If a rollback runs `name` again, that subscriber takes its work back.
+    /// With `each = "cluster"`, the successor gets the dead letters of `name`, the events that wait behind them, and
+    /// the events that neither subscriber has processed. When this returns, the request is durable, and the node that
+    /// runs the successor carries it out later. If a rollback runs `name` again, that subscriber takes its work back.
     ///
     /// With `each = "node"`, the successor continues at the cursor of `name`. Call this on each node.
     ///
     /// # Errors
-    /// As [`remove_subscriber`](Self::remove_subscriber). Also `WrongState` if the successor has another `each`, or
-    /// does not take the events of the dead letters.
+    /// As [`remove_subscriber`](Self::remove_subscriber). Also `WrongState` if the two differ in their `each` option,
+    /// or if the successor does not handle the event types of the dead letters.
     ///
     /// # Cancel safety
     /// After dropping the future, the request may or may not be recorded.
@@ -240,7 +242,7 @@ impl Node {
         SubscriberAdmin { commands: &self.0.commands, subscriptions: &self.0.subscriptions }
     }
 
-    /// The handle for the dead letters of the table `name`; none if `name` means no table.
+    /// The handle for the dead letters of the table `name`; `None` if `name` means no table.
     ///
     /// If a subscriber and a table are both called `orders`, then `orders` means the subscriber, and `table:orders`
     /// means the table.

@@ -1,22 +1,22 @@
 //! The circuit breaker, which stops the calls to a system that keeps failing. [`Breaker`] has its settings, and
 //! [`Circuit`] is its state machine. A *probe* is the single attempt that tests whether the system is back.
 //!
-//! | state | event | next state |
+//! | state | trigger | next state |
 //! |---|---|---|
 //! | closed: admits all calls | the system answers | closed, and the count of failures is reset |
 //! | | an attempt fails | closed; but open for `open_for` if the count has reached `failures` |
 //! | open: refuses all calls | a call arrives after the open time | probing, with that call as the probe |
 //! | probing: refuses other calls | the system answers the probe | closed |
 //! | | the probe fails | open for `open_for` |
-//! | | the probe is abandoned | open, and the next call becomes the probe |
+//! | | the probe ends without a result, as when it is cancelled | open, and the next call becomes the probe |
 //! | | a call arrives after the probe's timeout and [`PROBE_GRACE`] | probing, with that call as a new probe |
 //!
 //! The code does not distinguish open from probing. In both states, `probe_at` is the time of the next probe.
 
 use std::time::Duration;
 
-/// How long a probe keeps other calls out after its timeout. If the probe times out, that failure is then recorded
-/// before the next probe can begin.
+/// Other calls are refused until the probe's timeout plus this time has passed. So if the probe times out, its failure
+/// is recorded before the next probe can begin.
 const PROBE_GRACE: Duration = Duration::from_secs(1);
 
 /// The settings of [`Outside::breaker_with`](crate::Outside::breaker_with). The default is 5 failures and 60 s.
@@ -52,7 +52,7 @@ impl Default for Breaker {
 pub(super) struct Circuit {
     /// The number of failures in a row.
     pub(super) failures: u32,
-    /// When the next probe is admitted; none while the breaker is closed.
+    /// When the next probe is admitted; `None` while the breaker is closed.
     probe_at: Option<Duration>,
     /// Increases with each transition. The result of an attempt that was admitted in an earlier epoch is ignored. For
     /// example, a slow attempt from before the outage cannot close the breaker.
@@ -79,7 +79,7 @@ impl Circuit {
         self.probe_at.is_some()
     }
 
-    /// The time until a call is admitted; none if calls are admitted now.
+    /// The time until a call is admitted; `None` if calls are admitted now.
     pub(super) fn time_until_admission(&self, now: Duration) -> Option<Duration> {
         let probe_at = self.probe_at?;
         (probe_at > now).then(|| probe_at - now)

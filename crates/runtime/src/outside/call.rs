@@ -6,10 +6,11 @@
 //! | the caller is | after a failed attempt | if the breaker or a limit refuses |
 //! |---|---|---|
 //! | a query, or a command without a `Tx` | the guard retries, if it has `.retry` | the call fails |
-//! | a *job*: a delivery, a send or a step | the node retries the job | the call fails, and the job is postponed |
+//! | a job | the node retries the job | the call fails, and the job is postponed |
 //! | a handler with a `Tx` | never makes an attempt | |
 //!
-//! A postponed job runs again when a call is possible, and its failure does not use up one of its attempts.
+//! A *job* is a delivery to a subscriber, a sent command or a saga step. A postponed job runs again when a call is
+//! possible, and its failure does not use up one of its attempts.
 
 use std::fmt;
 use std::time::Duration;
@@ -23,18 +24,18 @@ use super::{Outside, OutsideError};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::outside::call";
 
-/// How long the first call of a job waits for a token of the rate limit. If the wait would be longer, the job is
-/// postponed.
+/// The rate limit hands out one *token* per attempt. A job's first call waits at most this long for its token. If the
+/// wait would be longer, the job is postponed.
 const TOKEN_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The longest random delay that is added when a job is postponed at an open breaker.
 const PROBE_SPREAD: Duration = Duration::from_secs(1);
 
-/// The permits and the timeout of one attempt that may run.
+/// What one admitted attempt needs in order to run: its permits and its timeout.
 struct AttemptPermit<'a> {
     /// The attempt's place within the concurrency limit.
     concurrency: SemaphorePermit<'a>,
-    /// None if the guard does not use the circuit breaker.
+    /// `None` if the guard does not use the circuit breaker.
     breaker: Option<BreakerPermit<'a>>,
     /// The guard's timeout, or less if the caller's deadline is nearer.
     timeout: Duration,
@@ -44,10 +45,10 @@ impl<E: fmt::Display> Outside<E> {
     /// Calls the other system. The closure `call` makes one attempt. If the caller of the current handler has set a
     /// deadline, all attempts end within it.
     ///
-    /// Suppose that a delivery, a send or a step fails after it got [`NotCalled`](OutsideError::NotCalled), or after a
-    /// failure that leaves the circuit breaker open. The node then runs it again when a call is possible, and does not
-    /// count the failed attempt. The exception is a step with its own retry policy, which counts attempts at an open
-    /// breaker too.
+    /// If this returns [`NotCalled`](OutsideError::NotCalled), or an error that leaves the circuit breaker open, the
+    /// calling delivery, send or saga step may fail in turn. It is then postponed: the node runs it again when a call
+    /// is possible, and the failed run does not count against its attempts. The exception is a step with its own retry
+    /// policy: there, a run that fails at an open breaker does count.
     ///
     /// # Errors
     /// The error of the last attempt, or the reason why no attempt was made.
@@ -77,14 +78,16 @@ impl<E: fmt::Display> Outside<E> {
                     if let Some(wait) = fault.retry_after() {
                         self.postpone_job(wait);
                     }
-                    // `NotCalled` promises that nothing has happened, but an earlier attempt may have had an effect.
+                    // If an attempt was already made, return its error instead of `NotCalled`. `NotCalled` promises
+                    // that nothing has happened, but that attempt may have had an effect.
                     return Err(last_error.unwrap_or(OutsideError::NotCalled(fault)));
                 }
             };
             attempts += 1;
 
             let Some(delay) = self.retry_delay(&error, attempts) else { return Err(error) };
-            // The node retries a job by itself. For other callers, a retry must begin before the deadline.
+            // Do not retry within a job, since the node retries the whole job. For other callers, retry only if the
+            // delay ends before the deadline.
             let may_retry = site == CallSite::Other && delay < self.time_left(deadline);
             if !may_retry {
                 return Err(error);
@@ -102,15 +105,17 @@ impl<E: fmt::Display> Outside<E> {
         deadline: Option<Duration>,
     ) -> Result<AttemptPermit<'_>, Fault> {
         let dependency = &*self.dependency;
-        // The breaker admits the attempt only after all waiting. This early check reports an outage at once.
+        // Fail at once if the breaker is open, instead of first waiting at the limits. This is only a check: the
+        // breaker's permit is taken at the end, after all waiting.
         if let Some(wait) = self.breaker_wait() {
             return Err(dependency.refuse_at_breaker(wait));
         }
         let concurrency = dependency.acquire(self.timeout.min(self.time_left(deadline))).await?;
 
         let token_wait_max = match site {
-            // This job has made a call already, so it waits as long as necessary. If it were postponed, it would run
-            // again from its beginning, spend the next token on its first call, and never get past this one.
+            // This job has made a call already, so wait for a token as long as the deadline allows. A postponed job
+            // runs again from its beginning: it would spend the next token on its first call again, and never get past
+            // this call.
             CallSite::Attempt if CallSite::has_called() => {
                 dependency.wait_for_token(self.time_left(deadline)).await;
                 Duration::MAX
@@ -160,15 +165,17 @@ impl<E: fmt::Display> Outside<E> {
             return result;
         };
         match &result {
-            // The caller's deadline has shortened this attempt. One impatient caller must not open the breaker for all.
+            // Do not count a timeout if the caller's deadline has shortened the attempt. One caller with a tight
+            // deadline must not open the breaker for everyone.
             Err(OutsideError::TimedOut(_)) if time_limit < self.timeout => {}
             // An error such as a declined card shows that the system is up.
             Err(OutsideError::Failed(error)) if !is_outage(error) => breaker.record_answer(),
             Ok(_) => breaker.record_answer(),
             Err(error) => {
                 breaker.record_failure(&ErrorChain::of_display(error).text);
-                // If the breaker is open now, the job is postponed. Otherwise the failed probes of a long outage would
-                // use up the attempts of a delivery.
+                // If the breaker is open now, postpone the job, so that this failure does not count against its
+                // attempts. During a long outage, a job may be the *probe* (the one call that tests the system) many
+                // times, and would otherwise run out of attempts.
                 if let Some(wait) = self.breaker_wait() {
                     self.postpone_job(wait);
                 }
@@ -180,7 +187,7 @@ impl<E: fmt::Display> Outside<E> {
     /// Postpones the current job by `wait`. Has no effect on a caller that is not a job.
     ///
     /// At an open breaker, a random delay is added, so that the jobs return in a random order. Otherwise a job that
-    /// always fails could be the probe every time, and keep the breaker open.
+    /// always fails could be the breaker's one test call (its probe) every time, and keep the breaker open.
     fn postpone_job(&self, wait: Duration) {
         let spread = if self.breaker_wait().is_some() {
             let thousandths = (self.dependency.host().random() % 1000) as u32;
@@ -191,9 +198,9 @@ impl<E: fmt::Display> Outside<E> {
         CallSite::postpone(wait.saturating_add(spread));
     }
 
-    /// The delay before the next attempt, after `attempts` attempts of which the last has ended in `error`.
+    /// The delay before the next attempt. `attempts` have been made so far, and the last one failed with `error`.
     ///
-    /// Returns none if the guard does not retry, the attempts are used up, the error is not transient, or the breaker
+    /// Returns `None` if the guard does not retry, the attempts are used up, the error is not transient, or the breaker
     /// is open.
     fn retry_delay(&self, error: &OutsideError<E>, attempts: u32) -> Option<Duration> {
         let policy = self.retry.as_ref()?;
@@ -211,7 +218,7 @@ impl<E: fmt::Display> Outside<E> {
         self.is_outage.is_some()
     }
 
-    /// The time until the circuit breaker admits a call. None if it admits one now, or if this guard does not use it.
+    /// The time until the circuit breaker admits a call. `None` if it admits one now, or if this guard does not use it.
     fn breaker_wait(&self) -> Option<Duration> {
         if self.uses_breaker() { self.dependency.breaker_wait() } else { None }
     }

@@ -27,7 +27,8 @@ const DEFAULT_CONCURRENCY: Concurrency = Concurrency { running: 100, waiting: 10
 /// How long a caller should wait before it tries again, after the concurrency limit has refused its call.
 const BUSY_WAIT: Duration = Duration::from_secs(1);
 
-/// The longest time for which a job is postponed because other jobs are ahead of it at the rate limit.
+/// The longest time for which a job (a delivery, a send or a saga step) is postponed because other jobs are ahead of it
+/// at the rate limit.
 const BACKLOG_MAX: Duration = Duration::from_secs(600);
 
 /// The concurrency limit of one system.
@@ -49,25 +50,28 @@ pub(super) struct Dependency {
     node: OnceLock<Weak<NodeContext>>,
     /// Has one permit for each attempt that may run at once.
     running: Semaphore,
-    /// Has a single permit, and so queues the attempts in [`wait_for_token`](Self::wait_for_token). That queue is
-    /// bounded, since each of these attempts holds a permit of `running`.
+    /// Makes the attempts in [`wait_for_token`](Self::wait_for_token) wait in FIFO order, by having a single permit.
+    /// The concurrency limit bounds this queue, since each waiting attempt holds a permit of `running`.
     token_queue: Semaphore,
     state: Mutex<State>,
 }
 
-/// The settings of a system, and the state of its breaker and its rate limit. A setting is none until a guard sets it.
+/// The settings of a system, and the state of its breaker and its rate limit. A setting is `None` until a guard sets
+/// it.
 #[derive(Default)]
 struct State {
     breaker: Option<Breaker>,
     rate: Option<Rate>,
     concurrency: Option<Concurrency>,
-    /// The names of the settings to which two guards have given different values. They prevent the start of the node.
+    /// The settings, such as `rate`, that two guards have set to different values. Any entry keeps the node from
+    /// starting.
     conflicts: Vec<&'static str>,
     circuit: Circuit,
-    /// The error that has last opened the breaker or kept it open, for the finding.
+    /// The latest error that opened the breaker or kept it open. The finding about the open breaker quotes it.
     last_error: String,
     bucket: TokenBucket,
-    /// The time at which the job that the rate limit has postponed last will run again.
+    /// The end of the line of jobs that the rate limit has postponed: when the most recently postponed job will run
+    /// again.
     backlog_until: Duration,
 }
 
@@ -94,7 +98,7 @@ impl Dependency {
         self.node.get()?.upgrade()
     }
 
-    /// The host of the node. Without a node, it is the tokio runtime of the first call.
+    /// The node's host. A guard without a node uses the tokio runtime on which its first call ran.
     pub(super) fn host(&self) -> &dyn Host {
         &**self.host.get_or_init(|| Arc::new(TokioHost::current()))
     }
@@ -131,7 +135,7 @@ impl Dependency {
         former
     }
 
-    /// Takes the names of the settings to which two guards have given different values.
+    /// Removes and returns the names of the settings that two guards have set to different values.
     pub(super) fn take_conflicts(&self) -> Vec<&'static str> {
         std::mem::take(&mut self.state.lock().conflicts)
     }
@@ -162,8 +166,8 @@ impl Dependency {
     /// Waits in FIFO order until the rate limit has a token, unless that takes more than `wait_max`. The caller then
     /// takes the token with [`reserve_token`](Self::reserve_token).
     ///
-    /// This does not reserve the token in advance. An attempt that timed out while waiting would leave its token
-    /// unused, and each of its retries would have to wait longer.
+    /// This does not reserve the token in advance. If it did, an attempt that timed out while waiting would waste its
+    /// token, and each retry would have to wait longer than the one before.
     pub(super) async fn wait_for_token(&self, wait_max: Duration) {
         let Some(rate) = self.state.lock().rate else { return };
         let wait_in_queue = async {
@@ -180,8 +184,8 @@ impl Dependency {
     /// Reserves a token of the rate limit, and returns how long the caller must wait before using it. If that would be
     /// longer than `wait_max`, returns a fault that says when to try again.
     ///
-    /// `is_job` is true if the node will run the caller again at that time. Such callers get times that are one token
-    /// apart, so that they do not all return at once.
+    /// `is_job` is true if the node will run the caller again at that time. The retry times of such callers are spaced
+    /// one token interval apart (2 s at 30 calls a minute), so that they do not all return at once.
     pub(super) fn reserve_token(
         &self,
         wait_max: Duration,
@@ -204,7 +208,7 @@ impl Dependency {
         Err(self.unavailable(AT_RATE, retry_after).with_reason(FaultReason::Queued))
     }
 
-    /// The time until the circuit breaker admits a call; none if it admits one now.
+    /// The time until the circuit breaker admits a call; `None` if it admits one now.
     pub(super) fn breaker_wait(&self) -> Option<Duration> {
         let state = self.state.lock();
         // A closed breaker is the common case, and needs no reading of the clock.
@@ -273,12 +277,13 @@ pub(super) struct BreakerPermit<'a> {
     dependency: &'a Dependency,
     ticket: Ticket,
     /// Marks the beginning of the attempt. The attempt's error may quote personal data, and with this mark the node
-    /// notices if a person was erased meanwhile. None for a guard without a node.
+    /// notices if a person was erased meanwhile. `None` for a guard without a node.
     error_watch: Option<ErrorWatch>,
 }
 
 impl BreakerPermit<'_> {
-    /// Records that the system has answered. That closes the breaker if this attempt was the probe.
+    /// Records that the system has answered. That closes the breaker if this attempt was the *probe*, the single
+    /// attempt that an open breaker admits to test the system.
     pub(super) fn record_answer(self) {
         let Dependency { name, metrics, .. } = self.dependency;
         let mut state = self.dependency.state.lock();
@@ -325,8 +330,9 @@ impl BreakerPermit<'_> {
 
 impl Drop for BreakerPermit<'_> {
     fn drop(&mut self) {
-        // This matters only for a probe without a result. The result of a probe begins a new epoch, after which the
-        // circuit ignores this ticket.
+        // If this attempt was the probe and has recorded no result, let the next call become the probe. In all other
+        // cases this does nothing: the breaker is closed, or its state has changed since the ticket was issued, as it
+        // does when a probe records a result.
         self.dependency.state.lock().circuit.abandon(self.ticket);
     }
 }

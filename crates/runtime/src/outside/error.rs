@@ -4,7 +4,7 @@ use std::fmt;
 
 use catga_core::{ErrorChain, Failure, Fault, Outcome};
 
-/// Why a [call](crate::Outside::call) of another system has no result.
+/// Why a [call](crate::Outside::call) to an external system has failed.
 ///
 /// In a handler, `?` converts this error into a fault. If some errors of the other system should become rejections,
 /// such as a declined card, match them in [`Failed`](Self::Failed) first.
@@ -13,7 +13,7 @@ use catga_core::{ErrorChain, Failure, Fault, Outcome};
 pub enum OutsideError<E> {
     /// The last attempt returned this error.
     Failed(E),
-    /// The last attempt had no result in time. It may have had an effect.
+    /// The last attempt timed out. It may have had an effect.
     TimedOut(Fault),
     /// No attempt was made: the circuit breaker is open, a limit is reached, or the handler has a `Tx`.
     NotCalled(Fault),
@@ -24,7 +24,8 @@ impl<E: fmt::Display> fmt::Display for OutsideError<E> {
         match self {
             Self::Failed(error) => error.fmt(f),
             Self::TimedOut(fault) | Self::NotCalled(fault) => {
-                // Only the message is printed. This lets a caller that collects the causes still find the fault.
+                // Only the fault's message is printed. If an `ErrorChain` is reading this error, hand it the whole
+                // fault too, so that the fault's code is not lost.
                 fault.report_to_chain();
                 f.write_str(fault.message())
             }

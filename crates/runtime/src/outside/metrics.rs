@@ -27,8 +27,8 @@ pub(super) struct DependencyMetrics {
     pub(super) rejected_by_concurrency: Counter,
     /// 1 while the circuit breaker is open, and otherwise 0.
     pub(super) breaker_open: Gauge,
-    /// The number of calls that wait at the concurrency limit. This gauge is not only reported: the limit of the queue
-    /// is checked against it.
+    /// The number of calls that wait at the concurrency limit. This gauge is more than a metric: `Dependency::acquire`
+    /// reads it to decide whether the queue is full.
     pub(super) waiting: Gauge,
 }
 

@@ -1,4 +1,4 @@
-//! Adds the problems of the services that the program calls to the health of a node.
+//! Adds findings about external systems, such as an open circuit breaker, to the node's health.
 
 use crate::Finding;
 use crate::base::context::NodeContext;

@@ -5,7 +5,7 @@
 use std::fmt;
 use std::time::Duration;
 
-/// A rate limit: a steady rate, and the burst that is allowed after a pause.
+/// A rate limit: a steady rate, and a *burst*, the number of requests that may be made at once after a quiet period.
 ///
 /// ```
 /// # use catga_runtime::Rate;
@@ -45,7 +45,7 @@ impl Rate {
         self
     }
 
-    /// Why the rate is invalid; none if it is valid.
+    /// Why the rate is invalid; `None` if it is valid.
     #[doc(hidden)]
     pub fn fault(self) -> Option<String> {
         (self.count == 0 || self.burst == 0)
@@ -91,8 +91,9 @@ pub(crate) struct TokenBucket {
 impl TokenBucket {
     /// The time until the next token is available; zero if the bucket has one now.
     pub(crate) fn time_until_token(self, rate: Rate, now: Duration) -> Duration {
-        // After one more token is taken, the bucket needs this long to become full. An empty bucket needs the refill
-        // time, so any time beyond that must pass before the token exists.
+        // `until_full` is how long the bucket would need to fill up if one more token were taken now. If that exceeds
+        // the refill time of an empty bucket, the bucket would be overdrawn, and the excess is the wait. For example,
+        // an empty bucket with one token per 2 s and a burst of 30 gives 62 s - 60 s = 2 s.
         let until_full = self.full_at.saturating_sub(now) + rate.interval();
         until_full.saturating_sub(rate.refill_time())
     }

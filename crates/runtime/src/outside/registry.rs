@@ -1,7 +1,8 @@
 //! The external systems of one node.
 //!
-//! While the node is built, each guard looks its name up here, so that all guards named "bank" get the same
-//! [`Dependency`]. The start then checks their settings for conflicts, and the node's health reads their findings.
+//! A service calls an external system through a named *guard*. While the node is built, each guard looks its name up
+//! here, so that all guards named "bank" get the same [`Dependency`]. The start then checks their settings for
+//! conflicts, and the node's health reads their findings.
 
 use std::sync::Arc;
 
@@ -31,7 +32,7 @@ impl Dependencies {
         self.all.entry(name).or_insert_with(create).clone()
     }
 
-    /// Adds a fault for each setting to which two guards of one name have given different values.
+    /// Adds a fault for each conflicting setting, such as two guards named "bank" with different rates.
     pub(crate) fn check(&self, faults: &mut Vec<StartFault>) {
         for (name, dependency) in &self.all {
             for setting in dependency.take_conflicts() {
@@ -55,8 +56,8 @@ impl Dependencies {
         }
     }
 
-    /// Returns the names that services have asked for since the last call. The builder uses this to learn which systems
-    /// each module of the program calls.
+    /// Returns the names that services have asked for, and clears that list. The builder uses this to learn which
+    /// systems each module of the program calls.
     pub(crate) fn take_requested(&mut self) -> VecSet<&'static str> {
         std::mem::take(&mut self.requested)
     }

@@ -12,10 +12,10 @@ pub type AttemptFuture = BoxFuture<'static, Result<StepResult, AttemptError>>;
 
 /// Injects faults into the sagas of a node.
 pub trait SagaHook: Send + Sync + 'static {
-    /// Returns a future to run in place of `attempt`, or none to let the real attempt run.
+    /// Returns a future to run in place of `attempt`, or `None` to let the real attempt run.
     ///
-    /// Commands with a `Tx` run one at a time. For such a command that waits for its turn, this method may be called
-    /// more than once.
+    /// Steps whose command takes a `Tx` run one at a time. While such a step waits for its turn, this method may be
+    /// called for it more than once.
     ///
     /// For an external step, `detach` returns the real attempt as a separate future. That future may outlive the saga,
     /// like a request that reaches the other system late.
@@ -43,13 +43,13 @@ pub enum Moment {
 pub struct DueAttempt<'a> {
     /// The name of the saga: `COMMAND/KEY[/PRINCIPAL]`.
     pub saga: &'a str,
-    /// How often the saga has called `again`.
+    /// The number of the run: how often the saga has started over with `saga.again`.
     pub run: u64,
     /// The number of the step within the run.
     pub step: u32,
     /// The name of the step, or that of its command.
     pub label: &'a str,
-    /// True if the attempt is at the compensation of the step, and not at the step itself.
+    /// True if this is an attempt at the step's compensation, not at the step itself.
     pub is_compensation: bool,
     /// True if the attempt may have an effect outside of the journal. False for a command with a `Tx`.
     pub is_external: bool,

@@ -1,7 +1,7 @@
 //! Makes sagas a kind of [`Job`] for the scheduler.
 //!
-//! When the pointer of a saga is due, the scheduler calls [`Job::run`], which starts a [`worker`]. This file also lists
-//! the background tasks that wake sagas, and counts the open sagas for metrics and health findings.
+//! When a saga is due, the scheduler calls [`Job::run`], which starts a [`worker`]. This file also lists the background
+//! tasks that wake sagas, and counts the open sagas for metrics and health findings.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -25,7 +25,8 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::scheduler::runner::Runner;
 use crate::scheduler::workers::Mailbox;
 
-/// The queue of the pointers of sagas, `catga.agenda/saga/…`.
+/// The scheduler's queue for sagas. Its entries, `catga.agenda/saga/…`, are *pointers*: records that say when a saga is
+/// due.
 pub(crate) const QUEUE: Queue = Queue {
     name: "saga",
     records: &[PREFIX],
@@ -37,7 +38,7 @@ pub(crate) const QUEUE: Queue = Queue {
     is_awaited: true,
 };
 
-// The problems that a count reports as findings, gravest first.
+// The problems that are reported as findings when the open sagas are counted, most serious first.
 const STUCK: Problem = Problem { code: FindingCode::SagasStuck, jobs: "stuck sagas" };
 const PAUSED: Problem = Problem { code: FindingCode::SagasPaused, jobs: "paused sagas" };
 const FAILING: Problem =
@@ -47,7 +48,8 @@ const LARGE: Problem = Problem {
     jobs: "sagas past half of the limits of a run (use `saga.again`)",
 };
 
-/// The state that is valid only while this node owns the sagas. Each change of the ownership makes a new value.
+/// The state that is valid only while this node is the one that runs the sagas. It is created anew each time the node
+/// takes over that role.
 pub(crate) struct SagaJob {
     sagas: Arc<SagaRuntime>,
     event_waits: EventWaits,
@@ -66,8 +68,8 @@ impl SagaJob {
     /// Adds the open sagas and their problems to `counts`, and sets the gauge of open sagas.
     async fn count_open(&self, counts: &mut JobCounts) -> Result<(), Fault> {
         let scheduler = &*self.sagas.scheduler;
-        // A new leader may run a release that can continue the blocked sagas. It retries them before its first count,
-        // so that it does not report them as blocked.
+        // Before its first count, a new leader retries the sagas that are blocked because the code could not continue
+        // them. The leader's release may have fixed the code, and they should then not be reported as blocked.
         if counts.is_first
             && scheduler.commands.balancer.owns(Workload::Sagas)
             && !scheduler.node.supervisor.is_held()
@@ -84,7 +86,7 @@ impl SagaJob {
             *by_command_and_state.entry(group).or_default() += 1;
         }
 
-        // Clearing removes the values of the commands and states that have no sagas any more.
+        // Clear first, to remove the gauges of commands and states that no longer have any sagas.
         let gauges = &self.sagas.metrics.open;
         gauges.clear();
         for ((command, state), count) in &by_command_and_state {
@@ -112,13 +114,15 @@ impl Job for SagaJob {
             let wake = || wake_stranded(scheduler);
             tasks.push(scheduler.supervise(WorkKind::Task, "changed waits", wake));
         }
-        // A leader retries the blocked sagas in its first count. A follower does not count, so it needs a task.
+        // A leader retries blocked sagas in `count_open`. A follower that runs sagas never counts them, so it needs a
+        // separate task for the retry.
         if !scheduler.node.runs_here() {
             let retry = || retry_blocked_by_code(scheduler);
             tasks.push(scheduler.supervise(WorkKind::Task, "blocked sagas", retry));
         }
 
-        // During a drain, sagas go on while an attempt waits for one of them. So events must still wake sagas then.
+        // While the node drains for a shutdown, sagas keep running as long as a delivery, a send or a step awaits the
+        // answer of one. So the task that wakes sagas for events must run then too.
         Background { tasks, in_drain: Some(Box::new(move || Box::pin(follow_events()))) }
     }
 
@@ -149,7 +153,7 @@ fn command_in(name: &str) -> String {
     name.split('/').next().unwrap_or_default().to_owned()
 }
 
-/// Notes the gravest problem of the saga `name`, if it has one.
+/// Notes the most serious problem of the saga `name`, if it has any.
 fn note_problem(counts: &mut JobCounts, name: &str, record: &SagaRecord) {
     if let Some(block) = &record.block
         && !Failpoint::PausedSagaUnreported.is_active()

@@ -1,5 +1,5 @@
 //! The state machine of one saga. It replays the saga's function, decides what to record next, and starts the attempts
-//! at steps and compensations.
+//! at steps and compensations. A *compensation* is the command that undoes a step.
 //!
 //! # States of a saga
 //!
@@ -19,7 +19,8 @@
 //! | compensating | nothing is left to wait for, and the function has called `again` | running | [`ending`] |
 //! | compensating | nothing is left to wait for, and the saga has answered | ended | [`ending`] |
 //!
-//! A successful saga passes through *compensating* too, usually within one effect. *Blocked* means paused or stuck.
+//! A successful saga passes through *compensating* too, usually within one effect. *Blocked* means paused or stuck. The
+//! *owner* is the node that runs the saga, usually the leader. A new owner may run a newer release.
 //!
 //! # States of a step
 //!
@@ -34,24 +35,27 @@
 //! | abandoned | the function of a new release asks for the step again | open | `Planned` |
 //! | any of these | the outcome requires the step's compensation, and it succeeds | compensated | `Compensated` |
 //!
-//! The function can *hold* a step without *awaiting* it, as it holds the pinned loser of a `select`. Only an awaited
-//! step makes progress.
+//! The function *holds* a step as long as it keeps the step's future, and *awaits* the step while it also polls that
+//! future. For example, it holds the pinned loser of a `select` without awaiting it. Only an awaited step makes
+//! progress.
 //!
 //! # Where failures are retried
 //!
 //! - **A failed step** is retried in [`retries`]. `Machine::schedule_retry` records the time of the next attempt, and
 //!   [`Attempts::runnable`] returns the step again at that time.
-//! - **A failed compensation** is retried by the same two functions. [`compensation`] says what differs, and has the
-//!   second compensation that an external step may get a day later.
+//! - **A failed compensation** is retried by the same two functions. [`compensation`] says what differs. It also
+//!   explains why the compensation of an external step (one that acts outside of the journal) may be sent again a day
+//!   later.
 //! - If another application runs the step or the compensation, the two functions are `Machine::schedule_remote_retry`
 //!   and [`RemoteCalls::due`].
 //!
 //! # What the machine awaits
 //!
-//! The machine commits no effect of the saga. It collects pending writes, and the [worker](super::worker) commits them.
-//! A step begins only after its plan is committed.
+//! The machine never commits the saga's effects itself. It collects pending writes, and the [worker](super::worker)
+//! commits them. A step begins only after its *plan*, the `Planned` event that describes the step, is committed.
 //!
-//! - [`Machine::wake`] awaits reads of the journal: the due pointers, the saga's record, and the cancel request.
+//! - [`Machine::wake`] awaits reads of the journal: the saga's record, its cancel request, and its due *pointers* (the
+//!   records that tell the scheduler when to run the saga).
 //! - [`Machine::read_signals`] awaits reads of the journal too: awaited streams, children, and the records of waits.
 //! - [`Machine::poll_attempts`] polls the program's handlers and calls, and the requests to other applications.
 //! - [`Machine::advance`] awaits nothing. It reads the clocks, draws random numbers, and runs the saga's function.
@@ -79,7 +83,7 @@
 //!
 //! # Modules, in reading order
 //!
-//! - [`run`] has the recorded state, [`open_steps`] indexes its open steps, and [`timers`] finds those that are due.
+//! - [`run`] has the recorded state, [`open_steps`] indexes the open steps, and [`timers`] finds the expired timers.
 //! - [`advancing`] is the main loop. [`alarms`] sets the times at which the saga needs a worker again.
 //! - [`planning`] records the steps that the function asks for, and [`new_plan`] builds and checks each plan.
 //! - [`attempts`] runs steps on this node, each as a [`step_attempt`]. In a test, [`injection`] replaces attempts.
@@ -139,16 +143,16 @@ use crate::command::stored::StoredCommand;
 pub(crate) struct Machine {
     /// What is recorded, and what the next effect will record.
     pub(super) run: Run,
-    /// None before the function starts, after it ends, and while the saga is blocked. Boxed, since it is moved for each
-    /// result.
+    /// `None` before the function starts, after it ends, and while the saga is blocked. It is boxed because
+    /// `run_function` moves it out of this field and back for each result.
     pub(super) function: Option<Box<Function>>,
     /// The attempts that run on this node.
     attempts: Attempts,
-    /// The attempts that other applications answer.
+    /// The attempts that run in other applications.
     remote_calls: RemoteCalls,
     /// The key of the cancel request, cached at the first read.
     cancel_key: Option<StreamName>,
-    /// True if the saga is cancelled and was blocked. It then ends without running its function again.
+    /// True if the saga was cancelled while it was paused. It then ends without running its function again.
     has_lost_function: bool,
     /// A point in the journal before all running attempts began. An error of the program may quote personal data, so
     /// its text is withheld if a person is erased after this point.
@@ -193,21 +197,23 @@ impl Machine {
         self.run.signals.note_wake_up(&self.run.saga);
     }
 
-    /// Takes the due `pointers` of the saga, which are its own alarms and its wake-ups, and reads the cancel request.
+    /// Notes the saga's due `pointers`, and reads its cancel request. A pointer is either an alarm that the saga has
+    /// set itself, or a wake-up that announces a *signal*: an awaited event, or the end of a child saga.
     ///
-    /// A later effect removes the pointers, but only after the signals that they announce have been read.
+    /// A later effect removes the pointers, but only after the announced signals have been read.
     pub(super) async fn wake(&mut self, pointers: &[StreamName]) -> Result<(), Fault> {
         let journal = &self.run.scheduler.node.journal;
         let saga = &mut self.run.saga;
 
-        // An earlier effect may have removed a pointer while it was on its way to the worker.
+        // Skip a pointer that no longer exists: an effect may have removed it while it was on its way to the worker.
         for pointer in pointers {
             if journal.record(pointer).await?.is_some() {
                 saga.pointers.push(pointer.clone());
             }
         }
 
-        // An operator may have settled a step of another application. That step must not be sent again.
+        // Fail if the saga's record has changed, so that the saga is loaded again. An operator may have *settled* a
+        // step in another application (recorded whether it has run), and that step must not be sent again.
         let may_be_settled = !pointers.is_empty() && !self.remote_calls.is_empty();
         if may_be_settled && !Box::pin(saga.is_current(&**journal)).await? {
             return Err(changed_meanwhile());
@@ -216,7 +222,8 @@ impl Machine {
         let cancel_key = &*self.cancel_key.get_or_insert_with(|| saga.id.cancel_key());
         if let Some(request) = journal.record(cancel_key).await? {
             self.run.cancel_reason = Some(String::from_utf8_lossy(&request.value).into_owned());
-            // The request has come too late, so the saga's last effect has not removed it.
+            // The effect that ends a saga removes its cancel request. This request came too late for that, so remove it
+            // now.
             if saga.has_ended() {
                 saga.pending.delete(cancel_key.clone());
             }
@@ -230,7 +237,8 @@ impl Machine {
 
     /// Reads the events and the children that the saga waits for. The next [`advance`](Self::advance) records them.
     pub(super) async fn read_signals(&mut self, event_waits: &EventWaits) -> Result<(), Fault> {
-        // If the function has dropped the answer of a child, an event that the child had received may be lost with it.
+        // A child is *doubted* if the function has begun it a second time, and may have dropped its first answer.
+        // Report a lost event if that child had received one, and used it only for its answer.
         while let Some(step) = self.run.signals.doubted_children.pop() {
             let scheduler = &*self.run.scheduler;
             let history = &self.run.saga.history;
@@ -253,7 +261,7 @@ impl Machine {
     /// run.
     pub(super) fn start_attempts(&mut self) -> Option<TxCommand> {
         let Self { run, function, attempts, remote_calls, error_watch, .. } = self;
-        // The watch must stay older than each running attempt, so it moves only while none runs.
+        // Renew `error_watch` only while no attempt runs, since it must be older than every running attempt.
         if attempts.is_empty() {
             *error_watch = run.scheduler.node.error_texts.watch();
         }

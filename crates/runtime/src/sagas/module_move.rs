@@ -5,7 +5,7 @@
 //!
 //! | journal | change | the saga |
 //! |---|---|---|
-//! | the old one, before the backup | `Move::Mark` with `HANDED_OVER` | is held, and does not run |
+//! | the old one, before the backup | `Move::Mark` with `HANDED_OVER` | stays open, but does not run |
 //! | the old one, after the backup | `Move::End` | ends without compensations |
 //! | the new one | `Move::Mark` with that journal's incarnation | goes on |
 //!
@@ -27,7 +27,7 @@ pub(crate) fn command_of(job: &str) -> String {
     SagaId::of_job(job).parts().command
 }
 
-/// The name of the parent of the open saga `job`; none if that saga is no child, or is not open.
+/// The name of the parent of the saga `job`; `None` if that saga has no parent or is not open.
 pub(crate) async fn parent_of(commands: &Commands, job: &str) -> Result<Option<String>, Fault> {
     Ok(load_if_open(commands, job).await?.and_then(|saga| saga.history.began.parent))
 }
@@ -44,12 +44,13 @@ pub(crate) async fn apply(commands: &Commands, job: &str, change: Move<'_>) -> R
     commands.request_writes(saga.take_writes()).await
 }
 
-/// Gives `saga` the `incarnation` that decides whether it may run. `application` is where the module moves to.
+/// Sets the `incarnation` of `saga`: `HANDED_OVER` keeps the saga from running, and the journal's own incarnation lets
+/// it run. `application` is the destination of the move.
 fn mark(saga: &mut Instance, incarnation: u64, application: &str, now: Now) {
     saga.record.incarnation = incarnation;
 
-    // A compensation may already be bound to `application`, which cannot have received it before the move. Settling
-    // that call as not run lets the compensation start anew.
+    // A compensation may already be recorded as a call to `application`, which cannot have received that call before
+    // the move. Record that the call has not run, so that the compensation can start afresh.
     for step in 0..saga.history.steps.len() as u32 {
         let remote = saga.history.step(step).remote.as_ref();
         let compensation_job = remote.and_then(|remote| remote.compensation.as_ref());
@@ -74,7 +75,7 @@ fn end(saga: &mut Instance, commands: &Commands, there: &str) {
     }
     saga.pending.delete(saga.id.cancel_key());
 
-    // A caller that waits for the answer learns where to ask.
+    // Answer with a fault that tells any waiting caller which application to ask.
     if saga.history.answer().is_none() {
         let why = format!("the saga goes on in `{there}`; ask there");
         let answer = StoredResult::of_fault(FaultCode::InDoubt, &why);

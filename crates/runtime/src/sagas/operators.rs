@@ -8,22 +8,22 @@
 //!
 //! Reading one saga:
 //!
-//! - [`summary`] has what the record of a saga says, without its events.
+//! - [`summary`] describes a saga from its record alone, without reading its events.
 //! - [`status`] adds the input and the answer, and [`step_status`] the steps.
 //! - [`decoding`] shows a single event of a saga as JSON.
 //!
 //! Changing one saga:
 //!
 //! - [`repair`] lets a paused or stuck saga go on.
-//! - [`settling`] lets an operator answer a step in place of another application.
+//! - [`settling`] lets an operator answer a step when the other application that runs it does not.
 //!
 //! Finding sagas:
 //!
 //! - [`filter`] says which sagas are wanted, and [`search`] returns pages of them.
 //! - [`record_scan`] finds open sagas by their records, and [`history_scan`] also ended ones, by their events.
 //! - [`awaited`] says what a listed saga waits for.
-//! - [`groups`] groups the blocked and failing sagas by their error.
-//! - [`seen`] keeps the repair of a group from reaching sagas that have joined the group later.
+//! - [`groups`] groups sagas by their error, if they are blocked (paused or stuck) or keep failing at a step.
+//! - [`seen`] limits the repair of a group to the sagas that were in it when the operator looked.
 //!
 //! For other tools:
 //!

@@ -8,7 +8,8 @@
 //! another, so in doubt the saga pauses. `docs/reference/saga-rules.md` has the rules under "Changes of the function".
 //!
 //! The words of this module:
-//! - A **request** is a step as the function asks for it. It **claims** the recorded step to which it is matched.
+//! - A **request** is a step as the function asks for it. When a request is matched to a recorded step, it **claims**
+//!   that step.
 //! - A request is **new** if it has claimed no step. A recorded step is **unclaimed** until a request claims it.
 //! - A **stand-in** is a recorded step that a request has claimed although their inputs differ.
 //! - A **trial** is an extra replay with a made-up or withheld result. It shows what the function would do then, and
@@ -19,7 +20,8 @@
 //! - [`unclaimed`] finds the recorded step with the name or the input of a request.
 //! - [`stand_ins`] decides whether a timer, deadline or compensation with another input was changed or added.
 //! - [`id_names`] tracks the names in `saga.id(…)`.
-//! - [`check`] replays a saga without running a step, for the rehearsal of a release.
+//! - [`check`] replays a saga without running a step, for the **rehearsal**: the test whether a release can continue
+//!   the open sagas.
 
 pub(crate) mod check;
 pub(crate) mod function;

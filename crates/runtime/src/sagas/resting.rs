@@ -11,10 +11,10 @@ use super::machine::Machine;
 /// The limit on the estimated memory of all resting sagas. Above it, the saga that has rested longest is dropped first.
 const BYTES_MAX: usize = 128 << 20;
 
-/// The estimated memory of a step, besides its events.
+/// The estimated memory of a step, not counting its events.
 const STEP_BYTES: usize = 1 << 10;
 
-/// The resting sagas of one owner of the scheduler.
+/// The resting sagas of this node, for as long as it is the node that runs the sagas.
 #[derive(Default)]
 pub(crate) struct RestingSagas(Mutex<Table>);
 

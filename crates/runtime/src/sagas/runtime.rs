@@ -1,4 +1,4 @@
-//! Holds the state that the callers, the workers and the operators of sagas share on one node, and the sagas' metrics.
+//! The state that a node's saga callers, workers and operator methods share, and the metrics of sagas.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,7 +15,7 @@ use crate::scheduler::Scheduler;
 
 /// The state of sagas that lasts as long as the node runs.
 ///
-/// What is valid only while this node owns the sagas is in [`SagaJob`](super::SagaJob).
+/// State that is valid only while this node is the one that runs the sagas is in [`SagaJob`](super::SagaJob).
 pub(crate) struct SagaRuntime {
     pub(crate) scheduler: Arc<Scheduler>,
     /// Calls other applications, for the steps that run there.
@@ -24,12 +24,13 @@ pub(crate) struct SagaRuntime {
     pub(crate) hook: Option<Arc<dyn SagaHook>>,
     pub(super) sends: Arc<dyn SendPort>,
     pub(super) metrics: SagaMetrics,
-    /// The new sagas that callers on this node have offered to their workers.
+    /// New sagas that callers on this node have left in memory for their workers, which then need not load them.
     pub(super) local_starts: LocalStarts,
-    /// Keeps several child sagas from repeating the same costly check for a dropped event.
+    /// A child saga that skips an event checks whether an earlier child has received it and was then dropped (the
+    /// finding `saga-event-dropped`). The full check is costly, so this lists the events for which one has begun.
     pub(super) long_checks: LongChecks,
-    /// The id of this build in the records of waits. It is computed at the first call of
-    /// [`build_of_waits`](super::waits::event_waits::build_of_waits).
+    /// The id of this build, as it is written into the record of each wait for an event. It is computed by the first
+    /// call of [`build_of_waits`](super::waits::event_waits::build_of_waits).
     pub(super) build_of_waits: OnceLock<u64>,
 }
 

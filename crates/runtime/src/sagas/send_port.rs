@@ -42,5 +42,5 @@ pub(crate) trait SendPort: Send + Sync {
     ) -> BoxFuture<'a, Result<Option<ReportAnswer<'a>>, Fault>>;
 }
 
-/// Tells a schedule how its saga has answered, since no caller gets that answer. The argument is true for a success.
+/// Reports a saga's answer to the schedule that began it, since no caller gets that answer. Pass true for a success.
 pub(crate) type ReportAnswer<'a> = Box<dyn FnOnce(bool) -> BoxFuture<'a, ()> + Send + 'a>;

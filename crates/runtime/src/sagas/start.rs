@@ -8,9 +8,9 @@
 //! - [`dispatch`] handles the call of a command whose handler is a saga.
 //! - [`local_start`] passes a new saga and its answer in memory, if the caller and the worker are on one node.
 //! - [`recorded_call`] has the input and the answer of a saga, for a client that fetches them later.
-//! - [`of_job`] waits for a saga that another application has begun here, or cancels that saga.
-//! - [`sent_row`] waits for the start of a saga that the program's own database has sent.
-//! - [`unawaited`] reports the failure of a saga that has no caller.
+//! - [`of_job`] waits for a saga that a send or a step of another application has begun here, or cancels that saga.
+//! - [`sent_row`] waits for the start of a saga whose command was inserted as a row in the program's own database.
+//! - [`unawaited`] reports the failure of a saga whose answer no caller awaits.
 
 pub(crate) mod dispatch;
 pub(crate) mod local_start;

@@ -13,16 +13,16 @@
 //! Choosing the event:
 //!
 //! - [`cursors`] says after which event a wait begins, so that a saga does not get one event twice.
-//! - [`causes`] tells the sagas that a step leads to from where on they get events.
-//! - [`receipts`] records which saga has received an event, if a chain of work repeats itself.
+//! - [`causes`] decides which earlier events a saga gets when another saga's step has caused its start.
+//! - [`receipts`] records which saga has received an event, when work repeats itself, for example each month.
 //! - [`searched`] remembers the parts of a stream that have no matching event.
 //! - [`unread_events`] keeps retention from forgetting an event that a waiting saga has not read yet.
 //!
 //! Warning about likely mistakes of the program:
 //!
-//! - [`dropped_events`] tracks the events that a function may have received in a future that it then dropped.
+//! - [`dropped_events`] tracks the events that may be lost because a saga dropped the `Future` that received them.
 //! - [`dropped_children`] reports an event that was lost with a dropped child saga.
-//! - [`early_events`] reports a copied event that is much older than the saga that receives it.
+//! - [`early_events`] warns if a saga receives an event from another application that is much older than the saga.
 
 mod causes;
 pub(crate) mod cursors;

@@ -1,4 +1,5 @@
-//! Runs one saga until it waits or ends. The scheduler calls [`run`] when a pointer of the saga is due.
+//! Runs one saga until it waits or ends. The scheduler calls [`run`] when one of the saga's *pointers* is due. A
+//! pointer is a record that says when to run the saga, for example for a timer or after an awaited event.
 //!
 //! The saga's [`Machine`] decides what happens next. The worker commits the machine's writes, and only then lets it
 //! start the planned steps. If the machine and the journal may disagree, the worker drops the machine, and the saga is
@@ -33,7 +34,7 @@ use crate::scheduler::workers::Mailbox;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::worker";
 
-/// The number of steps from which a replay counts as long. Such a saga stays in memory while it waits.
+/// With at least this many steps, a replay counts as long, so the saga stays in memory while it waits.
 const LONG_REPLAY_STEPS: usize = 32;
 
 /// Drives one machine, from the load of its saga until the saga waits, ends or must be loaded again.
@@ -46,13 +47,14 @@ struct Worker<'a> {
     mailbox: &'a Mailbox,
     /// Only the futures of one task share the machine, so the lock is never contended.
     machine: Mutex<Box<Machine>>,
-    /// The context of the saga's call. It is a copy, so that a commit can borrow it without the lock.
+    /// The context of the call that began the saga. It is a copy of the machine's, so that a commit can borrow it
+    /// without the lock.
     context: Context,
     /// True if the function may get the answer of a command before the commit; see [`tx_command`].
     may_run_ahead: bool,
     /// The pointers that were taken from the mailbox since the last effect. They are put back if the worker fails.
     pointers: Vec<StreamName>,
-    /// Sends the answer to a caller on this node that has begun the saga. None once the answer is sent.
+    /// Sends the saga's answer to its caller, if that caller is on this node. `None` once the answer is sent.
     caller: Option<oneshot::Sender<AnswerWithOffset>>,
 }
 
@@ -60,7 +62,7 @@ struct Worker<'a> {
 enum StopReason {
     /// The function has seen the answer of a command whose effect failed to commit.
     RanAhead,
-    /// The worker has panicked, or the last workers of this saga have ended the process.
+    /// The worker has panicked, or earlier workers of this saga have repeatedly crashed the process.
     Interrupted(Interrupted),
     /// A read or a commit has failed, or another effect has changed the saga.
     Failed(Fault),
@@ -68,7 +70,7 @@ enum StopReason {
 
 /// What the next load of a saga does differently, so that its worker does not stop for the same reason again.
 struct Recovery {
-    /// False once running ahead has failed.
+    /// False after [`StopReason::RanAhead`]. The function then gets each answer only after its commit.
     may_run_ahead: bool,
     /// A panic or a crash for which the saga is to be blocked.
     interrupted: Option<Interrupted>,
@@ -86,7 +88,8 @@ pub(super) async fn run(
     let journal = scheduler.journal();
     let mut recovery = Recovery { may_run_ahead: true, interrupted: None };
 
-    // The schedule that has begun the saga can be found only before the saga ends.
+    // Find the schedule that has begun the saga, if any. Do that now: once the saga has ended, the schedule may move on
+    // to its next occurrence, and no longer name this saga.
     let mut report_to_schedule = None;
     if let Some((command, key)) = mailbox.job.split_once('/')
         && sagas.sends.has_schedule(command)
@@ -101,12 +104,13 @@ pub(super) async fn run(
             None => (load(sagas, resting, &id, mailbox).await?, None),
         };
 
-        // The scheduler holds a saga back after a restore, until an operator resumes the jobs. It also holds one that
-        // is moving to another application.
+        // Do not run a saga that the scheduler holds back. It does that after a restore, until an operator resumes the
+        // jobs, and while the saga is moving to another application.
         if !machine.run.saga.has_ended()
             && scheduler.holds(machine.run.saga.record.incarnation).await?
         {
-            // Check again after taking the pointers, so that a concurrent resume is not lost.
+            // Empty the mailbox, and then check again. If the jobs were resumed in between, the pointers must be put
+            // back, or the saga would not run.
             let pointers = mailbox.take();
             if matches!(scheduler.holds(machine.run.saga.record.incarnation).await, Ok(true)) {
                 return Ok(());
@@ -140,7 +144,8 @@ pub(super) async fn run(
                 if history.steps.len() >= LONG_REPLAY_STEPS && machine.is_waiting() {
                     resting.put(machine);
                 }
-                // One of the saga's own pointers may have reached the mailbox during the effect that removed it.
+                // Drop pointers that no longer exist. A pointer may have reached the mailbox while the saga's own
+                // effect was removing it.
                 mailbox.forget_removed(journal).await;
                 return Ok(());
             }
@@ -153,7 +158,8 @@ pub(super) async fn run(
     }
 }
 
-/// Returns the resting machine of the saga if it is still current. Otherwise loads the saga from the journal.
+/// Returns the saga's machine from the `resting` cache, if the saga's record has not changed since. Otherwise loads the
+/// saga from the journal.
 async fn load(
     sagas: &Arc<SagaRuntime>,
     resting: &RestingSagas,
@@ -167,8 +173,9 @@ async fn load(
         return Ok(machine);
     }
 
-    // Each child may leave a wake-up for a saga that has ended, so the history of an ended saga is usually not read.
-    // A worker that has failed may have missed the commit of the saga's end, and still needs the answer to report it.
+    // Do not load the history of a saga that has ended. Each of its children may still wake it, and each such load
+    // would be wasted. But do load it after a worker has failed. That worker may have committed the saga's end without
+    // noticing, so the answer must still be read and reported.
     let needs_ended_run = mailbox.has_failed.load(Ordering::Relaxed);
     let loading = Instance::load_into(journal, id, needs_ended_run, None);
     let missing = || unreadable(id.stream(), "it has a pointer and no record");
@@ -218,7 +225,8 @@ impl Recovery {
             {
                 self.interrupted = Some(why);
             }
-            // For example, the worker that should only have blocked the saga was interrupted too.
+            // Leave any other interruption to the scheduler. One example is a second panic, in the worker that was only
+            // meant to block the saga.
             StopReason::Interrupted(why) => {
                 return Err(Fault::internal(format!("saga {id}: {why}")));
             }

@@ -1,8 +1,10 @@
 //! Remembers the due jobs that a [scanner](super::scanner) has passed without starting them, because their command had
-//! no free slot or its limiter was full.
+//! no free [slot](super::slots) or its queue in the [limiter](super::limiter) was full. These jobs are the command's
+//! *backlog*.
 //!
-//! Such jobs wait in the journal. Only the first and the last key of their pointers are in memory, so a backlog of a
-//! million jobs takes no more memory than a backlog of two.
+//! Such jobs wait in the journal. Each has a *pointer* there: a record whose key says when the job is due. Only the
+//! first and the last of these keys are in memory, so a backlog of a million jobs takes no more memory than a backlog
+//! of two.
 
 use catga_core::sorted::VecMap;
 use parking_lot::Mutex;

@@ -1,4 +1,4 @@
-//! Decides whether the request of an operator is repeated after a conflict.
+//! Decides whether an operator's request is repeated after a conflict.
 //!
 //! A request such as `sends retry` reads a record, decides, and writes on condition that the record is unchanged. If a
 //! worker has changed the record in between, the request begins again with the read, a limited number of times.

@@ -1,15 +1,16 @@
-//! Brings timers forward by a *downtime*: the time in which no node ran, and journal time therefore stood still.
+//! Makes up for a *downtime*: a period in which no node ran. Timers run on journal time, a clock that only a running
+//! leader advances, so they stand still during a downtime. Afterwards they are *brought forward*: made due earlier.
 //!
 //! Suppose a timer of 5 minutes is set, and then all nodes are off for an hour. The timer should fire right after the
 //! restart, although no journal time has passed.
 //!
 //! 1. Each effect that sets a timer also records a [`Reading`] of the journal time and the wall clock.
-//! 2. A node that leads from its start compares the last reading with its own clocks. If the wall clock has advanced
-//!    further than the journal time, the node adds the difference to the record [`Downtimes`].
+//! 2. A node that is the leader right from its own start compares the last reading with its own clocks. If the wall
+//!    clock has advanced further than the journal time, the node adds the difference to the record [`Downtimes`].
 //! 3. The timers that were set up to that reading are then due earlier by this difference.
 //!
-//! No timer is rewritten, so an older build still fires them all by journal time. [`uncounted`] warns if a downtime was
-//! not recorded.
+//! The stored timers are not rewritten. So an older build, which ignores downtimes, still fires every timer, only
+//! later. [`uncounted`] warns if a downtime was not recorded.
 
 mod uncounted;
 
@@ -38,13 +39,15 @@ const READING: &str = "catga.agenda/clocks";
 /// The key of the [`Downtimes`].
 pub(super) const DOWNTIMES: &str = "catga.agenda/downtimes";
 
-/// The most downtimes that are kept. Each costs a new owner one pass over the timers.
+/// The most downtimes that are kept. Whenever a node begins to run the jobs, it scans the timers once more for each
+/// kept downtime.
 const DOWNTIMES_MAX: usize = 8;
 
 /// The shortest downtime that is recorded. A shorter difference may be the skew between the clocks of two machines.
 const DOWNTIME_MIN_MS: u64 = 1000;
 
-/// Subtracted from a downtime, so that no timer fires early. A downtime is computed from four rounded values.
+/// Subtracted from a downtime, so that no timer fires early. A downtime is computed from four clock values, each of
+/// which is rounded to a millisecond.
 const ROUNDING_MS: u64 = 4;
 
 /// How long a new leader waits for the members to confirm its wall clock. It starts no job during this wait.
@@ -69,8 +72,8 @@ pub(crate) struct Downtimes {
 /// One period in which no node ran.
 #[derive(Clone, Copy, PartialEq, Message)]
 struct Downtime {
-    /// The offset of the last reading before the downtime. The downtime applies to exactly the timers whose
-    /// [`set_after`](Time::set_after) is lower.
+    /// The offset of the last reading before the downtime. The downtime applies to exactly those timers whose
+    /// [`set_after`](Time::set_after) is below this offset.
     #[prost(uint64, tag = "1")]
     offset: u64,
     /// The length of the downtime.
@@ -79,7 +82,7 @@ struct Downtime {
 }
 
 /// The timers that were set between two consecutive downtimes. They are all brought forward by the same amount, so
-/// their pointers keep their order.
+/// their *pointers* (the records that say when a job is due) keep their order.
 #[derive(Clone, Debug)]
 pub(crate) struct Cohort {
     /// The range in which the [`set_after`](Time::set_after) of these timers lies.
@@ -94,16 +97,17 @@ pub(crate) struct LastReading {
     /// The offset at which the reading was recorded.
     offset: Offset,
     reading: Reading,
-    /// The term of the journal when the node started.
+    /// The journal's leadership term when the node started. If it is still the same, no other leader was elected since.
     term: u64,
-    /// True if a job had a pointer on the journal's clock when the node started.
+    /// True if a timer was pending when the node started: some job had a pointer on `Clock::Journal`.
     had_timers: bool,
 }
 
 /// Adds a reading of the clocks to `writes`, unless they have one already.
 pub(crate) fn record_clocks(now: Now, writes: &mut Writes) {
     if let Some(index) = writes.records.iter().rposition(|write| write.key.as_str() == READING) {
-        // An effect may set many timers. With the reading at the end, the search of the next call is short.
+        // Move the reading to the end. An effect may set many timers, and calls this function for each. The search
+        // above begins at the end, so it stays short.
         writes.records[index..].rotate_left(1);
     } else {
         let reading = Reading { journal_ms: now.journal_ms, wall_ms: now.wall.as_millis() };
@@ -148,7 +152,8 @@ impl Downtimes {
 }
 
 impl LastReading {
-    /// Reads the last reading. This must be done before the node runs handlers, since their timers replace the reading.
+    /// Loads the last [`Reading`] from the journal. This must be done before the node runs handlers, since a handler
+    /// that sets a timer overwrites the reading.
     ///
     /// Returns `None` if the journal has no clock or no reading. A failed read also gives `None`, and a finding.
     pub(crate) async fn read(node: &NodeContext, queues: &[&Queue]) -> Option<Self> {
@@ -165,7 +170,8 @@ impl LastReading {
 
     /// Records the downtime since this reading, if this node has led since its start.
     ///
-    /// In any other case another node was running, so the difference between the clocks need not be a downtime.
+    /// If it has not, another node may have run since the reading, so the difference between the clocks need not be a
+    /// downtime.
     pub(super) async fn record_downtime(
         self,
         commands: &Commands,
@@ -195,7 +201,8 @@ impl LastReading {
         let key = StreamName::from_stored(DOWNTIMES);
         let (written_at, downtimes) = read::<Downtimes>(journal, &key).await?.unzip();
         let mut all = downtimes.unwrap_or_default().all;
-        // This function is repeated after a fault, and the effect of the failed call may have been committed.
+        // Do not record the downtime twice: this function is called again after a fault, and the failed call's effect
+        // may have been committed.
         let is_recorded = all.last().is_some_and(|last| last.offset >= self.offset.0);
         // Measured again, since the wall clock may have been corrected before it was confirmed.
         let Some(ms) = self.downtime_ms(commands) else { return Ok(()) };
@@ -227,8 +234,9 @@ impl LastReading {
     }
 }
 
-/// The clocks on which a job of `queue` can have its pointer while one of its timers is pending. For example, a saga
-/// has only a ready pointer while its steps run, even if it also has a timer.
+/// The clocks whose pointers must be checked to find out whether a job of `queue` may have a pending timer.
+/// `Clock::Journal` is not always enough: while a saga's steps run, its only pointer is on `Clock::Ready`, even if the
+/// saga has a timer too.
 fn clocks_with_timers(queue: &Queue) -> &'static [Clock] {
     if queue.has_inner_timers { &Clock::ALL } else { &[Clock::Journal] }
 }

@@ -1,16 +1,17 @@
 //! Stops the scheduler at shutdown without cutting an attempt short. This is called a *drain*.
 //!
-//! A draining node begins no attempt. But a running attempt, such as a delivery, may have called a job, such as a saga,
-//! and wait for the answer. Without that answer, the attempt would have to be repeated. So the jobs of an
-//! [awaited](super::job::Queue::is_awaited) kind go on while such a call waits.
+//! An *attempt* is one try at a subscriber's delivery, a send or a saga's step. A draining node begins no new attempt,
+//! with one exception. A running attempt may have called a job, such as a saga, and be waiting for the answer. Without
+//! that answer, the attempt would have to be repeated. So the [kinds of job that can be
+//! awaited](super::job::Queue::is_awaited) keep running while such a call waits.
 //!
 //! A drain is a sequence of signals:
 //!
 //! | signal | is given | effect |
 //! |---|---|---|
-//! | `callers_released` | at the start, or earlier on request | callers other than attempts stop waiting for jobs |
-//! | `begun` | at the start | no job begins an attempt, except those that an attempt waits for |
-//! | `delivered` | when the deliveries have ended, or at half time | the owner waits for its last workers |
+//! | `callers_released` | when the drain begins, or on request | callers other than attempts stop waiting for jobs |
+//! | `begun` | when the drain begins | jobs begin no new attempts, with the exception above |
+//! | `delivered` | when the deliveries have ended, or at half time | the scheduler waits for its last workers |
 //! | `attempts_released` | at half time, or after `stopped` | attempts stop waiting for jobs too |
 //! | `stopped` | when the task of the scheduler has ended | [`Scheduler::stop`] returns |
 //!
@@ -26,7 +27,7 @@ use tokio::sync::Notify;
 
 use super::{SIGNALLED, Scheduler};
 
-/// The signals of a drain, which the table above describes, and the calls that keep jobs running during it.
+/// The state of a drain: the signals of the table above, and a count of the attempts that wait for a job.
 #[derive(Default)]
 pub(super) struct Drain {
     callers_released: Watermark,
@@ -65,8 +66,8 @@ impl Scheduler {
             drain.delivered.advance(SIGNALLED);
             drain.stopped.reach(SIGNALLED).await;
         });
-        // Attempts may wait for jobs during only half of `drain_wait`. The other half is left for the steps that have
-        // begun by then, so that they can end.
+        // Let attempts wait for jobs for only half of `drain_wait`. That leaves the other half for the saga steps that
+        // are running by then to finish.
         let has_ended = timeout(&*node.host, node.limits.drain_wait / 2, &mut ended).await.is_ok();
         drain.attempts_released.advance(SIGNALLED);
         drain.delivered.advance(SIGNALLED);
@@ -77,11 +78,11 @@ impl Scheduler {
 
     /// Admits a caller that is about to start a job and wait for its answer.
     ///
-    /// An attempt is admitted even during a drain, until attempts are released. It gets a guard, which it must keep
-    /// while it waits. Any other caller gets no guard.
+    /// If the caller is an attempt, it is admitted even during a drain, until `attempts_released` is signalled. It gets
+    /// a guard, which it must keep while it waits. Any other caller gets no guard.
     ///
     /// # Errors
-    /// When a caller that gets no guard calls a node that is stopping.
+    /// When the node is stopping, and the caller is not an attempt that can still be admitted.
     pub(crate) fn admit_caller(&self) -> Result<Option<AwaitedCall<'_>>, Fault> {
         let drain = &self.drain;
         if CallSite::current() != CallSite::Attempt || drain.attempts_released.get() >= SIGNALLED {
@@ -98,7 +99,8 @@ impl Scheduler {
         self.drain.callers_released.advance(SIGNALLED);
     }
 
-    /// Ready once the calling code must stop waiting for the answers of jobs. For an attempt, that is later.
+    /// Ready once the calling code must stop waiting for the answers of jobs. An attempt may wait until
+    /// `attempts_released`, and any other caller only until `callers_released`.
     pub(crate) async fn callers_released(&self) {
         self.drain.callers_released.reach(SIGNALLED).await;
         if CallSite::current() == CallSite::Attempt {

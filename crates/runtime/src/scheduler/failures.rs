@@ -1,7 +1,7 @@
 //! Records the failed attempts of a job, such as a send or the step of a saga.
 //!
-//! From these failures follow the time of the next attempt, whether the job is given up, and whether the health of the
-//! leader warns about it.
+//! These failures decide when the next attempt is made, whether the job is given up, and whether the leader's health
+//! warns about the job.
 
 use std::time::Duration;
 
@@ -26,15 +26,15 @@ pub(crate) struct Failures {
     /// The number of failed attempts. Postponed attempts do not count.
     #[prost(uint32, tag = "1")]
     pub(crate) attempts: u32,
-    /// The journal time from which `limits.retry_period` counts: that of the first failure, or the first after an
-    /// outage.
+    /// The journal time at which `limits.retry_period` began. That is the time of the first failure, unless an outage
+    /// of the node has restarted the period: see [`add`](Self::add).
     #[prost(uint64, tag = "2")]
     pub(crate) since_ms: u64,
     #[prost(string, tag = "3")]
     pub(crate) last_error: String,
     #[prost(message, required, tag = "4")]
     pub(crate) next_attempt: Time,
-    /// True if the attempts have ended the process.
+    /// True if the attempts have crashed the process.
     #[prost(bool, tag = "5")]
     pub(crate) is_by_crash: bool,
     /// The [hints](Self::hints) of the last error. `None` if an earlier build has written the record.
@@ -45,8 +45,8 @@ pub(crate) struct Failures {
 impl Failures {
     /// Adds a failed attempt, and sets the time of the next one by the backoff.
     ///
-    /// Returns false once the attempts have failed for `limits.retry_period`. That period begins anew after an outage
-    /// of the node.
+    /// Returns false once the attempts have failed for `limits.retry_period`. That period restarts after an *outage of
+    /// the node*: errors which say that the journal, the leader or a view is unavailable.
     pub(crate) fn add(&mut self, error: &JobError, commands: &Commands) -> bool {
         let wait = BACKOFF.delay(self.attempts, commands.node.host.random());
         self.add_with(wait, error, commands)
@@ -60,8 +60,8 @@ impl Failures {
         commands: &Commands,
     ) -> bool {
         let now = Now::of(commands);
-        // No job is given up because of an outage. So the period restarts during one, and at the first failure after
-        // it.
+        // Start the period at the first failure. Restart it at each failure during an outage, and at the first failure
+        // afterwards, so that no job is given up because of an outage.
         if self.attempts == 0 || error.hints().is_node_outage() || self.hints().is_node_outage() {
             self.since_ms = now.journal_ms;
         }
@@ -76,8 +76,8 @@ impl Failures {
     /// Schedules the next attempt without counting a failure.
     pub(crate) fn postpone(&mut self, error: &JobError, wait: Duration, commands: &Commands) {
         self.next_attempt = Now::of(commands).after(wait.max(error.hints().wait()));
-        // The wait is removed from the stored error, so that `are_many` does not warn about it. A postponement is no
-        // failure, and the dependency that asks for the wait has a finding of its own.
+        // Store the error without the wait that it asks for, since `are_many` would warn about a long wait. A
+        // postponement is no failure, and the dependency that asks for the wait has a finding of its own.
         let text = stored_texts::without_wait(&error.to_string());
         self.set_last_error(&text, error.hints().with_wait(Duration::ZERO));
     }
@@ -90,8 +90,9 @@ impl Failures {
 
     /// Describes the last attempt for the supervisor, which reports long streaks of attempts without a success.
     ///
-    /// The supervisor leaves out what another finding covers. The job counts report many failures, but see them only if
-    /// they `are_recorded` in the journal.
+    /// The result tells the supervisor to stay silent if another finding covers the problem. An outage of the node has
+    /// such a finding. So do [many](Self::are_many) failures, which the leader reports when it counts the jobs. But the
+    /// leader sees them only if they are stored in the journal, that is, if `are_recorded` is true.
     pub(crate) fn setback(&self, postponed_for: Duration, are_recorded: bool) -> Setback<'_> {
         let error = &self.last_error;
         let is_reported = (are_recorded && self.are_many()) || self.hints().is_node_outage();
@@ -105,15 +106,15 @@ impl Failures {
 
     /// True if the health of the leader should warn about these failures.
     ///
-    /// Long attempts, and long waits between attempts, must not delay the warning. So they cause it before there are
-    /// [`WARN_ATTEMPTS`] failures.
+    /// Normally that takes [`WARN_ATTEMPTS`] failures. But if the attempts time out, or the error asks for long waits,
+    /// so many failures would take too long, and the warning comes earlier.
     pub(crate) fn are_many(&self) -> bool {
         let hints = self.hints();
         let waited = hints.wait().saturating_mul(self.attempts);
         let has_waited_long = waited > BACKOFF.longest(u32::MAX);
         let has_timed_out = hints.reason == Some(Reason::TimedOut);
-        // A handler with a `Tx` that hangs is ended by its deadline, not by a timeout. An election can cause one missed
-        // deadline too, so a first failure of this kind is no reason to warn.
+        // If a handler with a `Tx` hangs, its error is a missed deadline, not a timeout. Warn about that only from the
+        // second failure on, since an election can also cause a single missed deadline.
         let misses_deadlines = self.attempts > 1 && hints.reason == Some(Reason::MissedDeadline);
         self.attempts >= WARN_ATTEMPTS || has_waited_long || has_timed_out || misses_deadlines
     }

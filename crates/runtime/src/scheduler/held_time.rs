@@ -1,7 +1,8 @@
-//! Records for how long jobs were held, as after a restore or a start with `CATGA_HOLD_JOBS`.
+//! Records for how long jobs were *held*: kept from running until an operator allows it. Such a *hold* follows a
+//! restore, or a start with `CATGA_HOLD_JOBS`.
 //!
-//! A held saga cannot read the events that it waits for. So retention keeps events longer by the time of each hold, and
-//! the saga has as much time to get its events as it would have had without the hold.
+//! A held saga cannot read the events that it waits for. So retention keeps events longer, by the duration of each
+//! hold. The saga then has as much time to get its events as it would have had without the hold.
 
 use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_journal::Journal;
@@ -75,7 +76,8 @@ impl HeldTime {
         committed.map(drop).ok_or_else(changed_meanwhile)
     }
 
-    /// How much longer the events before `offset` are kept: the sum of the holds that have ended since `offset`.
+    /// How much longer retention must keep the events before `offset`: the total duration of the holds that ended at
+    /// `offset` or later.
     ///
     /// During a hold, and until its end is recorded, the result is `u64::MAX`.
     pub(crate) fn delay_ms(&self, offset: Offset) -> u64 {

@@ -1,9 +1,9 @@
 //! Protects a node against crash loops in checks that only inspect a job. An example is the rehearsal, which replays
 //! the open sagas to find those that this build could not continue.
 //!
-//! Such a check runs the program's code. If that code ends the process, for example by a stack overflow, it must not do
-//! so again at each start. So the supervisor counts each inspection as an attempt, and rejects a job whose attempts
-//! keep ending the process.
+//! Such a check runs the program's code. If that code crashes the process, for example by a stack overflow, it must not
+//! do so again at each start. So the supervisor counts each inspection as an attempt, and rejects a job whose attempts
+//! keep crashing the process.
 
 use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
@@ -14,9 +14,10 @@ use crate::base::supervisor::{Interrupted, Work, WorkKind};
 /// The name under which the supervisor counts the attempts.
 const WORK: &str = "catga.rehearsal";
 
-/// The jobs, by kind and name, whose inspection has ended earlier processes.
+/// The jobs whose inspection has crashed the process in earlier runs, by kind and name.
 ///
-/// The supervisor rejects such a job only once, and would allow the next attempt. So its rejections are kept here.
+/// The supervisor rejects such a job only once, and would allow the next attempt. This map remembers each rejection, so
+/// that this process never inspects the job again.
 #[derive(Default)]
 pub(super) struct CrashedInspections(Mutex<VecMap<(WorkKind, String), Interrupted>>);
 
@@ -37,14 +38,15 @@ impl<'a> Inspector<'a> {
     /// Runs `inspect` for the job `name`.
     ///
     /// # Errors
-    /// The reason why `inspect` was not run: inspections of this job have ended the process several times.
+    /// The reason why `inspect` was not run: inspections of this job have crashed the process several times.
     pub(crate) fn run<T>(&self, name: &str, inspect: impl FnOnce() -> T) -> Result<T, String> {
         let job = (self.kind, name.to_owned());
         let mut crashed = self.crashed.0.lock();
         if let Some(why) = crashed.get(&job) {
             return Err(why.to_string());
         }
-        // The attempt lasts until this function returns. If the process ends before, the next start suspects this job.
+        // The attempt lasts until this function returns. If the process dies before that, the supervisor suspects this
+        // job of the crash at the next start.
         let _attempt = match self.work.begin(name) {
             Ok(attempt) => attempt,
             Err(why) => return Err(crashed.entry(job).or_insert(why).to_string()),

@@ -1,7 +1,8 @@
 //! The trait that each kind of job implements, and the constants that describe a kind to the scheduler.
 //!
-//! For example, the [`Queue`] of sends has the name `send`. When the pointer `catga.agenda/send/timer/…/reminder-17` is
-//! due, the scheduler starts a worker for `reminder-17`, and that worker calls [`Job::run`].
+//! A *pointer* is a small record whose key says when a job is due. For example, the [`Queue`] of sends has the name
+//! `send`. When the pointer `catga.agenda/send/timer/…/reminder-17` is due, the scheduler starts a worker for
+//! `reminder-17`, and that worker calls [`Job::run`].
 
 use std::future::Ready;
 use std::sync::Arc;
@@ -21,10 +22,11 @@ use crate::{Limits, Pausable};
 
 /// One kind of job.
 ///
-/// The scheduler drops the implementing value and makes a new one whenever the ownership of jobs changes. So the value
-/// may cache state that is valid only while no other node runs these jobs.
+/// Whenever the ownership of jobs changes (for example, with a new leader), the scheduler drops its `Job` and makes a
+/// new one. So a `Job` may cache state that is valid only while no other node runs these jobs. The period in which one
+/// `Job` lives is called an [owner](super::owner).
 pub(crate) trait Job: Send + Sync + 'static {
-    /// The prefix of the pointers of these jobs, and the rules by which they are dispatched.
+    /// Says where the pointers of these jobs are stored, and by which rules they are dispatched.
     fn queue() -> &'static Queue
     where
         Self: Sized;
@@ -37,7 +39,8 @@ pub(crate) trait Job: Send + Sync + 'static {
     /// The scheduler needs the command because the jobs of one command share their [slots](super::slots).
     fn command_of<'a>(&'a self, name: &'a str) -> CommandOfJob<'a>;
 
-    /// Runs the job of `mailbox`, and takes the handled pointers out of the mailbox.
+    /// Runs one job. `mailbox` has the job's name and its due pointers; this method takes out the pointers that it
+    /// handles.
     ///
     /// The worker calls this again after a fault, and as long as the mailbox has pointers.
     fn run<'a>(&'a self, mailbox: &'a Mailbox) -> BoxFuture<'a, Result<(), Fault>>;
@@ -50,7 +53,8 @@ pub(crate) trait Job: Send + Sync + 'static {
     /// It is called whenever an owner ends, even if that owner has called neither `start` nor `count`.
     fn stop(&self);
 
-    /// The queue for the due pointers that have a limit of concurrency. With `None`, such limits are ignored.
+    /// The queue for due jobs that have a concurrency limit, such as "two at once for each customer". With `None`, such
+    /// limits are ignored.
     fn limiter(&self) -> Option<&dyn Limiter> {
         None
     }
@@ -61,9 +65,10 @@ pub(crate) trait Job: Send + Sync + 'static {
 
 /// Where the pointers of one kind of job are, and how the scheduler dispatches them.
 pub(crate) struct Queue {
-    /// The `KIND` in the keys of the [pointers](super::pointer), and the name of the tasks of the workers.
+    /// The name of the kind, such as `send`. It is the `KIND` in [pointer](super::pointer) keys, and the name of each
+    /// worker task.
     pub(crate) name: &'static str,
-    /// The prefixes of the records that [`Job::count`] reads. A change below one of them causes a new count.
+    /// The prefixes of the records that [`Job::count`] reads. When such a record changes, the jobs are counted again.
     pub(crate) records: &'static [&'static str],
     /// The kind under which the supervisor reports the workers.
     pub(crate) work: WorkKind,
@@ -72,13 +77,15 @@ pub(crate) struct Queue {
     /// Set if one node runs all jobs of this kind: the node that owns this workload. With `None`, each node that owns
     /// any jobs scans all pointers of this kind, and [`Job::run`] must skip the jobs of other nodes.
     pub(crate) workload: Option<Workload<'static>>,
-    /// Set if an operator can pause the jobs of a command: the kind of such a pause.
+    /// The kind of pause with which an operator can stop one command's jobs; `None` if these jobs cannot be paused.
     pub(crate) pausable: Option<Pausable>,
-    /// True if a job can have a pending timer although it has no pointer on the journal's clock. For example, a saga
-    /// has only a ready pointer while its steps run.
+    /// True if a job can have a pending timer without a pointer for it. Normally a timer has a pointer on
+    /// `Clock::Journal`. But while a saga's steps run, its only pointer is on `Clock::Ready` (due at once), even if the
+    /// saga has a timer too.
     pub(crate) has_inner_timers: bool,
-    /// True if a running attempt, such as a delivery, can wait for the answer of such a job. Jobs of this kind then go
-    /// on during a [drain](super::drain), as long as an attempt waits.
+    /// True if other background work, such as a subscriber's delivery, can call a job of this kind and wait for its
+    /// answer, as with sagas. Such jobs keep running during a [drain](super::drain) at shutdown, as long as that work
+    /// waits for one.
     pub(crate) is_awaited: bool,
 }
 
@@ -88,7 +95,8 @@ pub(crate) struct Background<'a> {
     /// The owner runs these tasks until the node drains. Wrap a task that can fail in
     /// [`supervise`](super::Scheduler::supervise).
     pub(crate) tasks: Vec<BoxFuture<'a, Option<()>>>,
-    /// Makes the task that [awaited](Queue::is_awaited) jobs need in order to go on during a drain.
+    /// Makes the task that runs in place of `tasks` during a drain, so that [awaited](Queue::is_awaited) jobs can go
+    /// on.
     pub(crate) in_drain: Option<Task<'a>>,
 }
 
@@ -99,7 +107,8 @@ pub(crate) type CommandOfJob<'a> = Either<Ready<String>, BoxFuture<'a, String>>;
 /// Registers one kind of job with the scheduler. `State` is the node's long-lived state, from which each owner makes a
 /// new [`Job`].
 pub(crate) struct Registration<State> {
-    /// Available without a [`Job`], since a starting node looks for pending timers before it has a `State`.
+    /// The same as [`Job::queue`]. It is stored here because a starting node looks for pending timers before it has the
+    /// `State` to make a [`Job`].
     pub(crate) queue: &'static Queue,
     pub(super) new_job: NewJob<State>,
 }

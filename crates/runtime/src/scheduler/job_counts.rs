@@ -1,7 +1,8 @@
 //! Counts the open jobs on the leader, and reports those with a problem as findings.
 //!
 //! Each kind of job reads its own records in [`Job::count`](super::job::Job::count). This file decides when to count,
-//! and turns all jobs with the same [`Problem`] into one finding, such as "stuck sagas: 3, such as …".
+//! and turns all jobs with the same [`Problem`] into one finding, such as "stuck sagas: 3, such as …". After each
+//! count, it also records in the journal whether jobs are held for an operator.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -45,18 +46,18 @@ pub(crate) struct Problem {
 
 /// One count of the jobs of all kinds.
 pub(crate) struct JobCounts {
-    /// True for the first count of an owner, and for the first after a fault.
+    /// True for the first count since the ownership of jobs has changed, and for the first count after a fault.
     pub(crate) is_first: bool,
-    /// The incarnation of the journal.
+    /// The journal's incarnation: a number that changes with each restore of a backup.
     incarnation: u64,
-    /// True if an operator has let the jobs of former incarnations run.
+    /// True if an operator has resumed the jobs that come from a restored backup.
     is_resumed: bool,
     /// The number of jobs that were counted. It determines the pause before the next count.
     records: u32,
     problems: VecMap<FindingCode, Affected>,
     /// The findings that are about a single job.
     findings: Vec<Finding>,
-    /// Futures that cause the next count when one is ready, as a changed record does.
+    /// The jobs are counted again when one of these futures is ready, even if no record has changed.
     triggers: Vec<BoxFuture<'static, ()>>,
 }
 
@@ -75,8 +76,8 @@ pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Resul
     let commands = &scheduler.commands;
     let host = &scheduler.node.host;
     let journal = scheduler.journal();
-    // The finding about held jobs names the first one as its example. The reverse order takes that example from the
-    // kind that is registered last.
+    // Count the kinds in reverse order of their registration. The finding about held jobs gives the first job counted
+    // as its example, so the example comes from the kind that was registered last, if possible.
     let runners = || runners.iter().rev();
 
     let mut watches = Vec::new();
@@ -112,7 +113,8 @@ pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Resul
     }
 }
 
-/// Clears the findings and the streaks of failures when an owner ends, since another node may run the jobs next.
+/// Clears the findings, and the supervisor's counts of failures in a row. It is called when the ownership of jobs
+/// changes, since another node may run the jobs next.
 pub(super) fn clear(scheduler: &Scheduler) {
     scheduler.holds_no_jobs.store(false, Ordering::Release);
     scheduler.node.findings.replace(CHECK, Vec::new());

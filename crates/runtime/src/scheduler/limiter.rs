@@ -1,8 +1,9 @@
-//! The interface through which the scanners apply limits of concurrency by key, such as "at most two exports for each
+//! The interface through which the scanners apply concurrency limits by key, such as "at most two exports for each
 //! customer at once".
 //!
-//! A scanner starts no worker for a pointer with a [`Limit`]. It passes the pointer to the [`Limiter`] of the job's
-//! kind, which starts the worker once few enough jobs with that key are running.
+//! A *pointer* is a record that says when a job is due. A *scanner* reads the due pointers, and normally starts a
+//! worker for each. But it passes a pointer with a [`Limit`] to the [`Limiter`] of the job's kind, which starts the
+//! worker once few enough jobs with that key are running.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use tokio::sync::Notify;
 
 use super::time::{Clock, Time};
 
-/// The limit of concurrency of a job. It is stored in the job's record and in its pointers.
+/// A job's concurrency limit. It is stored in the job's record and in its pointers.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Limit {
     /// The hash of the key that the program has chosen. The jobs with the same command and key form one *lane*.
@@ -31,10 +32,11 @@ pub(crate) trait Limiter: Sync {
     /// Notified when a full queue may have room again.
     fn room_freed(&self) -> &Notify;
 
-    /// Tells the limiter that a scanner is between two pages, and has yet to read the pointers from the time `next` on.
+    /// Tells the limiter that a scanner has read one page of pointers, and has yet to read those due at `next` or
+    /// later.
     ///
-    /// The limiter can then wait for these pointers before it chooses a job. The report ends when the scanner drops
-    /// the returned value.
+    /// The limiter can then wait for these pointers before it chooses a job. The report is valid until the scanner
+    /// drops the returned `Arc`.
     fn report_cursor(&self, next: Time) -> Option<Arc<Time>>;
 }
 

@@ -88,7 +88,7 @@ impl<'a> RecordScan<'a> {
         Ok(self.page.next())
     }
 
-    /// Lists the first `limit` records for which `to_item` returns `Some`. It gets the name, the offset and the record.
+    /// Lists the first `limit` records for which `to_item(name, offset, record)` returns `Some`.
     ///
     /// `limit` is raised to 1 or lowered to [`ITEMS_MAX`] if it lies outside this range.
     pub(crate) async fn list<T: Message + Default, I>(
@@ -99,7 +99,8 @@ impl<'a> RecordScan<'a> {
         let mut items = Vec::new();
         while let Some(ScannedRecord { name, offset, record }) = self.next().await? {
             let Some(item) = to_item(&name, offset, record) else { continue };
-            // Checked only once a further item is found, so that the next page begins with an item.
+            // End a full page only after one more item is found. So `next` names a real item, and is `None` if none is
+            // left.
             if items.len() == limit.clamp(1, ITEMS_MAX) {
                 return Ok(Listing { items, next: Some(name) });
             }

@@ -1,12 +1,12 @@
 //! Runs the tasks of the scheduler for as long as this node owns jobs, for example while it is the leader.
 //!
-//! One such period is an [`Owner`]. It passes through three phases:
+//! An [`Owner`] stands for one such period. It passes through three phases:
 //!
 //! | phase | what runs | ends when |
 //! |---|---|---|
 //! | prepare | catching up with the journal, reading releases and pauses, recording a downtime | these are done |
-//! | dispatch | the scanners, the background tasks of the jobs, and the job counts | the node drains |
-//! | drain | the workers that have begun, and the jobs that attempts wait for | no worker is left |
+//! | dispatch | the scanners, the background tasks of the jobs, and the job counts | the node begins to shut down |
+//! | drain | the workers that have begun, and any job that running work waits for | no worker is left |
 //!
 //! A change of the ownership ends any phase at once. If the node still owns jobs, a new [`Owner`] then begins with the
 //! first phase.
@@ -37,8 +37,8 @@ const LOG_TARGET: &str = "catga_runtime::jobs::agenda::owner";
 
 /// How often the owner records a reading of the journal time and the wall clock while a timer is pending.
 ///
-/// A [downtime](super::downtime) is measured from the last reading. So if the wall clock was set forward before that
-/// reading, the step does not count as a downtime.
+/// A [downtime](super::downtime), a period in which no node ran, is measured from the last reading. A wall clock that
+/// is set forward after that reading looks like a downtime too. Frequent readings leave little time for this mistake.
 const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Runs the jobs of this node until their ownership changes. Dropping it ends all workers that it has started.
@@ -53,7 +53,8 @@ struct Owner<'s> {
 impl Scheduler {
     /// Runs an `Owner` of the `kinds` of job whenever this node owns jobs.
     ///
-    /// Returns once the node has drained, or its release is outdated. Returns at once if the journal has no clock.
+    /// Returns once the node has drained at shutdown, or once its release is outdated: the journal has a schema that
+    /// this release cannot read. Returns at once if the journal has no clock.
     pub(crate) async fn run<State>(self: &Arc<Self>, kinds: &[Registration<State>], state: &State) {
         let _stopped = SignalOnDrop(&self.drain.stopped);
         let commands = &self.commands;
@@ -64,7 +65,8 @@ impl Scheduler {
                 break;
             }
 
-            // Read before the epoch, so that a change between the two reads is not missed.
+            // The epoch is a number that stays the same while this node owns the same jobs. Read `changes` first, so
+            // that a change between the two reads is not missed.
             let mut seen = changes.get();
             let epoch = commands.balancer.scheduler_epoch();
             if epoch.is_none() {
@@ -169,7 +171,8 @@ impl<'s> Owner<'s> {
         let read_pauses = || commands.pauses.refresh(&commands.node);
         scheduler.supervise(WorkKind::Task, "pauses", read_pauses).await;
 
-        // Taken, so that only the first owner of this process looks for a downtime.
+        // `last_reading` has the journal time and the wall time as last recorded before this process started. Take it
+        // out, so that only the first `Owner` in this process looks for a downtime.
         let last_reading = scheduler.last_reading.lock().take();
         if let Some(reading) = last_reading {
             let queues: Vec<_> = self.runners.iter().map(|runner| runner.queue).collect();
@@ -178,9 +181,11 @@ impl<'s> Owner<'s> {
         }
     }
 
-    /// Waits until the deliveries of the draining node have ended, and then until each kind of job has no worker.
+    /// Waits until the subscribers of the draining node have ended their deliveries, and then until each kind of job
+    /// has no worker.
     ///
-    /// The order matters: a delivery, or a job of an earlier kind, may still start a job of a later kind.
+    /// The kinds are awaited in the order of their registration, sends before sagas. The order matters, since a
+    /// delivery or a send may still start a saga.
     async fn until_idle(&self) {
         self.scheduler.drain.delivered.reach(SIGNALLED).await;
         for runner in &self.runners {
@@ -188,14 +193,16 @@ impl<'s> Owner<'s> {
         }
     }
 
-    /// Runs the scanners and the `background` tasks of the [awaited](super::job::Queue::is_awaited) kinds of job during
-    /// a drain, but only while an attempt waits for such a job. Never returns.
+    /// Keeps the [awaited](super::job::Queue::is_awaited) kinds of job, such as sagas, going during a drain. Their
+    /// scanners and `background` tasks run only while an attempt, such as a subscriber's delivery, waits for the answer
+    /// of such a job. Never returns.
     async fn run_awaited_jobs(&self, owned: &[&Arc<Runner>], background: &[Task<'_>]) {
         let mut awaited = owned.to_vec();
         awaited.retain(|runner| runner.queue.is_awaited);
         let scanners = scanners_of(&awaited);
 
-        // Each round lasts until the first call of a job begins, or until the last call ends.
+        // The loop starts over whenever the number of waiting attempts leaves zero or returns to zero. That starts or
+        // drops the tasks.
         loop {
             let run = async {
                 if !self.scheduler.is_draining() {
@@ -215,16 +222,18 @@ impl<'s> Owner<'s> {
         }
     }
 
-    /// Dispatches the timers that a downtime has brought forward. Runs until a read fails.
+    /// Dispatches the timers that a downtime has made due earlier. Runs until a read fails.
     ///
-    /// Such timers are due earlier than the keys of their pointers say. So each [cohort](super::downtime::Cohort) of
-    /// them gets scanners of its own, which are replaced whenever a downtime is recorded.
+    /// Scanners find due timers by *pointers*, records whose keys contain the due time. These keys still have the
+    /// original times, so the ordinary scanners would find the timers too late. The timers that were set between the
+    /// same two downtimes form a [cohort](super::downtime::Cohort), and each cohort gets scanners of its own. These
+    /// scanners are replaced whenever a downtime is recorded.
     async fn scan_cohorts(&self, owned: &[&Arc<Runner>]) -> Result<(), Fault> {
         let journal = self.scheduler.journal();
         let watch = journal.watch_records(DOWNTIMES);
         loop {
-            // Downtimes are applied to the timers of a job when the job is loaded, so a cached job would miss a new
-            // one.
+            // Drop the cached jobs. A job's timers are corrected for downtimes only when the job is loaded, so a cached
+            // job would miss a new downtime.
             for runner in owned {
                 runner.job.clear_cache();
             }
@@ -238,18 +247,21 @@ impl<'s> Owner<'s> {
             }
 
             if let Some(ended) = unless(watch.changed(), scans.next()).await {
-                // A scan ends only with a fault. So if there is no fault, there were no scans: no downtime is recorded
-                // yet, and this waits for the first.
+                // A scan ends only with a fault, which is returned here. Otherwise `scans` was empty, because no
+                // downtime is recorded yet. In that case, wait for the first downtime.
                 ended.transpose()?;
                 watch.changed().await;
             }
         }
     }
 
-    /// Commits an effect in order to record the journal time, if anything waits for that time.
+    /// Commits an effect whose purpose is to store the current journal time, so that a restart continues from that
+    /// time. Does nothing if nothing waits for a journal time.
     ///
-    /// If a timer may be pending, in the journal or in a running job, the effect has a reading of both clocks. Streams
-    /// that are scheduled to be forgotten wait for weeks, so they cause an effect only at shutdown, and an empty one.
+    /// If a timer may be pending, in the journal or in a running job, the effect also records a reading of both clocks.
+    ///
+    /// Retention also waits for a journal time, before it forgets a stream. If nothing else waits, an empty effect is
+    /// committed, and only at shutdown. Retention's wait takes weeks, so it is not worth an effect each minute.
     async fn record_time(&self, scanners: &[Scanner<'_>]) {
         let scheduler = self.scheduler;
         let may_have_timers =
@@ -291,7 +303,7 @@ fn scanners_of<'r>(runners: &[&'r Arc<Runner>]) -> Vec<Scanner<'r>> {
     scanners
 }
 
-/// Signals a watermark however a function ends, even if its future is dropped.
+/// Signals a watermark on drop, so that the signal is given even if the function that holds this guard is cancelled.
 struct SignalOnDrop<'a>(&'a Watermark);
 
 impl Drop for SignalOnDrop<'_> {

@@ -1,7 +1,7 @@
 //! The keys and values of pointers. A pointer is a small record that says when a job is due.
 //!
-//! Its key is `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`. `TIME` has the milliseconds as 16 hexadecimal digits, so the
-//! journal lists the pointers of one kind and clock in the order in which they become due.
+//! Its key is `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`. `TIME` is the due time in milliseconds, as 16 hexadecimal
+//! digits, so the journal lists the pointers of one kind and clock in the order in which they become due.
 
 use bytes::Bytes;
 use catga_core::StreamName;
@@ -21,7 +21,7 @@ impl Queue {
         format!("{PREFIX}{}/{}/", self.name, clock.name())
     }
 
-    /// The key of a pointer. `nonce` keeps pointers of the same job and time apart.
+    /// The key of a pointer. `nonce` makes the key unique if one job has several pointers for the same time.
     pub(crate) fn pointer(&self, time: Time, nonce: u64, job: &str) -> StreamName {
         // Built by hand, since each job has several pointers and `format!` is slow.
         let mut key = String::with_capacity(64 + job.len());
@@ -42,10 +42,10 @@ pub(crate) struct PointerValue {
     /// The job's command. If it is empty, the scanner asks [`Job::command_of`](super::job::Job::command_of).
     #[prost(string, tag = "1")]
     pub(crate) command: String,
-    /// See [`Time::set_after`].
+    /// The offset at which the timer was set. Each later downtime makes the job due earlier; see [`Time::set_after`].
     #[prost(uint64, optional, tag = "2")]
     pub(super) set_after: Option<u64>,
-    /// The job's limit of concurrency, if it has one.
+    /// The job's concurrency limit, if it has one.
     #[prost(message, optional, tag = "3")]
     pub(crate) limit: Option<Limit>,
 }
@@ -63,7 +63,7 @@ impl PointerValue {
     }
 }
 
-/// The nonce in the key of a pointer, or `None` if `key` is not that of a pointer.
+/// The nonce in the key of a pointer, or `None` if `key` is not a pointer's key.
 pub(crate) fn nonce_of(key: &str) -> Option<u64> {
     let nonce = key.strip_prefix(PREFIX)?.split('/').nth(3)?;
     u64::from_str_radix(nonce, 16).ok()
@@ -76,7 +76,7 @@ pub(crate) struct ParsedPointer<'a> {
     pub(crate) job: &'a str,
 }
 
-/// Returns `None` if `key` is not that of a pointer.
+/// Reads the due time and the job from a pointer's `key`. Returns `None` for any other key.
 pub(crate) fn parse(key: &str) -> Option<ParsedPointer<'_>> {
     // The name of the job is the fifth part, and may contain slashes itself.
     let mut parts = key.strip_prefix(PREFIX)?.splitn(5, '/');

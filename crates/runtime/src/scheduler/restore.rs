@@ -1,9 +1,9 @@
-//! Holds the jobs of a restored backup until an operator resumes them. A restored copy for tests thus has no side
-//! effects, such as charging a customer.
+//! *Holds* the jobs of a restored backup: they do not run until an operator resumes them. So a backup that is restored
+//! for tests has no side effects, such as charging a customer.
 //!
-//! Each job records the *incarnation* of the journal in which it was created, and a restore gives the journal a new
-//! incarnation. So a job with another incarnation comes from a backup. The move of a module to another application uses
-//! the same field to hold the module's jobs: see [`HANDED_OVER`].
+//! A journal has an *incarnation*, a number that changes with each restore. Each job records the incarnation in which
+//! it was created, so a job with another number than the journal's comes from a backup. When a module moves to another
+//! application, the same field is used to hold the module's jobs: see [`HANDED_OVER`].
 
 use std::sync::atomic::Ordering;
 
@@ -15,14 +15,16 @@ pub(crate) use crate::command::lineage::RESUMED;
 use crate::command::lineage::{Lineage, is_resumed};
 use crate::command::stored::encode;
 
-/// The incarnation of a job that moves to another application with its module. Such a job is held even after `resume`.
+/// Stored in place of a job's incarnation while the job moves to another application with its module. Such a job is
+/// held even after `resume`.
 pub(crate) const HANDED_OVER: u64 = u64::MAX;
 
 /// What the move of a module to another application does to one job. Each variant has the name of that application.
 #[derive(Clone, Copy)]
 pub(crate) enum Move<'a> {
-    /// Gives the job this incarnation, which holds it or lets it run. If the job was bound to call the named
-    /// application, that binding is removed, since the application has never received the call.
+    /// Sets the job's incarnation: [`HANDED_OVER`] holds the job, and the journal's own incarnation lets it run. It
+    /// also removes any call to the named application that the job has recorded. That application has never received
+    /// the call.
     Mark(u64, &'a str),
     /// Ends the job in this journal without a compensation, since it goes on in the named application.
     End(&'a str),
@@ -37,7 +39,8 @@ impl Scheduler {
         Ok(incarnation == HANDED_OVER || !self.is_resumed().await?)
     }
 
-    /// True if some jobs are held until an operator lets them run. Also true while this node has not counted the jobs.
+    /// True if some jobs are held until an operator lets them run. Also true if this node cannot tell, because it does
+    /// not lead or has not counted the jobs yet.
     pub(crate) fn may_hold_jobs(&self) -> bool {
         self.node.supervisor.is_held() || !self.holds_no_jobs.load(Ordering::Acquire)
     }

@@ -1,6 +1,8 @@
-//! Spawns and runs the workers of one kind of job, for one [owner](super::owner).
+//! Spawns and runs the workers of one kind of job. A runner lasts as long as its [owner](super::owner): one period in
+//! which this node runs jobs, such as a term as the leader.
 //!
-//! A worker is a task that calls [`Job::run`] for one job, until that job has no due pointer left.
+//! A *pointer* is a record that says when a job is due, and a job's *mailbox* collects its due pointers. A worker is a
+//! task that calls [`Job::run`] for one job, until that job's mailbox is empty.
 
 use std::sync::Arc;
 
@@ -33,7 +35,7 @@ impl Runner {
         Arc::new(Self { scheduler: Arc::clone(scheduler), workers, queue, job, ended })
     }
 
-    /// True if this node runs all or some jobs of this kind. A node that was started with its jobs held runs none.
+    /// True if this node runs all or some jobs of this kind. A node that was started with `CATGA_HOLD_JOBS` runs none.
     pub(super) fn is_owned(&self) -> bool {
         let commands = &self.scheduler.commands;
         !commands.node.supervisor.is_held()
@@ -53,17 +55,19 @@ impl Runner {
     async fn work(&self, mailbox: &Mailbox) {
         let run = || self.job.run(mailbox);
         while !self.workers.release(mailbox) {
-            // Kept for this round, so that the job counts against its limit of concurrency while it runs.
+            // Keep the guards until this iteration ends, so that the job counts against its concurrency limit while it
+            // runs.
             let _limit_guards = mailbox.take_limit_guards();
             if self.is_draining() || self.scheduler.retrying(&mailbox.work, run).await.is_none() {
-                // The node drains, so the mailbox is emptied in order to end this loop. The pointers stay in the
-                // journal, for the next owner.
+                // The node is shutting down. Empty the mailbox, which ends this loop. The pointers stay in the journal,
+                // for the next owner.
                 mailbox.take();
             }
         }
     }
 
-    /// True if the jobs of this kind must begin nothing more. An awaited kind goes on while an attempt waits for a job.
+    /// True if the jobs of this kind must begin nothing more, because the node shuts down. [Awaited](Queue::is_awaited)
+    /// jobs, such as sagas, go on as long as other work, such as a delivery, waits for one of them.
     fn is_draining(&self) -> bool {
         if self.queue.is_awaited {
             self.scheduler.is_draining()

@@ -1,17 +1,19 @@
 //! Reads the pointers of one kind of job on one clock, in the order of their times, and dispatches each when it is due.
 //!
-//! To dispatch a pointer is to do the first of these that applies:
+//! A pointer is a small record whose key says when a job is due. To dispatch it, the scanner follows the first row that
+//! applies:
 //!
 //! | if | the scanner |
 //! |---|---|
 //! | the job's command is paused | skips the pointer, and scans again after the pause |
-//! | the job has a limit of concurrency | passes the pointer to the [limiter](super::limiter) |
+//! | the job has a concurrency limit | passes the pointer to the [limiter](super::limiter) |
 //! | the job has a worker | puts the pointer into the mailbox of that worker |
 //! | the job's command has a free slot and no backlog | starts a worker |
 //! | none applies, or the limiter is full | adds the pointer to the command's [backlog](super::backlogs) |
 //!
-//! The scan never waits for a slot, so a slow command does not hold up the others. Each backlog is dispatched by a
-//! future of its own, which does wait.
+//! A *slot* is the permission to run one worker, and a *backlog* is a command's due jobs that wait for a slot. The scan
+//! itself never waits for a slot, so a slow command does not hold up the others. The waiting is done by a separate
+//! future for each backlog.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -50,8 +52,8 @@ pub(super) struct Scanner<'r> {
     pub(crate) name: String,
     /// See [`has_timers`](Self::has_timers).
     has_timers: AtomicBool,
-    /// If set, the scanner dispatches only the timers of this cohort. A downtime has made them due earlier than their
-    /// keys say.
+    /// If set, the scanner dispatches only this *cohort*: the timers that were set between two particular downtimes
+    /// (periods in which no node ran). These timers are due earlier than their keys say.
     cohort: Option<Cohort>,
 }
 
@@ -83,7 +85,7 @@ impl<'r> Scanner<'r> {
                 let Some(ended) = ready!(tasks.poll_next_unpin(cx)) else {
                     return Poll::Ready(Ok(()));
                 };
-                // Without a fault, the future of a backlog has ended, and the others go on.
+                // A fault ends the scanner. `Ok` only means that one backlog is empty, so the other futures go on.
                 ended?;
             }
         });
@@ -95,7 +97,8 @@ impl<'r> Scanner<'r> {
         let commands = &self.runner.scheduler.commands;
         let journal = &commands.node.journal;
         let pointers = match self.cohort {
-            // A cohort needs no watch: the key of a pointer that is written after a downtime includes that downtime.
+            // A cohort's scanner does not watch for new pointers. If a timer's pointer is written after a downtime, the
+            // time in its key is already corrected for that downtime, so the ordinary scanner finds it in time.
             Some(_) => Arc::default(),
             None => journal.watch_records(&self.prefix),
         };
@@ -118,7 +121,8 @@ impl<'r> Scanner<'r> {
             let wait = Now::of(commands).sleep_before(self.time_of(from));
             if wait.is_zero() {
                 cursor = self.dispatch_page(from, backlogs).await?;
-                // While other tasks run, the limiter must know that more due pointers may follow.
+                // Before yielding, tell the limiter that more due pointers may follow, so that it waits for them before
+                // it chooses the next job.
                 let _reported = match (self.runner.job.limiter(), &cursor) {
                     (Some(limiter), Some(next)) => limiter.report_cursor(self.time_of(next)),
                     _ => None,
@@ -130,7 +134,8 @@ impl<'r> Scanner<'r> {
             self.has_timers.store(self.clock == Clock::Journal, Ordering::Relaxed);
             let slept = unless(changed, commands.node.host.sleep(wait.min(RECHECK_INTERVAL))).await;
             if slept.is_some() {
-                // If the pointer is not due yet, this only finds out whether it still exists.
+                // The sleep has ended. If it was cut to `RECHECK_INTERVAL`, nothing is due yet, and this call only
+                // moves the cursor on in case the pointer was deleted.
                 cursor = self.dispatch_page(from, backlogs).await?;
             }
         }
@@ -138,8 +143,8 @@ impl<'r> Scanner<'r> {
 
     /// Moves `cursor` back to the lowest pointer that was written since the last call.
     ///
-    /// If an operator has `resumed` held or paused jobs, the cursor goes back to the beginning, since the scan has
-    /// passed their pointers.
+    /// `resumed` reports that an operator has let jobs run again, after a pause or a restore. The cursor then goes back
+    /// to the beginning, since the scan has already passed the pointers of those jobs.
     fn rewind(
         &self,
         cursor: Option<String>,
@@ -175,7 +180,7 @@ impl<'r> Scanner<'r> {
 
             let now = Now::of(commands);
             if !now.has_reached(time) {
-                // The date has come by this node's clock, but the other members have not confirmed that clock.
+                // If the time has come by this node's wall clock, wait until the other members confirm that clock.
                 if now.sleep_before(time).is_zero() {
                     commands.clock.confirm_wall().await;
                 }
@@ -236,7 +241,8 @@ impl<'r> Scanner<'r> {
                         continue;
                     }
                     if !Now::of(commands).sleep_before(time).is_zero() {
-                        // The scan had reached this time. The fault restarts the scanner, which then waits again.
+                        // The pointer was due when it joined the backlog, and is not due now. Fail, so that the scanner
+                        // restarts and waits for the pointer's time again.
                         return Err(Fault::internal("the clock was set back"));
                     }
 
@@ -289,7 +295,7 @@ impl<'r> Scanner<'r> {
         Some((self.time_at(ms), job))
     }
 
-    /// The command of `job`: from the `value` of its pointer, or else from its kind.
+    /// The command of `job`. It comes from the pointer's `value`, or from `Job::command_of` if that value is empty.
     async fn command_of(&self, job: &str, value: PointerValue) -> String {
         if value.command.is_empty() { self.runner.job.command_of(job).await } else { value.command }
     }

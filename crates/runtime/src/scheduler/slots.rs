@@ -1,7 +1,8 @@
-//! Limits the number of jobs of one kind that run at once. A worker needs a slot of its job's command.
+//! Limits the number of jobs of one kind that run at once. Each running job occupies one *slot*.
 //!
-//! All commands share as many slots as the limit says. Each command also has a small reserve. So if the jobs of one
-//! command hang in all 64 shared slots, each other command can still run 8 jobs.
+//! The limit, such as `limits.sends_running`, is the number of slots that all commands share. Each command also has a
+//! small reserve of its own. For example, with a limit of 64, one command's jobs may hang in all 64 shared slots, and
+//! each other command can still run 8 jobs.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,13 +21,15 @@ const RESERVE_DIVISOR: usize = 8;
 pub(crate) struct Slots {
     /// The supervisor's handle for the jobs of this command.
     pub(crate) work: Work,
-    /// Each job needs one of these permits. Without them, a command could exceed the limit by its reserve.
+    /// Caps this command's running jobs at the limit. Each job needs one of these permits, besides a permit from
+    /// `shared` or `reserve`. Otherwise one command could fill all shared slots and its reserve too.
     own: Arc<Semaphore>,
     /// The permits that all commands share.
     shared: Arc<Semaphore>,
     /// The permits that only this command can use, when no shared one is free.
     reserve: Arc<Semaphore>,
-    /// The number of [`Waiting`] guards. Each scanner can have a backlog of this command.
+    /// The number of [`Waiting`] guards. There can be several, since the scheduler has one scanner of due jobs per
+    /// clock. Each scanner may have jobs of this command that wait for a slot.
     backlogs: Mutex<usize>,
 }
 

@@ -8,7 +8,8 @@ use crate::command::stored::StoredCommand;
 
 /// Converts a command that the program has made to its form in a record.
 ///
-/// If this node has a handler of another Rust type for the command's name, that is only reported.
+/// If this node's handler for the command's name takes an unrelated Rust type, this raises a finding, but does not
+/// fail.
 ///
 /// # Errors
 /// When the command is too large.

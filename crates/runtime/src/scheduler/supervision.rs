@@ -67,7 +67,8 @@ impl Scheduler {
     async fn supervise_boxed(&self, kind: WorkKind, name: &str, task: Task<'_>) -> Option<()> {
         let work = &self.node.supervisor.work(kind, name);
         let run_once = || {
-            // A task that runs for ever has no success that could end its outage, so a timer beside it does that.
+            // An outage normally ends when the operation returns `Ok`, but this task may never return. So a timer
+            // beside it ends the outage once the task has run for `RECOVERY_TIME`.
             let recovery = async move {
                 if work.outage().is_some() {
                     self.node.host.sleep(RECOVERY_TIME).await;

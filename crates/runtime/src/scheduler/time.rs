@@ -1,4 +1,4 @@
-//! The times at which jobs are due, and the reading of the clocks against which those times are checked.
+//! [`Time`] says when a job is due, and [`Now`] has the current values of the clocks to compare it with.
 //!
 //! A duration, such as "in 5 minutes", is measured in *journal time*. The leaders advance journal time with their
 //! monotonic clocks, so setting a wall clock neither fires nor delays such a *timer*. A date, such as "on Monday at
@@ -20,7 +20,7 @@ pub(crate) const WALL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The clock against which a [`Time`] is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Enumeration)]
 pub(crate) enum Clock {
-    /// The job is due at once. The milliseconds are a journal time, but serve only to sort the jobs.
+    /// The job is due at once. [`Time::ms`] is then a journal time that serves only to sort the jobs.
     Ready = 0,
     /// Journal time, for timers.
     Journal = 1,
@@ -31,7 +31,7 @@ pub(crate) enum Clock {
 impl Clock {
     pub(crate) const ALL: [Self; 3] = [Self::Ready, Self::Journal, Self::Wall];
 
-    /// The name of the clock in pointer keys.
+    /// The name of the clock in the keys of *pointers*, the records by which the scheduler finds due jobs.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Ready => "ready",
@@ -48,12 +48,12 @@ pub(crate) struct Time {
     clock: i32,
     #[prost(uint64, tag = "2")]
     pub(crate) ms: u64,
-    /// The offset that the node had applied when it set this timer. Each [downtime](super::downtime) after that offset
-    /// brings the timer forward. `None` if downtimes do not affect this time.
+    /// The offset that the node had applied when it set this timer. Each [downtime](super::downtime) (a period in which
+    /// no node ran) after that offset makes the timer due earlier. `None` if downtimes do not affect this time.
     #[prost(uint64, optional, tag = "3")]
     pub(crate) set_after: Option<u64>,
-    /// How far downtimes have moved the time below zero, where `ms` stops. Without it, all timers at zero would lose
-    /// their order.
+    /// How far below zero the time really is, if downtimes have subtracted more than `ms` had. For example, 5 s minus a
+    /// downtime of 8 s gives `ms = 0` and `below_zero_ms = 3000`. This keeps such timers in their order.
     #[prost(uint64, tag = "4")]
     pub(crate) below_zero_ms: u64,
 }
@@ -130,10 +130,10 @@ impl Now {
         Time::new(Clock::Ready, self.journal_ms)
     }
 
-    /// The journal time after `wait`. Downtimes do not bring this time forward, unlike that of
-    /// [`time_of`](Self::time_of).
+    /// The journal time after `wait`. A downtime does not make this time due earlier; for a timer that should count
+    /// downtimes, use [`time_of`](Self::time_of).
     pub(crate) fn after(self, wait: Duration) -> Time {
-        // The reading is rounded down, so add a millisecond: the timer must not fire early.
+        // Add a millisecond, since `latest_journal_ms` is rounded down and the timer must not fire early.
         let wait_ms = u64::try_from(wait.as_nanos().div_ceil(1_000_000) + 1).unwrap_or(u64::MAX);
         Time::new(Clock::Journal, self.latest_journal_ms.saturating_add(wait_ms))
     }
@@ -147,7 +147,7 @@ impl Now {
             Due::After(wait) if !wait.is_zero() => {
                 Time { set_after: Some(self.applied), ..self.after(wait) }
             }
-            // A clock that is not confirmed cannot tell that a date has passed.
+            // The date is in the future, or may be: a wall clock that is not confirmed may be ahead.
             Due::At(time) if time > self.wall || !self.is_wall_confirmed => {
                 Time::new(Clock::Wall, time.as_millis())
             }

@@ -1,7 +1,8 @@
 //! Keeps track of the running workers of one kind of job, so that a job never has two workers.
 //!
-//! Each worker has a [`Mailbox`]. If another pointer of its job becomes due, as when an event wakes a saga that is
-//! running, the scanner puts that pointer into the mailbox. The worker ends once its mailbox is empty.
+//! A *pointer* is a record that says when a job is due. Another pointer may become due while the job runs, as when an
+//! event wakes a running saga. The scanner then puts that pointer into the worker's [`Mailbox`]. The worker ends once
+//! its mailbox is empty.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,11 +17,12 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 use super::slots::{Slot, Slots};
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 
-/// Counts a job against its limit of concurrency. Nothing is ever sent: the worker drops the guard when it has handled
-/// the pointer, and the [limiter](super::limiter), which has the receiver, notices that.
+/// While this guard lives, a job counts against its concurrency limit. Nothing is ever sent on the channel. The worker
+/// drops the guard when it has handled the pointer, which wakes the receiver in the [limiter](super::limiter).
 pub(super) type LimitGuard = oneshot::Sender<()>;
 
-/// The running jobs of one kind: at most one worker for each job, each in a slot of its command.
+/// The running jobs of one kind. Each has one worker, which occupies a *slot*: one of the limited places in which the
+/// jobs of its command may run.
 #[derive(Debug)]
 pub(crate) struct Workers {
     supervisor: Arc<Supervisor>,
@@ -33,7 +35,7 @@ pub(crate) struct Workers {
     slots: Mutex<VecMap<String, Arc<Slots>>>,
     /// The permits for the slots that all commands share.
     shared: Arc<Semaphore>,
-    /// The most workers that run in shared slots, and the most workers of one command.
+    /// The number of shared slots. It is also the most workers that any one command may have.
     limit: usize,
 }
 
@@ -44,8 +46,8 @@ pub(crate) struct Mailbox {
     pub(crate) job: String,
     /// The supervisor's handle for all jobs of this job's command.
     pub(crate) work: Work,
-    /// True once the worker had to load its job again after a failure. The effect that the worker proposed last may
-    /// have been committed nevertheless.
+    /// Set when the worker fails and has to load its job again. Its last effect may have been committed in spite of the
+    /// failure, so the job may have ended without the worker noticing.
     pub(crate) has_failed: AtomicBool,
     pointers: Mutex<Vec<StreamName>>,
     /// One guard for each pointer that has come from the limiter.
@@ -151,7 +153,7 @@ impl Mailbox {
         std::mem::take(&mut self.pointers.lock())
     }
 
-    /// Takes the guards that have come with the pointers so far.
+    /// Takes out the [`LimitGuard`]s of the pointers that have arrived so far.
     pub(super) fn take_limit_guards(&self) -> Vec<LimitGuard> {
         std::mem::take(&mut self.limit_guards.lock())
     }

@@ -1,9 +1,11 @@
 //! Enforces `.concurrency(key, n)`: at most `n` sends with the same command and key run at once.
 //!
-//! The running sends are counted in memory. One node owns all sends of a command, so its counts hold for the cluster.
+//! The running sends are counted in memory. All sends of a command run on one node, so that node's counts are valid for
+//! the whole cluster.
 //!
-//! The scheduler's scanners start no worker for a limited send. They pass its due pointer to [`LimitedSends`], which
-//! has one dispatcher for each command.
+//! The scheduler's *scanners* find due sends by reading *pointers*, small records that sort by due time. A scanner
+//! starts no worker for a send with a limit. It passes the pointer to [`LimitedSends`], which has one dispatcher for
+//! each command.
 //!
 //! - [`lanes`] queues the due pointers, in one *lane* for each key, and chooses the next send to run.
 //! - [`dispatcher`] starts the worker of the chosen send, and waits for its end.
@@ -34,8 +36,8 @@ use crate::scheduler::time::{Clock, Now, Time};
 
 /// The due sends with a limit, of all commands.
 ///
-/// The scanners that add pointers and the dispatchers that take them all run in one task, that of the owner. So they
-/// take turns, and never run in parallel.
+/// The scanners that add pointers and the dispatchers that take them all run in the scheduler's one task. So they take
+/// turns, and never run in parallel.
 pub(super) struct LimitedSends {
     commands: Arc<Commands>,
     /// By the name of the command. A dispatcher is created when the first limited send of its command is due.
@@ -44,8 +46,8 @@ pub(super) struct LimitedSends {
     unstarted: Mutex<Vec<Arc<Dispatcher>>>,
     /// Notified when a dispatcher is added to `unstarted`.
     created: Notify,
-    /// For each scanner that is between two pages, the time of its next pointer. An entry is void once the scanner has
-    /// dropped its `Arc`.
+    /// For each scanner that has yielded between two pages of pointers, the due time of the next pointer that it will
+    /// read. An entry no longer counts once the scanner has dropped its `Arc`.
     cursors: Mutex<Vec<Weak<Time>>>,
     /// Notified when a dispatcher has started sends, so that its queue may have room again.
     room_freed: Notify,
@@ -81,11 +83,12 @@ impl LimitedSends {
 
     /// Waits until the scanners have read all pointers that are due `now`.
     ///
-    /// The pointer of one key may lie behind thousands of pointers of another key. Without this wait, the lane of the
-    /// first key would not exist yet when the next send is chosen, and would miss its turn.
+    /// For example, customer A's only pointer may come after thousands of customer B's. Without this wait, A's lane
+    /// would not exist yet when the next send is chosen, and A would miss its turn.
     async fn wait_for_scanners(&self, now: Now) {
         let is_behind = |cursor: Arc<Time>| match cursor.clock() {
-            // Ready pointers are always due, and new ones keep coming. Only those up to `now` are waited for.
+            // Pointers on this clock are due at once, and new ones keep coming. Wait only for those made up to `now`,
+            // or the wait might never end.
             Clock::Ready => cursor.ms <= now.journal_ms,
             Clock::Journal | Clock::Wall => now.has_reached(*cursor),
         };
@@ -101,7 +104,7 @@ impl LimitedSends {
 impl Limiter for LimitedSends {
     fn try_add(&self, command: &str, clock: Clock, pointer: &StreamName, limit: Limit) -> bool {
         let commands = &*self.commands;
-        // The node that owns the command finds the same pointer, so this node drops it.
+        // Ignore the pointer if another node runs this command's sends. That node finds the same pointer.
         if !commands.balancer.owns(Workload::Sends(command)) {
             return true;
         }

@@ -1,7 +1,8 @@
-//! Implements [`SendPort`], through which sagas make sends and report to schedules.
+//! Implements [`SendPort`], through which sagas make sends, look for pending ones, and report their answers to the
+//! schedules that began them.
 //!
-//! A send begins sagas, so the module `sends` imports `sagas`. The port spares `sagas` an import in the other
-//! direction.
+//! A send can begin a saga, so the module `sends` imports `sagas`. With this trait, `sagas` need not import `sends` in
+//! turn.
 
 use catga_core::Fault;
 use catga_host::BoxFuture;

@@ -59,8 +59,9 @@ pub struct SendStatus {
     /// Changes when another send replaces this one, when the send becomes a dead letter, and when that dead letter is
     /// retried. Failed attempts do not change it.
     pub version: u64,
-    /// True if an attempt may be running: the send is due within a second. It is false for a send that is held, or that
-    /// has been paused for so long that any attempt has ended.
+    /// True if an attempt may be running: the send is due, or will be within a second. It is false for a send that is
+    /// held (kept from running, as after a restore), and for a send that has been paused for so long that any attempt
+    /// has ended.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub running: bool,
 }
@@ -68,7 +69,8 @@ pub struct SendStatus {
 /// A send in a listing, before the reads that complete its status.
 struct ListedSend {
     status: SendStatus,
-    /// True if the send may have separate failures, which `status` lacks.
+    /// True if the payload is so large that the send keeps its failures in a separate record, which `status` does not
+    /// reflect yet.
     is_large: bool,
     incarnation: u64,
 }
@@ -108,8 +110,8 @@ impl<'a> Sends<'a> {
     pub async fn get(self, name: &str) -> Result<SendStatus, Fault> {
         let escaped = name.replace('%', "%25").replace('/', "%2F");
         let (name, send) = match self.read(name).await {
-            // If the program has named the send by the single text `a/b`, its stored name is `a%2Fb`. The status has
-            // the stored name, since the methods that change a send accept only that.
+            // Try the escaped name too: a name with the single part `a/b` is stored as `a%2Fb`. Return the stored name
+            // in the status, since the methods that change a send accept only that.
             Err(fault) if fault.code() == FaultCode::NotFound && escaped != name => {
                 (&*escaped, self.read(&escaped).await?)
             }
@@ -124,7 +126,7 @@ impl<'a> Sends<'a> {
         Ok(SendStatus { payload, running, ..status })
     }
 
-    /// Retries a failed send immediately, and then for another `limits.retry_period`.
+    /// Retries a failed send immediately. If it fails again, it is retried for another `limits.retry_period`.
     ///
     /// # Errors
     /// `not-found`, or `wrong-state` if no attempt has failed or the next one is due already.
@@ -225,7 +227,8 @@ impl<'a> Sends<'a> {
 
     /// The status of the send whose `record` was written at `offset`, without its payload.
     ///
-    /// `running` only says whether the send is due. The caller must still check whether it is held or paused.
+    /// In the result, `running` only says whether the send is due. The caller must still clear it if
+    /// [`is_held`](Self::is_held) says that no node would attempt the send.
     fn status(
         self,
         name: &str,

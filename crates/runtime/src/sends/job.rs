@@ -1,6 +1,7 @@
 //! Sends as a kind of job: tells the scheduler how to run them, what runs beside them, and how to count them.
 //!
-//! A schedule has no pointers and no worker. It is a background task of this kind, and is counted with the sends.
+//! Schedules are handled here too, although the scheduler does not dispatch them as it does sends. Each schedule is a
+//! background task that runs beside the workers of the sends, and schedules are counted along with the sends.
 
 use std::sync::Arc;
 
@@ -29,14 +30,14 @@ pub(super) const QUEUE: Queue = Queue {
     records: &[PREFIX, FAILURES_PREFIX, schedules::PREFIX],
     work: WorkKind::Send,
     running_max: |limits| limits.sends_running,
-    // The sends of each command have their own owner.
+    // No single node runs all sends: the node is chosen for each command.
     workload: None,
     pausable: Some(Pausable::Sends),
     has_inner_timers: false,
     is_awaited: false,
 };
 
-// The problems that the job counts report as findings.
+// The problems that the leader reports as findings when it counts the jobs.
 const DEAD: Problem = Problem { code: FindingCode::SendsDead, jobs: "sends that are dead letters" };
 const FAILING: Problem =
     Problem { code: FindingCode::SendsFailing, jobs: "sends that keep failing" };
@@ -45,14 +46,15 @@ const UNKNOWN_SCHEDULE: Problem = Problem {
     jobs: "schedules that the leader does not have (see `schedules remove`)",
 };
 
-/// Runs the sends and schedules for one owner. The scheduler makes a new value whenever the ownership of jobs changes.
+/// Runs the sends and schedules that this node owns. The scheduler makes a new `SendJob` whenever the ownership of jobs
+/// changes, as with a new leader.
 pub(crate) struct SendJob {
     sends: Arc<SendRuntime>,
-    /// The due sends that have a limit of concurrency.
+    /// The due sends that have a concurrency limit.
     limited: LimitedSends,
 }
 
-/// The numbers of the sends that have not run.
+/// How many sends have not run yet.
 #[derive(Default)]
 struct OpenSends {
     /// The sends that are due now or later.
@@ -75,7 +77,8 @@ impl SendJob {
         self.count_schedules(counts).await?;
 
         estimate.correct(estimate_before, open.waiting + open.dead);
-        // The estimate can drift too high, and would then reject sends wrongly. So a rejection causes a new count.
+        // Count again as soon as a send is rejected because of `limits.sends`. The estimate can drift too high, and
+        // would otherwise keep rejecting sends wrongly.
         counts.count_again_after(Box::pin(async move { estimate.limit_reached().await }));
         for (state, count) in [("waiting", open.waiting), ("dead-letter", open.dead)] {
             self.sends.metrics.open.get_or_create(&[("state", state)]).set(count as i64);
@@ -148,7 +151,8 @@ impl Job for SendJob {
         background
     }
 
-    /// Reads the command from the send's record. This is needed only for the pointers of older builds.
+    /// Reads the command from the send's record. This is needed only if an older build has written the send's pointer,
+    /// since newer pointers name the command.
     ///
     /// The result is empty if the send is gone or cannot be read. Its worker then deals with that.
     fn command_of<'a>(&'a self, name: &'a str) -> CommandOfJob<'a> {

@@ -1,7 +1,8 @@
 //! Changes a send when its module moves to another application.
 //!
-//! The send is first held, and copied to the new application with a backup. It is then removed from the old journal,
-//! and released in the new one.
+//! A send stores the incarnation of its journal. First `Move::Mark` replaces that by `HANDED_OVER`, so that the send
+//! does not run. A backup copies the send to the new application, and `Move::End` removes it from the old journal. In
+//! the new journal, a second `Move::Mark` sets that journal's incarnation, which lets the send run.
 
 use catga_core::Fault;
 

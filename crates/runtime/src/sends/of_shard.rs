@@ -1,7 +1,8 @@
-//! Handles a send with a saga key that another shard has passed to this one, because this shard owns the command.
+//! Handles a send with a saga key (`.key(…)`) that another shard has passed on, because the command's payload belongs
+//! to this shard.
 //!
-//! It begins the saga of the key, or joins that saga if it exists. The key makes it safe to repeat the call. So, unlike
-//! other calls of jobs, this one records no answer.
+//! The send begins the saga with that key. If the saga exists already, the send *joins* it: the send is done, and
+//! begins nothing. So the call is safe to repeat. Unlike other calls from sends and saga steps, it records no answer.
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode};
@@ -15,9 +16,9 @@ use crate::command::sends::Cause;
 use crate::command::stored::{StoredCommand, StoredContext};
 use crate::scheduler::Scheduler;
 
-/// Answers the call of another shard's send.
+/// Answers the call with which another shard passes on its send.
 ///
-/// A fault inside the answer is final. After a returned fault, the caller tries again.
+/// A fault inside an `Ok` answer is final. After an `Err`, the caller tries again.
 pub(crate) async fn answer(
     scheduler: &Scheduler,
     name: &str,
@@ -42,7 +43,7 @@ pub(crate) async fn answer(
     let hashes = PayloadHashes::default();
     let mut call = commands.admission.admit(name, &payload, hashes, &context).await?;
 
-    // This record is never stored. It only lets the saga begin as that of a local send does.
+    // This record is never stored. It is built only so that `begin_by_send` can treat the call like a local send.
     let send = SendRecord {
         command: StoredCommand { name: name.to_owned(), schema: entry.schemas.version, payload },
         context: StoredContext::new(&context, call.id),

@@ -1,5 +1,7 @@
-//! The record that the journal has for each send, under the key `catga.send/NAME`, and the writes that store and remove
-//! it together with its [pointer](crate::scheduler::pointer).
+//! The journal's record of a send, under the key `catga.send/NAME`.
+//!
+//! This file also has the writes that store and remove the record together with its
+//! [pointer](crate::scheduler::pointer): a second record, whose key tells the scheduler when the send is due.
 
 use catga_core::{Offset, StreamName, payload_hash};
 use catga_journal::failpoints::Failpoint;
@@ -31,15 +33,15 @@ pub(crate) struct SendRecord {
     /// What the send inherits from its sender, such as the principal, the tenant and the correlation.
     #[prost(message, required, tag = "2")]
     pub(crate) context: StoredContext,
-    /// A UUID. It is the name of the send unless the program has chosen a name, and the key of the send's saga unless
-    /// the program has chosen a `key`.
+    /// A UUID. It serves as the send's name, unless the program has chosen a name. It also serves as the key of the
+    /// saga that the send begins, unless the program has chosen a `key`.
     #[prost(string, tag = "3")]
     pub(crate) id: String,
-    /// The time of the send's pointer; `None` for a dead letter. A large send may have a later retry: see
-    /// [`StoredSend::due`](super::stored::StoredSend::due).
+    /// The time of the send's pointer; `None` for a dead letter. If a send with a large payload fails, the time of its
+    /// retry is stored elsewhere: see [`StoredSend::due`](super::stored::StoredSend::due).
     #[prost(message, optional, tag = "4")]
     pub(super) due: Option<Time>,
-    /// The nonce in the key of the send's pointer.
+    /// The random number that makes the key of the send's pointer unique.
     #[prost(fixed64, tag = "5")]
     pub(crate) nonce: u64,
     #[prost(message, required, tag = "6")]
@@ -47,23 +49,26 @@ pub(crate) struct SendRecord {
     /// The wall time at which the send became a dead letter; zero if that is unknown.
     #[prost(uint64, tag = "25")]
     pub(crate) dead_ms: u64,
-    /// The incarnation of the journal in which the send was made. See [`restore`](crate::scheduler::restore).
+    /// The journal's incarnation (a number that changes with each restore) when the send was made. See
+    /// [`restore`](crate::scheduler::restore).
     #[prost(fixed64, tag = "7")]
     pub(crate) incarnation: u64,
     /// The offset of the effect that created the send. That effect cannot know its own offset, so the stored value is
-    /// `None` until a later effect rewrites the record. Until then, it is the offset of the record itself.
+    /// `None` until a later effect rewrites the record. While it is `None`, the record's own offset is the one to use.
     #[prost(uint64, optional, tag = "8")]
     pub(crate) sent_at: Option<u64>,
-    /// What has led to the send. It decides which events the send's saga gets.
+    /// The event or command that has led to the send. If the send begins a saga, that saga gets the events since this
+    /// cause, and not only those since its own start.
     ///
-    /// It is `None` if no transaction has made the send, as with a schedule, or if an older build has made it. It is
-    /// also `None` for the sends of a `series` that are not due at once.
+    /// It is `None` for a send that no transaction has made (such as a schedule's), and for a send from an older build.
+    /// It is also `None` if the send belongs to a `series` and was not due at once.
     #[prost(message, optional, tag = "15")]
     pub(super) cause: Option<Cause>,
     /// The cause of the series to which this send belongs, if any. A *series* is the sends of one command that one
     /// transaction makes for different times, such as reminders after 1, 3 and 7 days.
     ///
-    /// A send of a series begins a new round of this [`Cause`], unless it has a `cause` too.
+    /// A send that has a `series` but no `cause` begins a new *round* (a repetition) of this [`Cause`]. Its saga gets
+    /// an event from before that round only if no other saga with this cause has received the event.
     #[prost(message, optional, boxed, tag = "16")]
     pub(super) series: Option<Box<Cause>>,
     /// The call to another application, if that application runs the command. It is recorded before the first attempt.
@@ -75,13 +80,15 @@ pub(crate) struct SendRecord {
     /// The key that the program has chosen for the saga.
     #[prost(string, optional, tag = "19")]
     pub(crate) key: Option<String>,
-    /// The limit of [concurrency](super::concurrency) that the program has set.
+    /// The [concurrency](super::concurrency) limit that the program has set.
     #[prost(message, optional, tag = "20")]
     pub(crate) limit: Option<Limit>,
 }
 
 impl SendRecord {
-    /// A new send, whose id is derived from `origin`. It is also added to the leader's estimate of the number of sends.
+    /// Makes a new send, and adds one to the leader's estimate of the number of sends.
+    ///
+    /// The id is derived from `origin`, a text that says where the send comes from, such as a schedule and a time.
     pub(crate) fn new(
         commands: &Commands,
         origin: &str,
@@ -99,7 +106,7 @@ impl SendRecord {
         }
     }
 
-    /// The cause of the saga that the send begins, or of the sends that its handler makes.
+    /// The [`Cause`] that this send passes on: to the saga that it begins, or to the sends that its handler makes.
     pub(crate) fn cause_of_handler(&self) -> Cause {
         let mut recorded = self.cause.as_ref().or(self.series.as_deref());
         if recorded.is_some() && Failpoint::EventsSinceSend.is_active() {
@@ -107,15 +114,18 @@ impl SendRecord {
         }
         let mut cause = recorded.cloned().unwrap_or_default();
         if recorded.is_some() {
-            // A cause without an offset is the sending transaction itself.
+            // If the cause has no offset yet, it is the transaction that made this send, so use that transaction's
+            // offset.
             cause.offset = cause.offset.or(self.sent_at);
         }
 
-        // A round begins if the chain has had this command before, or if the send has no cause of its own.
+        // The *chain* is the sequence of subscribers, sends and sagas that has led here. Begin a new round (see
+        // `series`) if this command has occurred in the chain before, or if the send has no `cause`.
         let is_new_in_chain = cause.add(&self.command.name);
         if !is_new_in_chain || self.cause.is_none() {
-            // `begin_again` forgets which send was replaced. That is right only if the command repeats, since each
-            // repetition of a named send replaces its own predecessor.
+            // If this send has replaced an earlier one of the same name, `replaced` is the earlier send's cause.
+            // `begin_again` clears it, so restore it afterwards. Do not restore it if the command repeats in its chain:
+            // a named send that repeats itself always replaces its own predecessor.
             let replaced = if is_new_in_chain { cause.replaced.take() } else { None };
             cause.begin_again(None);
             cause.replaced = replaced;
@@ -143,8 +153,8 @@ impl SendRecord {
 
     /// The version that operators see, for a record that was last written at `offset`.
     ///
-    /// Failed attempts do not change the version. Otherwise a request with a version would have to be faster than the
-    /// next retry.
+    /// Failed attempts do not change the version. Otherwise an operator who reads the version and then passes it in a
+    /// request would be refused whenever a retry has failed in between.
     pub(super) fn version(&self, offset: Offset) -> u64 {
         match self.sent_at {
             Some(sent_at) if !self.is_dead_letter() => sent_at,
@@ -169,8 +179,8 @@ impl SendRecord {
         self.due = due;
         self.nonce = commands.node.host.random();
 
-        // An older build would ignore a key, a limit or a call, and run the send wrongly. A higher format makes such a
-        // build reject the record.
+        // Use a higher format number if the send has a `key`, a `limit` or a `job`. An older build then rejects the
+        // record, instead of ignoring these fields and running the send wrongly.
         let value = if self.key.is_some() || self.limit.is_some() {
             encode_as(FORMAT_OF_KEYS, &self)
         } else if self.job.is_some() {
@@ -183,7 +193,9 @@ impl SendRecord {
         if let Some(due) = due {
             let pointer = QUEUE.pointer(due, self.nonce, name);
             writes.put(pointer, PointerValue::of(due, &self.command.name, self.limit));
-            // A downtime can bring this timer forward, and is measured from the last reading of the clocks.
+            // The send is due after a delay, so record the journal time and the wall time with it. Journal time stands
+            // still while all nodes are stopped. The next leader measures such a downtime from these two values, and
+            // shortens the delay by that much.
             if due.set_after.is_some() {
                 record_clocks(Now::of(commands), writes);
             }
@@ -192,7 +204,8 @@ impl SendRecord {
 
     /// The writes that remove the send and its pointer, on condition that its record is still at `offset`.
     ///
-    /// This also fills in `sent_at`, which the handler of the send and a rewritten record need.
+    /// This also sets `sent_at` to `offset` if it is `None`. The value is needed later, to run the send's handler and
+    /// to write the record again.
     pub(super) fn removal(&mut self, name: &str, offset: Offset) -> Writes {
         self.sent_at.get_or_insert(offset.0);
         let mut writes = Writes::default();

@@ -1,8 +1,8 @@
 //! Passes a send to the application that has its handler, called the *callee*.
 //!
 //! Before its first attempt, the send is *bound* to the callee: its record gets a [`RemoteJob`]. All attempts then go
-//! to that callee with the send's id as their key, so the command does not run twice even if a later release would
-//! route it elsewhere.
+//! to that callee, with the send's id as their idempotency key. So the command does not run twice even if a later
+//! release would route it elsewhere.
 
 use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode};
@@ -13,8 +13,10 @@ use crate::command::catalog::AttemptResult;
 use crate::command::sends::CauseOfJob;
 use crate::command::stored::StoredCommand;
 
-/// Binds `send` to its callee, if another application runs its command. If the send is bound already, but this release
-/// no longer imports from the callee and the callee has never received the send, the binding is removed.
+/// Binds `send` to its callee, if another application runs its command.
+///
+/// An existing binding is removed only if this release no longer imports commands from that callee, and the callee has
+/// never received the send. That happens when the move of a module is undone.
 ///
 /// Returns true if `send` was changed. The change must be recorded before an attempt.
 pub(super) async fn rebind(calls: &Calls, send: &mut SendRecord) -> Result<bool, Fault> {
@@ -28,11 +30,12 @@ pub(super) async fn rebind(calls: &Calls, send: &mut SendRecord) -> Result<bool,
 
     let catalog = &calls.catalog;
     let command = send.command.name.clone();
-    // The key of a saga can be passed only to another shard, which has the same saga as this application.
+    // Do not bind a send with a saga key unless this program has the saga itself. Such a key can be passed only to
+    // another shard of this program, and not to a different application.
     if send.key.is_some() && !catalog.is_saga(&command) {
         return Ok(false);
     }
-    // The shard depends on the payload, so only a release that can decode the command may choose it.
+    // Do not bind a sharded command that this release cannot decode, since the payload decides which shard runs it.
     if catalog.is_sharded(&command) && catalog.entry_and_payload(&send.command).is_err() {
         return Ok(false);
     }
@@ -57,7 +60,10 @@ pub(super) async fn attempt(
     let context = context.clone();
     let cause = send.cause_of_handler();
     let sent_ms = send.sent_ms.unwrap_or(job.since_ms);
-    // A later send of a series begins its round when it is due, and not when its transaction was recorded.
+    // A *series* is several sends of one command that one transaction makes for different times. Each of them that was
+    // not due at once begins a new *round*: its saga might miss the events from before that round (see
+    // `SendRecord::series`). The round begins when the send became due and was bound, not when its transaction was
+    // recorded.
     let is_later_in_series = send.series.is_some() && send.cause.is_none();
     let cause = CauseOfJob {
         cause,
@@ -83,7 +89,8 @@ pub(super) async fn attempt(
 /// What the callee's `answer` means for the send. A fault makes the send a dead letter.
 fn result_of_send(answer: JobAnswer, job: &RemoteJob) -> StepResult {
     let fault = match answer {
-        // In the first two cases the saga has begun. How it goes on does not concern the send.
+        // In this arm and the next, the command is a saga that has begun. The send is then done, even if the saga has
+        // failed or was cancelled.
         JobAnswer::Running { .. } => return StepResult::Reply(Default::default()),
         JobAnswer::Recorded { result: StepResult::Fault(fault), .. }
             if matches!(

@@ -1,4 +1,4 @@
-//! The state and the metrics that all code for sends and schedules shares on one node, for as long as the node runs.
+//! The state and the metrics of a node's sends and schedules. They live as long as the node.
 
 use std::sync::Arc;
 
@@ -14,25 +14,27 @@ use crate::calls::Calls;
 use crate::scheduler::Scheduler;
 use crate::{Finding, FindingCode};
 
-/// The state of a node's sends that outlives a change of their owner. The state of one owner is in
-/// [`SendJob`](super::SendJob).
+/// The state of a node's sends that is kept when the ownership of jobs changes, as with a new leader. State that must
+/// be dropped at such a change is in [`SendJob`](super::SendJob).
 pub(crate) struct SendRuntime {
     pub(super) scheduler: Arc<Scheduler>,
     /// For the sends that other applications run.
     pub(super) calls: Arc<Calls>,
     /// The schedules that this program has declared.
     pub(crate) schedules: Vec<CheckedSchedule>,
-    /// The schedules whose occurrence is due and not sent yet: by name, the wall time of that occurrence.
+    /// The schedules that are due but have not made their send yet. Maps a schedule's name to the wall time at which it
+    /// was due.
     pub(super) due_schedules: Mutex<VecMap<String, u64>>,
     pub(super) metrics: SendMetrics,
 }
 
 pub(super) struct SendMetrics {
-    /// Only the leader reports open sends, so that the values can be summed over the cluster.
+    /// The number of waiting sends and of dead letters. Only the leader reports them, so that the values can be summed
+    /// over the cluster.
     pub(super) open: Family<Gauge>,
     /// The attempts, by their outcome.
     attempts: Family<Counter>,
-    /// The sends that have begun nothing, because their key had a saga already.
+    /// The sends that began no saga, because a saga with their key existed already.
     pub(super) joined_sagas: Counter,
 }
 

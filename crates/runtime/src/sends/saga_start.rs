@@ -1,4 +1,4 @@
-//! Begins the saga of a send whose command is a saga.
+//! Begins the saga of a send whose command is a saga. Also checks the key of a send when the send is made.
 //!
 //! The key of the saga is the send's id, or the key that the program has chosen with `.key(…)`. If a saga with the
 //! chosen key exists and has the same payload, the send *joins* it: the send is done, and begins nothing.
@@ -73,7 +73,8 @@ pub(super) async fn begin_by_send(
         id_salt: commands.saga_salt.get(journal).await?,
         ..RunStart::default()
     };
-    // `call` is set only for a send with a key. Such a send acts as if its sender had called the saga with that key.
+    // A send with a key acts as if its sender had called the saga directly with that key. `call` is the context of that
+    // imagined call, and stays `None` for a send without a key.
     let mut call = None;
     let id = match &send.key {
         Some(key) => {
@@ -91,8 +92,8 @@ pub(super) async fn begin_by_send(
 
         let mut is_same_payload = existing.digest == start.digest
             && !tuples_differ(existing.tuple_order, start.tuple_order);
-        // The hashes also differ if the saga began with another version of the command. So the payloads themselves are
-        // compared, as long as the journal still has the saga's input.
+        // Different hashes do not prove different payloads, since the saga may have begun with another version of the
+        // command. So compare the payloads themselves, if the journal still has the saga's input.
         if !is_same_payload && !saga.history.is_forgotten {
             let compared =
                 schemas.is_same(&saga.first_input(journal).await?, payload, |order| order.lists);
@@ -114,7 +115,8 @@ pub(super) async fn begin_by_send(
 fn context_of_call(send: &SendRecord, key: &str) -> Box<Context> {
     let mut context = Box::new(send.context.to_context());
     context.key = Some(key.into());
-    // The key belongs to the program and not to a principal, so it gets the empty owner that all callers share.
+    // An idempotency key is normally scoped to its caller. This key belongs to the program, so it gets the empty scope,
+    // which is the same whichever principal has made the send.
     context.key_owner = Some(Arc::default());
     context
 }

@@ -7,11 +7,12 @@
 //! This file has the public types with which a program declares a schedule.
 //!
 //! - [`record`] has the record of a schedule.
-//! - [`firing`] has the task that waits for each occurrence and sends it, and the table of a schedule's states.
+//! - [`firing`] has the task that waits for each occurrence and sends it. Its header lists a schedule's states.
 //! - [`catch_up`] decides which occurrence is next after an edit, a pause or an outage.
-//! - [`occurrence`] leads from a send or a saga back to its schedule, and reports an occurrence that fails.
+//! - [`occurrence`] finds the schedule that has made a send or a saga, and reports an occurrence that fails.
 //! - [`status`] has the requests of operators.
-//! - [`cron`] computes the times of an expression, and [`dialect`] translates the syntax of other schedulers for it.
+//! - [`cron`] computes the times of an expression, and [`dialect`] translates the cron syntax of other schedulers, such
+//!   as Quartz.
 
 mod catch_up;
 mod cron;
@@ -83,7 +84,8 @@ pub struct Schedule {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Missed {
-    /// Only the latest one. But those missed while the sends of the command were paused run as with [`All`](Self::All).
+    /// Only the latest one. The exception is a pause of the command's sends, as opposed to a pause of the schedule:
+    /// occurrences missed during such a pause run as with [`All`](Self::All).
     #[default]
     One,
     /// The latest 100, oldest first.
@@ -107,7 +109,7 @@ impl Schedule {
     /// A schedule whose `command` gets the time of each occurrence.
     ///
     /// `cron` has five fields, or six with the seconds first, and then an optional IANA time zone; the default is UTC.
-    /// The node does not start if it is invalid.
+    /// The node does not start if `cron` is invalid.
     pub fn new<C: Command>(
         name: impl Into<String>,
         cron: &str,

@@ -1,4 +1,5 @@
-//! Turns the `tx.send` and `tx.unsend` calls of a transaction into writes of records and pointers.
+//! Turns the `tx.send` and `tx.unsend` calls of a transaction into writes. Each send gets a record, and a *pointer*: a
+//! second record, whose key tells the scheduler when the send is due.
 //!
 //! The writes become part of the transaction's own effect. So a send exists exactly if its transaction has committed.
 
@@ -54,7 +55,8 @@ pub(crate) fn stage(
                 let cause = cause_of_send(sender, name.as_deref());
                 let is_due_at_once = *due == Due::NOW;
                 record.series = is_of_series.then(|| Box::new(cause.clone()));
-                // The later sends of a series get no cause of their own, so that each begins a round.
+                // In a series, only a send that is due at once gets a `cause`. Without one, a send begins a new round:
+                // see `commands_of_series`.
                 record.cause = (!is_of_series || is_due_at_once).then_some(cause);
                 record.sent_ms = (!is_due_at_once).then(|| now.wall.as_millis());
 
@@ -74,7 +76,8 @@ fn check_room(
     sender: &SendOrigin<'_>,
 ) -> Result<(), Fault> {
     let new = sends.iter().filter(|send| matches!(send, StagedSend::Send { .. })).count();
-    // A job may always add one send. Otherwise a chain of sends could not finish once the limit is reached.
+    // If the sender is itself a send or a saga, its first new send is not checked against the limit. Otherwise work in
+    // which each send makes the next could not finish once the limit is reached.
     let counted = if sender.is_job { new.saturating_sub(1) } else { new };
     if commands.sends.has_room(counted, commands.node.limits.sends) {
         return Ok(());
@@ -86,7 +89,8 @@ fn check_room(
     Err(Fault::new(FaultCode::Overloaded, message))
 }
 
-/// The cause that `sender` passes on to a send. If a send with this `name` is replaced, it includes that send's cause.
+/// The [`Cause`] that `sender` passes on to a new send: the event or command that has led to it. If the new send
+/// replaces an earlier send with the same `name`, the result also records the earlier send's cause.
 fn cause_of_send(sender: &SendOrigin<'_>, name: Option<&str>) -> Cause {
     let mut cause = sender.cause.cloned().unwrap_or_default();
     if let Some(replaced) = name.and_then(|name| sender.replaced?.get(name)) {
@@ -95,10 +99,17 @@ fn cause_of_send(sender: &SendOrigin<'_>, name: Option<&str>) -> Cause {
     cause
 }
 
-/// The names of the commands that form a *series*: the transaction sends them more than once, for different times.
+/// The names of the commands that form a *series*: the transaction sends them more than once, for different times, such
+/// as reminders after 1, 3 and 7 days.
 ///
-/// The later sends of a series each begin a round of their [`Cause`]. Otherwise the sagas of all these sends would get
-/// the same first event.
+/// A saga gets the events since the [`Cause`] of its send, and all sends of a series have the same cause. So a send
+/// that is not due at once begins a new *round*: its saga gets an event from before the round only if no other saga has
+/// received it. Where the round begins depends on the command:
+///
+/// - If the command's handler sends the saga, the round begins when that handler runs. So each instalment gets a
+///   payment of its own.
+/// - If the command is itself a saga of this application, the round begins at this transaction, for all these sends
+///   alike. So their sagas all get the same later event, which raises the finding `saga-event-shared`.
 fn commands_of_series(sends: &[StagedSend]) -> VecSet<&str> {
     let mut first_dues = VecMap::new();
     let mut series = VecSet::new();

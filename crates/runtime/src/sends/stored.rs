@@ -3,8 +3,9 @@
 //! A small send has its failures in its own record, which each failed attempt rewrites. A large send has them in a
 //! separate record, so that a failed attempt does not write the payload again. [`StoredSend`] hides the difference.
 //!
-//! A large send that has failed has two pointers: its *first pointer*, which its unchanged record names, and the
-//! pointer of its retry. An older build knows neither the separate record nor the retry, and runs the send by its first
+//! A *pointer* is a record whose key tells the scheduler when a send is due. A large send that has failed has two. Its
+//! *first pointer* is the original one, to which its unchanged record still refers. The second is for the time of its
+//! retry. An older build knows neither the separate record nor the second pointer, and runs the send by its first
 //! pointer.
 
 use catga_core::{Fault, Offset, StreamName};
@@ -24,7 +25,7 @@ use crate::scheduler::time::Time;
 /// The prefix of the [`SendFailures`]. The name of the send follows it.
 pub(crate) const FAILURES_PREFIX: &str = "catga.agenda/send-failures/";
 
-/// The largest payload that is written again with each failure.
+/// A send with a larger payload than this is *large*. Up to this size, each failure writes the payload again.
 const REWRITTEN_BYTES_MAX: usize = 512;
 
 /// The separate record with the failures of a large send.
@@ -108,8 +109,8 @@ impl StoredSend {
             return Ok(true);
         }
 
-        // The first pointer counts again if the pointer of the retry is gone. An older build deletes that pointer as
-        // stale, and may lose its leadership before it runs the send.
+        // Fall back to the first pointer if the retry's pointer is gone. That happens if a leader with an older build
+        // deletes the retry's pointer as stale, and then loses its leadership before it runs the send.
         Ok(has_first && journal.record(&retry).await?.is_none())
     }
 
@@ -171,8 +172,9 @@ impl StoredSend {
     }
 
     fn retry_pointer_at(&self, time: Time) -> StreamName {
-        // The offset serves as the nonce, except for a send with a limit of concurrency. The limiter tells sends apart
-        // by their nonces, and all sends of one transaction have the same offset.
+        // The nonce, which makes the pointer's key unique, is normally the record's offset. A send with a concurrency
+        // limit uses its own random nonce instead: the limiter tells sends apart by their nonces, and all sends of one
+        // transaction have the same offset.
         let nonce = if self.record.limit.is_some() { self.record.nonce } else { self.offset.0 };
         QUEUE.pointer(time, nonce, &self.name)
     }

@@ -1,7 +1,12 @@
-//! The worker of a send. The scheduler starts it when a pointer with the send's name is due.
+//! The worker of a send. The scheduler starts it when a *pointer* with the send's name is due. A pointer is a small
+//! record whose key says when to run the send.
 //!
-//! The worker reads the send, and makes one attempt if the pointer is still the send's own. The pointer may also be
-//! stale, because the send was replaced or removed. The worker then only deletes it.
+//! The worker reads the send, and makes one attempt if the pointer still belongs to that send. If the send was replaced
+//! or removed, the pointer is *stale*, and the worker only deletes it.
+//!
+//! A send becomes a dead letter in `DueSend::run`, in [`due_send`]: when an attempt fails with a permanent error, or
+//! still fails after `limits.retry_period`. The send's record is then written again without a due time and without a
+//! pointer, so no worker starts for it until an operator retries it.
 //!
 //! - [`due_send`] makes the attempt, and records its success or its failure.
 //! - [`handler`] calls the command's handler, whichever kind it is.
@@ -31,7 +36,7 @@ pub(super) async fn run(sends: &SendRuntime, mailbox: &Mailbox) -> Result<(), Fa
     handle_pointers(sends, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
 }
 
-/// Attempts the send if one of the due `pointers` is its own, and then deletes the stale ones.
+/// Attempts the send if one of the due `pointers` belongs to it, and then deletes the stale pointers.
 async fn handle_pointers(
     sends: &SendRuntime,
     mailbox: &Mailbox,
@@ -43,8 +48,9 @@ async fn handle_pointers(
     if let Some(mut send) = StoredSend::read(&*commands.node.journal, name).await?
         && send.is_due(&*commands.node.journal, pointers).await?
     {
-        // If another node owns the send, its scanner finds the same pointers. If the send is held or paused, the
-        // scanner finds them again after an operator has resumed it.
+        // Skip the send if another node runs this command's sends: that node finds the same pointers. Also skip it if
+        // it is paused, or held (as after a restore): the scheduler finds its pointers again once an operator resumes
+        // it.
         if !commands.balancer.owns(Workload::Sends(&send.record.command.name))
             || scheduler.holds(send.record.incarnation).await?
             || Occurrence::paused_since_ms(sends, &send.record.command.name, name).await?.is_some()
@@ -65,8 +71,8 @@ async fn handle_pointers(
     remove_stale(scheduler, name, pointers).await
 }
 
-/// Deletes what a replaced or removed send has left behind: those of `pointers` that the current send `name` does not
-/// use, and the separate record of its failures.
+/// Deletes what a replaced or removed send has left behind under `name`: its pointers among `pointers`, and the
+/// separate record in which a large send keeps its failures. Whatever belongs to the current send of that name is kept.
 async fn remove_stale(
     scheduler: &Scheduler,
     name: &str,
@@ -92,7 +98,8 @@ async fn remove_stale(
     if let Some(failures) = failures
         && !send.is_some_and(|send| send.has_separate_failures())
     {
-        // The condition protects failures that the current send has recorded since the read.
+        // Delete the record only if it is unchanged, since the current send may have stored its own failures there
+        // after the read above.
         stale.require(failures_key(name), Some(failures.offset));
         stale.delete(failures_key(name));
     }

@@ -35,7 +35,7 @@ pub(crate) use self::outbox::target::OutboxTarget;
 /// The error of a function that maps events to messages, or messages to commands.
 pub type MapError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The timeout of one call to a broker. It also limits the time in which an outbox must map an event.
+/// The timeout of one call to a broker. It is also the timeout for mapping one event to its message in an outbox.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs one call to a broker. A broker that does not answer within [`CALL_TIMEOUT`] counts as unavailable.

@@ -1,7 +1,8 @@
 //! Keeps the progress of a subscriber: which events it has processed, and which have failed.
 //!
-//! The owner of a cluster-wide subscriber has the progress in memory, and records it in the journal from time to time.
-//! After a failover, the next owner continues from those records. So it may deliver the latest events again.
+//! One node, the *owner*, delivers the events of a cluster-wide subscriber. It keeps the progress in memory, and
+//! records it in the journal from time to time. After a failover, the next owner continues from those records. So it
+//! may deliver the latest events again.
 //!
 //! - [`cursor`] defines the position of an event, the cursor, and ranges of processed events.
 //! - [`progress`] is the cursor together with the queue of failed events, as an owner has them in memory.

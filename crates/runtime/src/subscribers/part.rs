@@ -34,13 +34,15 @@ impl Part for Subscribers<'_> {
 }
 
 impl Subscribers<'_> {
-    /// Ends the deliveries that may call a saga, while sagas still run.
+    /// Stops the cluster-wide subscribers and, if the program has sagas, the `each = "node"` subscribers that store a
+    /// cursor. This happens before the sagas stop, because a running delivery may still call one.
     async fn stop_callers_of_sagas(&self, node: &NodeContext) {
         let until = node.host.now().saturating_add(node.limits.drain_wait / 2);
         self.all.stop_owned().await;
         if self.catalog.sagas().next().is_some() {
             let stopped = self.all.stop_durable_node_subscribers();
-            // A slower delivery must not delay the transfer of the leadership.
+            // Wait only until half of `drain_wait` has passed, so that a slow delivery does not delay the leadership
+            // transfer, which comes later in the shutdown.
             let left = until.saturating_sub(node.host.now());
             let _ = timeout(&*node.host, left, stopped).await;
         }

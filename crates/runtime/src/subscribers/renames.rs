@@ -24,13 +24,14 @@
 //! The types of events that a subscriber takes:
 //!
 //! - [`event_names`] records these types in the journal, where other releases can read them.
-//! - [`added_events`] warns when the node that delivers the events has an older release, and skips a new type.
+//! - [`added_events`] warns when events of a new type are skipped, because the delivering node runs an older release.
 //!
 //! Before a handover (steps 1 and 2):
 //!
 //! - [`ownerless`] finds and reports ownerless subscribers.
 //! - [`other_names`] pauses `confirmations` until an operator has decided about `mail`.
-//! - [`overlap`] reports repeated work on balanced nodes, where the pause cannot always prevent it.
+//! - [`overlap`] reports repeated work under balanced execution, where subscribers run on any node and the pause cannot
+//!   always prevent it.
 //!
 //! The handover (steps 3 to 5):
 //!
@@ -44,7 +45,7 @@
 //! Joining several subscribers into one, which a handover cannot do:
 //!
 //! - [`past_cursors`] lets a method with `past_name = "mail"` continue at the cursor of `mail`.
-//! - [`undeclared_join`] pauses a joined subscriber that lacks this option.
+//! - [`undeclared_join`] pauses a joined subscriber that lacks the option `past_name`.
 
 pub(crate) mod added_events;
 mod admin;

@@ -1,7 +1,9 @@
 //! Stops the subscribers when the node shuts down.
 //!
-//! The node stops them in groups. The cluster-wide subscribers go first, so that their cursors are recorded before
-//! another node takes them over. The node subscribers go last, so that they still get the latest events.
+//! The node stops them in groups. The cluster-wide subscribers (`each = "cluster"`) go first, so that their cursors are
+//! recorded before another node takes them over. The node subscribers (`each = "node"`) go last, so that they still get
+//! the latest events. If the program has sagas, the node subscribers that store a cursor stop earlier, since their
+//! deliveries may call a saga.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! One subscriber, outbox or inbox on this node: its options, its status, and the signals that control its task.
 //!
 //! The task that delivers the events shares the [`Subscription`] with the rest of the node. For example, the task
-//! writes the status that operators read, and `subscribers resume` notifies the task when it has paused.
+//! writes the status that operators read, and `subscribers resume` wakes a task that has paused.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
@@ -33,43 +33,47 @@ use crate::{SubscriberState, SubscriberStatus};
 /// One subscriber, outbox or inbox on this node.
 pub(crate) struct Subscription {
     pub(super) name: &'static str,
-    /// The stored names of the events that the subscriber takes.
+    /// The event types that the subscriber takes, by their stored names, such as `order.placed`.
     pub(super) events: &'static [&'static str],
-    /// The categories of the streams in which these events are recorded. Empty if the categories are unknown.
+    /// The stream categories in which these events are recorded, such as `order` for `order/7`. Empty if unknown.
     pub(super) categories: &'static [&'static str],
     pub(super) each: Each,
     /// Where the subscriber begins if it has no cursor yet.
     pub(super) from: StartFrom,
     /// Whether later events of a stream wait behind a dead letter of that stream.
     pub(super) on_failure: OnFailure,
-    /// The subscriber's own time limit of an attempt, which replaces `limits.attempt_timeout`.
+    /// The subscriber's own time limit for one attempt, which overrides `limits.attempt_timeout`.
     pub(super) attempt_timeout: Option<Duration>,
-    /// None if the subscriber gets one event at a time.
+    /// `None` if the subscriber gets one event at a time.
     pub(super) concurrency: Option<Concurrency>,
     pub(super) target: SubscriptionTarget,
     /// The views that the subscriber's service reads. An event is delivered only after they have folded it.
     pub(super) views: Views,
     pub(super) status: Mutex<SubscriberStatus>,
-    /// With `each = "node"`, the stored cursors: first that of the subscriber's name, then those of its past names.
-    /// They are set before the task starts, unless the node stores no cursors.
+    /// With `each = "node"`, the stored cursors: first the one for the subscriber's current name, then one for each
+    /// `past_name` (the name of an earlier subscriber whose work it continues). Set before the task starts, unless the
+    /// node stores no cursors.
     pub(super) node_cursors: OnceLock<Vec<Arc<NodeCursor>>>,
     /// The names and past names of all cluster-wide subscribers of the program. They are set before the task starts.
     pub(super) siblings: OnceLock<Vec<String>>,
-    /// The queue of failed events, while this node owns the subscriber. It lets an operator's request find a dead
-    /// letter without reading the queue from the journal.
+    /// The queue of failed events, while this node is the subscriber's owner (the node that delivers its events). It
+    /// lets an operator's request find a dead letter without reading the queue from the journal.
     pub(super) queue: Mutex<Weak<DeadLetterQueue>>,
-    /// The restores that have led to the journal. The idempotency keys of deliveries depend on them.
+    /// The journal's history of restores from backups. Deliveries need it to keep their idempotency keys across a
+    /// restore.
     pub(super) lineage: Mutex<Lineage>,
     /// Notified when an operator resumes the subscriber or skips its event.
     pub(super) resumed: Notify,
-    /// Whether an operator can skip an event at the moment, or has asked to.
+    /// Whether the current event can be skipped, and whether an operator has asked to skip it.
     pub(super) skip: Mutex<Skip>,
     /// Rises whenever the task must stop delivering. An operator's [pause](super::delivery::interruption) advances it
-    /// to the offset of the record of pauses, and a shutdown advances it to [`DRAINING`](super::DRAINING).
+    /// to the offset at which the pause was recorded, and a shutdown advances it to [`DRAINING`](super::DRAINING).
     pub(super) interruptions: Watermark,
-    /// Counts the requests of operators to retry at once.
+    /// Counts how often operators have asked to retry at once, without waiting for the backoff.
     pub(super) wakes: Watermark,
-    /// Signalled once the journal has a cursor of the subscriber, or the start of the node need not wait for one.
+    /// Signalled once the subscriber's cursor is in the journal. The node's start waits for this signal. It is
+    /// therefore also given if the cursor will not be recorded soon, for example because the subscriber's records are
+    /// unreadable.
     pub(super) cursor_recorded: Watermark,
     /// Signalled when the task has ended.
     pub(super) ended: Watermark,
@@ -91,7 +95,8 @@ impl Subscription {
         subscription.views = views;
         subscription.categories = H::Event::CATEGORIES;
         subscription.attempt_timeout = H::ATTEMPT_TIMEOUT;
-        // The condition is constant, so that a program without a `concurrency` has none of its code.
+        // The condition is `const`, so that the code for concurrent delivery is left out of a program in which no
+        // subscriber has a `concurrency`.
         if const { H::CONCURRENCY > 1 } {
             subscription.concurrency = Some(Concurrency::new(H::CONCURRENCY));
         }
@@ -136,7 +141,8 @@ impl Subscription {
         let _ended = EndedGuard(&self);
         match self.each {
             Each::Cluster => {
-                // The watch never ends. It reports events that an owner with another release passes over.
+                // `watch` runs beside the owner's loop, and never ends by itself. It warns of events that are skipped
+                // because the delivering node runs a release that does not take their type.
                 let watch = Box::pin(added_events::watch(&self, &commands.node, head_at_start));
                 unless(watch, Owner::run(self.clone(), commands.clone(), head_at_start)).await;
             }
@@ -191,8 +197,8 @@ impl Subscription {
 
     /// The handle through which the supervisor watches the deliveries for stalls and outages.
     ///
-    /// The intake of an inbox has a separate handle. Otherwise progress with the dead letters of the inbox would hide
-    /// that the intake stalls.
+    /// An inbox's intake, which consumes the broker's messages, has a separate handle. Otherwise progress with the
+    /// inbox's dead letters would hide a stalled intake.
     pub(super) fn work(&self, commands: &Commands) -> Work {
         let kind = match self.target {
             SubscriptionTarget::Outbox(_) => WorkKind::Outbox,
@@ -201,7 +207,8 @@ impl Subscription {
         commands.node.supervisor.work(kind, self.name)
     }
 
-    /// The incarnation of the journal in which `event` was recorded.
+    /// The incarnation of the journal in which `event` was recorded. Each restore from a backup begins a new
+    /// incarnation.
     pub(super) fn origin(&self, event: &RecordedEvent) -> u64 {
         self.lineage.lock().incarnation_of(event.meta.position)
     }

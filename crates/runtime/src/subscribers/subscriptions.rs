@@ -28,9 +28,9 @@ pub(crate) struct Subscriptions {
     pub(super) all: Vec<Arc<Subscription>>,
     /// The stored cursors of the node subscribers.
     pub(super) cursors: NodeCursors,
-    /// The subscribers that have a cursor in the journal, but that this node lacks.
+    /// The subscribers that have a cursor in the journal, but are missing from this node's program.
     pub(super) foreign: Arc<ForeignCursors>,
-    /// The cursor files of node subscribers that the program no longer has. None if the node stores no cursors.
+    /// The cursor files of node subscribers that the program no longer has. `None` if the node stores no cursors.
     pub(super) ownerless_files: Option<Arc<OwnerlessFiles>>,
 }
 
@@ -39,8 +39,8 @@ impl Subscriptions {
         self.all.push(Arc::new(subscription));
     }
 
-    /// Finds the subscription called `name`, ignoring the first `skipped` ones. Returns none once the node has started,
-    /// since the subscription is then shared with its task.
+    /// Finds the subscription called `name`, ignoring the first `skipped` entries of the list. Returns `None` once the
+    /// node has started, since the subscription is then shared with its task.
     pub(crate) fn find_mut(&mut self, name: &str, skipped: usize) -> Option<&mut Subscription> {
         let candidates = &mut self.all[skipped..];
         let found = candidates.iter_mut().find(|subscription| subscription.name == name)?;
@@ -95,7 +95,7 @@ impl Subscriptions {
         let follow_pauses = interruption::follow_pauses(commands.clone(), self.all.clone());
         tasks.push(host.spawn("pauses", Box::pin(follow_pauses)));
 
-        // Work on files blocks, so the cursors of node subscribers have their own thread.
+        // File I/O blocks, so the cursors of node subscribers are written on a separate thread.
         if !self.cursors.all.is_empty() {
             let write_cursors = self.cursors.clone().run(host.clone());
             tasks.push(host.spawn_thread("cursors", Box::pin(write_cursors)));
@@ -139,8 +139,8 @@ impl Subscriptions {
         self.cluster_wide().map(|subscription| subscription.name)
     }
 
-    /// The names under which this program records cursors in the journal: the names and the past names of its
-    /// cluster-wide subscribers.
+    /// The names under which this program records cursors in the journal: the name of each cluster-wide subscriber, and
+    /// each `past_name` that its methods declare.
     pub(super) fn recorded_names(&self) -> impl Iterator<Item = &'static str> {
         self.cluster_wide().flat_map(|subscription| subscription.cursor_names())
     }
@@ -149,13 +149,14 @@ impl Subscriptions {
         self.cluster_wide().any(|subscription| subscription.name == name)
     }
 
-    /// Waits until the journal has a cursor of each cluster-wide subscriber that needs one. Logs a warning and returns
+    /// Waits until each cluster-wide subscriber that needs a cursor has one in the journal. Logs a warning and returns
     /// if that takes too long.
     ///
     /// The wait ensures that a new subscriber gets the events of all commands that are sent after the start, even if
     /// this node fails.
     pub(crate) async fn wait_for_cursors(&self, commands: &Commands) {
-        // A node lacks a session only if the journal is full. It then accepts no commands, so no event can be missed.
+        // Do not wait if the journal has been too full for this node to open its session. The node then accepts no
+        // commands, so no event can be missed.
         if !commands.ids.has_session() {
             return;
         }

@@ -4,9 +4,11 @@
 //! rows of orders whose events are gone. A restored node or a new member cannot fold those rows, so it needs a *copy*:
 //! the files of the view as they were at some offset. The node then folds only the events after that offset.
 //!
-//! So a copy is usable only while all later events are kept, and copies must be coordinated with retention. An event is
-//! *due* when retention wants to forget it. It is *released* when this node has agreed to that, and may then be
-//! forgotten at any time. A copy is *outdated* once an event after its offset is released.
+//! A copy is therefore usable only while the journal keeps all later events, so copies must be coordinated with
+//! retention:
+//! - An event is *due* when retention wants to forget it.
+//! - An event is *released* once this node has agreed to forget it. It may then be forgotten at any time.
+//! - A copy is *outdated* once an event after the copy's offset is released.
 //!
 //! This file connects the copies of all views to backups, to retention and to the requests of other members.
 //! - [`source`] makes and keeps the copies of one view on a running node.
@@ -38,22 +40,22 @@ use crate::{Backup, BackupError, Backups, Unanswered};
 /// The copies of the views of one node.
 pub(crate) struct ViewCopies {
     node: Arc<NodeContext>,
-    /// One source for each view that needs forgotten events.
+    /// One source for each view, except those that declare `needs_forgotten = false`.
     sources: Vec<Arc<CopySource>>,
     /// Keeps retention from outdating a copy while a backup uses it. Each backup holds this lock for reading, and
-    /// retention for writing. The lock is fair, so retention gets its turn even if backups follow without a pause.
+    /// retention for writing. The lock is fair, so retention gets its turn even if backups run back to back.
     turns: Arc<RwLock<()>>,
 }
 
-/// The turn of retention between two backups. During it, retention checks how far the views have come, and releases
-/// the due events up to there.
+/// Retention's turn between two backups. During its turn, retention checks up to which offset the views are stored, and
+/// releases the due events up to that offset.
 pub(crate) struct RetentionTurn<'a> {
     sources: &'a [Arc<CopySource>],
-    /// None if no view has due events to release, since backups then need not be excluded.
+    /// Keeps backups out. `None` if no view has due events to release, since no copy can become outdated then.
     _lock: Option<RwLockWriteGuard<'a, ()>>,
 }
 
-/// A copy that backups share, and that retention should not outdate yet.
+/// Asks retention to keep some events for now, so that successive backups can go on reusing one copy of a view.
 pub(crate) struct CopyHold {
     /// The events after this offset must be kept, since a restore folds them into the copy.
     pub(crate) after: Offset,
@@ -63,7 +65,7 @@ pub(crate) struct CopyHold {
 
 impl ViewCopies {
     pub(crate) fn new(node: Arc<NodeContext>, mut views: Vec<Arc<dyn StoredView>>) -> Arc<Self> {
-        // A view that needs no forgotten events can always be rebuilt.
+        // Skip the views that declare `needs_forgotten = false`: they can always be rebuilt from the remaining events.
         views.retain(|view| view.provenance().needs_forgotten);
         let sources = views.into_iter().map(|view| CopySource::new(node.clone(), view)).collect();
         Arc::new(Self { node, sources, turns: Arc::default() })
@@ -71,8 +73,8 @@ impl ViewCopies {
 
     /// Backs up the journal at least up to `head`, together with each view that a rebuild would leave incomplete.
     ///
-    /// If a view cannot be copied, the backup still succeeds, since the journal has all acknowledged commands. The
-    /// backup then names that view as lacking.
+    /// If a view cannot be copied, the backup still succeeds, since the journal has all acknowledged commands. The view
+    /// is then listed in the backup's `lacking`.
     pub(crate) fn back_up(
         self: Arc<Self>,
         mut backups: Backups,
@@ -95,7 +97,7 @@ impl ViewCopies {
 
                 let is_complete = provenance.lacks.get().is_none();
                 let Some(copy) = source.copy_for_backup().await else {
-                    // No older backup is removed this time, since one of them may be the last that has the view.
+                    // Remove no older backup this time, since one of them may be the last that has the view.
                     backups = backups.keep(usize::MAX);
                     lacking_views.push(provenance.to_string());
                     continue;
@@ -103,10 +105,12 @@ impl ViewCopies {
                 for (name, file) in file_names.iter().zip(&copy.files) {
                     backups = backups.attach(name.clone(), file.clone());
                 }
-                // The copy may have effects beyond `head`, and a restore rejects a copy that is ahead of its journal.
+                // Extend the backup to everything applied so far. The copy may include effects beyond `head`, and a
+                // restore rejects a copy that is ahead of the restored journal.
                 head = head.max(self.node.journal.applied().get());
                 if !is_complete {
-                    // The view already lacks events on this node, so the newest backup that has it complete is kept.
+                    // The view already lacks events on this node. When older backups are removed, spare the newest one
+                    // in which the view is complete.
                     backups = backups.keeping_complete(provenance.to_string());
                     lacking_views.push(provenance.to_string());
                 }
@@ -116,7 +120,8 @@ impl ViewCopies {
                 backups = backups.with_erased(ErasedPeople::default());
             }
             let backup = self.node.journal.backup(backups.lacking(lacking_views), head);
-            // `self` refers to the node, and a running backup must not keep a dropped node open.
+            // Drop `self` before the long wait. It holds a reference to the node, and a running backup must not keep
+            // the node open after the program has dropped it.
             drop(self);
             backup.await
         })
@@ -129,8 +134,9 @@ impl ViewCopies {
         }
     }
 
-    /// Begins the turn of retention. If a view has due events that are not released yet, this first waits until the
-    /// view's copy may be outdated, and then until the running backups have ended.
+    /// Begins retention's turn. If a view has due events that are not released yet, this waits for two things. First, a
+    /// new copy is protected from being outdated for a while, and that time must pass. Then the running backups must
+    /// end.
     pub(crate) async fn retention_turn(&self) -> RetentionTurn<'_> {
         let pauses = self.sources.iter().filter_map(|source| source.pause_before_release());
         let Some(pause) = pauses.max() else {
@@ -159,7 +165,8 @@ impl ViewCopies {
 }
 
 impl RetentionTurn<'_> {
-    /// Returns the oldest copy that backups share and that releasing the due events would outdate, if there is one.
+    /// Looks for copies that backups are reusing, and that releasing the due events would outdate. Returns the hold for
+    /// the copy with the lowest offset, or `None` if there is no such copy.
     pub(crate) fn hold(&self) -> Option<CopyHold> {
         let holds = self.sources.iter().filter_map(|source| {
             let after = source.held_after()?;

@@ -1,12 +1,12 @@
-//! Catches the panics of the program's code that a view runs: its folds, and the encoding and decoding of its state.
+//! Catches panics when a view runs the program's code: a fold, or the encoding or decoding of a state.
 
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use catga_core::panic_message;
 
-/// Runs `code`, and turns its error or its panic into a text. `what` names the code in the text of a panic, as in
-/// "a fold panicked: …".
+/// Runs `code`, and turns its error or its panic into a text. `what` names the code: with "a fold", a panic becomes "a
+/// fold panicked: …".
 ///
 /// After a failure, the caller must no longer use any data that `code` may have changed.
 pub(super) fn caught<T, E: Display>(
@@ -19,7 +19,7 @@ pub(super) fn caught<T, E: Display>(
     }
 }
 
-/// Returns the result of `code`, or none if `code` panics.
+/// Returns the result of `code`, or `None` if `code` panics.
 pub(super) fn unless_panicked<T>(code: impl FnOnce() -> Option<T>) -> Option<T> {
     catch_unwind(AssertUnwindSafe(code)).ok()?
 }

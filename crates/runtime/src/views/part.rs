@@ -1,4 +1,4 @@
-//! What the projections and the tables add to the health of a node, and how they close.
+//! Adds the findings of projections and tables to the node's health, and closes these views when the node stops.
 
 use crate::Finding;
 use crate::base::context::NodeContext;

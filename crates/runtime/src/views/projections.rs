@@ -4,25 +4,27 @@
 //! `View`s read. Commands and queries wait for the offset that the projector has reached. A node with a data directory
 //! also saves each state in a *checkpoint* from time to time, so that the next start folds only the later events.
 //!
-//! This file has what concerns all projections of a node: their start, their stop, their status and their findings.
+//! This file handles all of a node's projections together: it restores them at the start, writes their last checkpoints
+//! at the stop, and collects their status and findings.
 //!
 //! Folding:
 //! - [`projector`] is the task of one projection.
 //! - [`erased`] hides the type of the state, so that the other modules are not generic.
 //!
 //! Writing checkpoints:
-//! - [`checkpointer`] writes the checkpoints of one projection, and reports lasting failures.
+//! - [`checkpointer`] writes the checkpoints of one projection, and reports a finding if they keep failing.
 //! - [`checkpoint_schedule`] decides when the next checkpoint is due.
 //! - [`draft`] writes a state into a new file, and checks that the state can be read back.
-//! - [`view_store`] has the files and their format.
-//! - [`durable_offset`] tells retention which events a projection no longer needs, and forces a checkpoint for that.
+//! - [`view_store`] defines the checkpoint files and their format.
+//! - [`durable_offset`] tells retention which events a projection no longer needs, and forces a checkpoint if that lets
+//!   retention forget more.
 //! - [`forced_pace`] limits the rate of those forced checkpoints.
 //!
 //! Using checkpoints:
 //! - [`stored_state`] reads the state of a checkpoint.
 //! - [`restoring`] decides at the start whether a projection continues from its checkpoint.
 //! - [`refolding`] folds all events again in the background, if another executable has made the checkpoint.
-//! - [`copies`] provides the files for backups and for other members, and installs the files that they provide.
+//! - [`copies`] hands a checkpoint's files to backups and to other members, and installs files received from them.
 
 mod checkpoint_schedule;
 mod checkpointer;
@@ -53,25 +55,26 @@ use crate::{Finding, FindingCode, ProjectionStatus, ViewStore};
 
 const LOG_TARGET: &str = "catga_runtime::read::projector";
 
-/// The most events of one read from the journal.
+/// How many events one read from the journal asks for.
 const PAGE: usize = 512;
 
 /// The size of the buffer through which a large state is written to its file, or read from it.
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// How long a stopping node waits for the last checkpoints, enough for some gigabytes.
+/// How long a stopping node waits for the last checkpoints. That is enough to write a few gigabytes.
 const FINAL_WRITE_WAIT: Duration = Duration::from_secs(10);
 
 /// The encoded size from which a state counts as *large*: 1 MiB, unless a test has set another threshold.
 ///
-/// A state of this size takes some milliseconds to encode. Folding would stop meanwhile, and so would all commands that
-/// wait for the view. So the checkpoint of a large state is made from a copy of the state. It is also *streamed*:
-/// encoded straight into its file, and not into memory first.
+/// A state of this size takes some milliseconds to encode. Encoding the state that the program reads would block
+/// folding for that time, and with it all commands that wait for the view. So the checkpoint of a large state is made
+/// from a second instance of the state. A large state is also *streamed*: encoded straight into its file, and not into
+/// memory first.
 fn large_state_bytes() -> u64 {
     Threshold::LargeState.or(1 << 20) as u64
 }
 
-/// True if background work waits and tries again after a read of the history has failed with `fault`.
+/// True if `fault`, from a read of the history, may be a temporary outage. Background work then waits and retries.
 ///
 /// Besides the faults of [`is_retried_read`], this includes errors of the operating system, such as the error of a
 /// volume that is not mounted yet.
@@ -97,7 +100,7 @@ pub(crate) async fn resume(
         let task_host = host.clone();
         let first_fault = first_fault.clone();
         let task = async move {
-            // The hash is taken on this thread, since it may read the whole executable.
+            // Hash the executable here, on the spawned thread, since that may have to read the whole file.
             let build = task_host.executable_hash();
             if let Err(fault) = projector.resume(store, journal, build).await {
                 first_fault.get_or_init(|| fault);
@@ -127,7 +130,7 @@ pub(crate) async fn resume(
 pub(crate) struct Projections(pub(crate) Vec<Projector>);
 
 impl Projections {
-    /// Waits until each projection has folded all events up to `offset`, or is quarantined.
+    /// Waits until each projection has folded all events up to `offset`, or is quarantined (stopped by a failure).
     pub(crate) async fn reach(&self, offset: Offset) {
         for projector in &self.0 {
             let _ = projector.folded.reach(offset).await;

@@ -2,19 +2,19 @@
 //!
 //! A view is stored together with a [`Proof`], which names the journal and the folds that made the view. A starting
 //! node compares the proof with its journal and its code, and so learns the view's [`Origin`]. For example, a
-//! programmer may have changed a fold without raising the version. The view's projector then decides whether to
-//! rebuild the view.
+//! programmer may have changed a fold without raising the version. The origin decides whether a projection is
+//! rebuilt, and whether a table may run.
 //!
 //! A view that is not rebuilt may get one of two findings:
 //! - `view-incomplete`, if it *lacks* events, such as those that were forgotten before it folded them;
 //! - `view-unproven`, if it has a [`Doubt`]: a reason why a rebuild might give another state.
 //!
-//! The children, in reading order:
+//! The child modules, in reading order:
 //! - `proof`: the stored record.
 //! - `origin`: compares a stored proof with the journal and the code of this node.
 //! - `doubt`: the kinds of doubt, and the ids by which a program accepts one.
 //! - `findings`: records missing events and doubts, and makes the findings.
-//! - `forgotten`: finds out whether events of a view are forgotten.
+//! - `forgotten`: finds out whether retention has forgotten events that a view folds.
 //! - `statements`, `statement_ranges`: the digest of the SQL statements that a table has stored.
 
 mod doubt;
@@ -65,7 +65,7 @@ pub(crate) struct Provenance {
     folds_hash: u64,
     /// A hash of the source of each fold. These reveal a changed fold even if another fold was added or removed.
     fold_hashes: &'static [u64],
-    /// The digest of a projection's `Default` state. None for a table, or if the digest cannot be computed.
+    /// The digest of a projection's `Default` state. `None` for a table, or if the digest cannot be computed.
     default_digest: Option<u64>,
     state_digest: Option<StateDigest>,
     /// The option `accept` of the view's attribute: the ids of the doubts that the program accepts. It may list several
@@ -74,7 +74,8 @@ pub(crate) struct Provenance {
     pub(crate) forgotten: ForgottenEvents,
     /// False if the program declares that the view is complete without forgotten events.
     pub(crate) needs_forgotten: bool,
-    /// A description of the events that the view lacks. It is stored in the proof, so it lasts until a rebuild.
+    /// A description of the events that the view lacks. It is stored in the proof, so it survives restarts, and only a
+    /// rebuild clears it.
     pub(crate) lacks: Arc<OnceLock<String>>,
     /// The [key](Doubt::key) of the view's doubt. It is stored in the proof, and lasts until the view is rebuilt or the
     /// program accepts the doubt.
@@ -84,12 +85,12 @@ pub(crate) struct Provenance {
     /// It causes no finding. The proof still stores it as `lacks`, so that a later release which does need forgotten
     /// events reports the view as incomplete.
     waived_lack: OnceLock<String>,
-    /// True if a rebuild from the remaining events has given another state than the view has. This is not stored: each
-    /// start repeats the comparison until the two states agree.
+    /// True if a rebuild from the remaining events has produced a state that differs from the view's. This is not
+    /// stored: each start repeats the comparison until the two states agree.
     rebuild_differs: AtomicBool,
 }
 
-/// Collects the categories of the streams that have a view's events.
+/// Collects the stream categories of the events that a view folds, such as `order` for the stream `order/7`.
 #[derive(Default)]
 struct Categories(VecSet<&'static str>);
 
@@ -170,12 +171,13 @@ impl Provenance {
         proof.folds_hash == self.folds_hash && proof.events == self.events
     }
 
-    /// Returns the offset up to which events may be forgotten without harm to a view that is stored up to `stored`. The
-    /// search stops at `needed`.
+    /// Returns the offset up to which events may be forgotten without harm to the view. It searches the journal from
+    /// `stored`, the offset of the stored view, to `needed`. It reads whole pages, so the result may lie beyond
+    /// `needed`.
     ///
-    /// The result is before the next event in any of the view's categories, even if the view does not fold that event.
-    /// A compaction removes the names of forgotten events, so the next start could not tell that the view did not need
-    /// them.
+    /// The result stops short of the next event in any of the view's stream categories, even if the view does not fold
+    /// that event. If such an event were forgotten, a compaction would remove its name. After a restart, the view could
+    /// then not tell that it did not need the event, and would report itself as incomplete.
     pub(crate) async fn forgettable_upto(
         &self,
         journal: &dyn Journal,

@@ -1,7 +1,8 @@
 //! The common interface to the files of a projection and of a table, for the code that [copies](super::copies) them.
 //!
-//! A copy of a projection has two files: the checkpoint, and the [`Proof`] of its origin. A copy of a table is one
-//! database file. [`StoredView`] hides that difference from backups and from transfers between members.
+//! A copy of a projection has two files: the checkpoint (its saved state), and the [`Proof`], a record of which journal
+//! and which code made that checkpoint. A copy of a table is one database file. [`StoredView`] hides that difference
+//! from backups and from transfers between members.
 
 use std::io;
 use std::path::Path;
@@ -28,26 +29,27 @@ pub(crate) trait StoredView: Send + Sync {
     /// The names of the files of a copy; empty if the view cannot be copied.
     fn file_names(&self) -> Vec<String>;
 
-    /// The offset that the stored files have reached. A copy that begins now needs no event up to this offset.
+    /// The offset up to which the stored files include the view's events. A node that starts from a copy made now needs
+    /// only the events after this offset.
     fn complete_upto(&self) -> Offset;
 
     /// Makes a copy, and returns its open files in the order of [`file_names`](Self::file_names). The files are
-    /// verified, and never change. Blocks.
+    /// verified, and never change. The future blocks its thread.
     fn copy(&self) -> BoxFuture<'_, Result<Vec<Arc<dyn File>>, CopyError>>;
 
-    /// Verifies the copy of this view in `dir`, and returns its offset and its proof. Blocks.
+    /// Verifies the copy of this view in `dir`, and returns its offset and its proof. The future blocks its thread.
     fn inspect<'a>(&'a self, dir: &'a Path) -> BoxFuture<'a, Result<Contents, CopyError>>;
 }
 
-/// A summary of the files of a view, by which a node decides whether to use them.
+/// Describes a view's files, so that a node can decide whether to use them.
 pub(crate) struct Contents {
     /// The files include the events up to this offset.
     pub(crate) offset: Offset,
-    /// None if the files have no readable proof.
+    /// `None` if the files have no readable proof.
     pub(crate) proof: Option<Proof>,
 }
 
-/// Why a copy could not be made, fetched or adopted.
+/// Why a copy could not be made, downloaded or installed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CopyError {
     /// The files may be intact, and a later attempt may succeed. For example, a read failed or a member did not answer.
@@ -86,8 +88,8 @@ impl From<TableError> for CopyError {
 
 /// Removes the files in `dir` whose names begin with `prefix`. A file that cannot be removed is only logged.
 ///
-/// With the name of a view's file as the prefix, this also removes the files that accompany it: the proof of a
-/// checkpoint, or the log of a database. An empty prefix removes all files.
+/// For example, the prefix `sales.view` removes both that checkpoint and its proof, `sales.view-proof`. Likewise, the
+/// name of a database file also matches the database's log. An empty prefix removes all files.
 pub(crate) fn remove_copies(files: &dyn Files, dir: &Path, prefix: &str) {
     let names = files.list(dir).unwrap_or_default();
     for name in names.iter().filter(|name| name.starts_with(prefix)) {

@@ -7,7 +7,18 @@
 //! In a simulation these threads are ordinary tasks and the rows are in memory, since a database cannot open files on a
 //! simulated disk. A restarted simulated node therefore folds all events again to restore its rows.
 //!
-//! The children, in reading order:
+//! When the node starts, `TableProjector::resume` in `projector/position.rs` compares the table with the program:
+//!
+//! | what has changed | what happens |
+//! |---|---|
+//! | the table's version | the database begins the table anew, and all events are folded again |
+//! | the code of a fold | the table runs on, and the health reports `view-unproven` |
+//! | a fold was added or removed, and the history has its events | the start fails |
+//! | the rows come from another journal | the table stops |
+//!
+//! This file has `Tables`, through which the node waits for its tables, reports on them and closes them.
+//!
+//! The child modules, in reading order:
 //!
 //! | module | what it does |
 //! |---|---|
@@ -17,16 +28,16 @@
 //! | `batch` | collects the events for one transaction |
 //! | `fold_runner` | calls the program's folds |
 //! | `transaction` | turns a batch into statements, and holds back the effects that fail |
-//! | `fence` | commits a transaction, unless another node has been faster |
+//! | `fence` | commits a transaction, unless another node that shares the database has committed first |
 //! | `notes` | reads and encodes what the database stores beside the rows |
-//! | `dead_letters`, `held_effect` | list the effects that the rows lack |
+//! | `dead_letters`, `held_effect` | list the effects that are not in the rows: failed ones, and those behind them |
 //! | `requests`, `operators` | let operators retry or discard a dead letter |
 //! | `stop` | classifies failures, and stops and restarts a table |
 //! | `queries` | runs queries on blocking threads |
-//! | `demand` | lets a deferred table gather events until a query needs them |
+//! | `demand` | delays a table's writes until a query needs them, if no command waits for that table |
 //! | `lag_limit`, `pace` | slow commands down to the speed of a table |
-//! | `audit` | checks that a new executable makes the stored statements |
-//! | `varying_sql`, `connection_use` | report SQL that gives other rows in each rebuild |
+//! | `audit` | checks that a new executable folds old events into the same statements as before |
+//! | `varying_sql`, `connection_use` | report SQL that produces different rows in each rebuild |
 //! | `outside_writes` | reports folds that write the tables of other programs |
 //! | `copies` | copies the file of a table for a backup or another node |
 //! | `watch` | takes the node out of service while it cannot write a table that a peer can write |

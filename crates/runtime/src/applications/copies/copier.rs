@@ -1,10 +1,12 @@
-//! The background task that copies the events of one import into this journal.
+//! The background task that copies the events of one imported application, the *source*, into this journal.
 //!
-//! The task runs on every node, but copies only while its node leads. Each round reads one page from the source, and
-//! commits the effects of that page together with the new cursor. A former leader cannot copy a page twice, since the
-//! commit requires that the cursor has not moved.
+//! The task runs on every node, but copies only while its node leads. Each round reads one page of effects from the
+//! source, and commits them together with the new *cursor*: the place in the source's history up to which everything is
+//! copied. The commit requires that the cursor has not moved meanwhile, so a former leader cannot copy a page a second
+//! time.
 //!
-//! [`imported_types`] decides which types of events a read asks for, since two releases may import different ones.
+//! [`imported_types`] decides which event types a read asks for, since two releases of the program may import different
+//! ones.
 
 mod imported_types;
 
@@ -26,35 +28,36 @@ use crate::calls::{Calls, ImportRecord, Link};
 use crate::command::commit::{InternalEffect, Writes};
 use crate::maintenance::retention::importers::RECORD_INTERVAL;
 
-/// Copies the events and erasures of one imported application.
+/// Copies the events of one imported application, and optionally repeats its erasures of personal data.
 pub(crate) struct Copier {
     pub(crate) link: Arc<Link>,
     /// The types of events that this release imports.
     pub(crate) events: EventTypes,
     /// The stream that stores the cursor.
     pub(crate) cursor: StreamName,
-    /// True if the copy begins at its first read, and not at the first event of the source.
+    /// True for `Import::from_now`: the events that the source recorded before the first read are not copied.
     pub(crate) begins_now: bool,
-    /// True if this release repeats the erasures of the source.
+    /// True for `Import::erase_with_source`: when the source erases a person, this application does so too.
     pub(crate) has_erasures: bool,
-    /// How long the copied events before a boundary, such as the end of a stream, are kept; none if they are kept for
-    /// ever.
+    /// How long to keep the earlier events of a copied stream once that stream has ended or begun again; `None` keeps
+    /// them for ever.
     pub(crate) forget_after: Option<Duration>,
     /// How far the copy is behind: the age of the newest effect in the last page. It grows while the copy fails, and is
     /// zero on a follower.
     pub(crate) lag_ms: AtomicU64,
 }
 
-/// How far the reads have come beyond the recorded cursor without finding anything to copy.
+/// How far past the recorded cursor the copier has read without finding anything to copy.
 ///
-/// To record the cursor costs an effect. So such progress is kept in memory, and is recorded only now and then.
+/// Such progress is kept in memory and recorded only now and then, because each write of the cursor costs an effect.
 #[derive(Clone, Copy)]
 struct UnrecordedProgress {
-    /// The recorded cursor from which the reads began. The progress is void once the journal has another cursor.
+    /// The recorded cursor from which the reads began. If the cursor in the journal no longer equals this one, the
+    /// progress is discarded.
     from: Cursor,
     /// The place after which the next read begins.
     place: SourcePlace,
-    /// When one of these reads first skipped an event that is not imported; none if no read has.
+    /// When one of these reads first skipped an event that is not imported; `None` if no read has.
     first_skipped_at: Option<Duration>,
 }
 
@@ -81,7 +84,8 @@ impl Copier {
 
         let rounds = async {
             loop {
-                // Read before `runs_here`, so that a change of the leader between the two reads is not missed.
+                // Read the count of leader changes before calling `runs_here`. In the opposite order, a change between
+                // the two would be missed.
                 let changes = node.journal.leadership_changes().get();
                 let began = node.host.now();
                 let leads = node.runs_here();
@@ -97,7 +101,8 @@ impl Copier {
                 match round {
                     Ok(()) => work.advanced(),
                     Err(fault) => {
-                        // The source may have been restored, so wake the task that watches the import.
+                        // The cause may be that the source was restored from a backup. Wake the task in
+                        // `imports::watch`, which checks for that.
                         self.link.changed.notify_one();
                         node.host.sleep(work.failed(&fault)).await;
                         if leads {
@@ -111,7 +116,7 @@ impl Copier {
         unless(calls.scheduler.draining(), rounds).await;
     }
 
-    /// Makes one round on the leader: reads the next page, and commits what the page has.
+    /// Runs one round on the leader: reads the next page and commits its effects.
     async fn copy_page(
         &self,
         calls: &Calls,
@@ -120,8 +125,9 @@ impl Copier {
         let commands = &*calls.commands;
         let node = &calls.node;
         let (record_offset, record) = ImportRecord::bound(&self.link, calls).await?;
-        // If this release imports more than the record lists, the round only extends the record. The unrecorded
-        // progress is dropped, since its reads may have skipped events of the new types.
+        // The import's record lists the event types to copy, and whether to copy erasures. If this release imports
+        // more, add that to the record and end the round. Drop the unrecorded progress, since those reads may have
+        // skipped events of the new types.
         if self.extended(&record) != record {
             *progress = None;
             self.report_gap(calls, &record).await?;
@@ -150,8 +156,9 @@ impl Copier {
         let TranslatedPage { mut effects, rest } = effects::of_page(self, commands, page).await?;
         if effects.is_empty() && rest.is_ok() {
             // With nothing to copy, the cursor is recorded in only two cases:
-            // - This was the first read of a copy that begins now, and the source has chosen the start.
-            // - Events were skipped a while ago. The source cannot forget them until the cursor is recorded.
+            // - This was the first read of a `from_now` import, which returns the place where copying starts.
+            // - Events that are not imported were skipped at least `RECORD_INTERVAL` ago. The source must keep them
+            //   until the recorded cursor has passed them.
             let has_got_start = after.is_none();
             let is_due = first_skipped_at.is_some_and(|at| now >= at + RECORD_INTERVAL);
             if !has_got_start && !is_due {
@@ -161,17 +168,19 @@ impl Copier {
             effects.push(self.cursor_effect(node, place));
         }
 
-        // The effects before an unreadable one are committed, so the copy stops exactly at the unreadable effect.
+        // If the page has an unreadable effect, commit the effects before it, and only then return its fault (`rest`).
+        // Copying thus stops exactly at the unreadable effect.
         self.commit(calls, record_offset, cursor, effects).await.and(rest)
     }
 
-    /// The place after which a copy without a cursor begins; none if the source chooses the place at the first read.
+    /// The place after which copying begins if there is no cursor yet; `None` if the source chooses it at the first
+    /// read.
     fn start(&self, record: &ImportRecord) -> Option<SourcePlace> {
         self.has_known_start(record).then(|| SourcePlace::at_offset(record.begins_after))
     }
 
-    /// True if the copy wants every event after `record.begins_after`. After the move of a module, that holds even for
-    /// an import with `from_now`.
+    /// True if every event after `record.begins_after` must be copied. That offset is zero unless the source began as a
+    /// module of this application and has moved out. After such a move, even a `from_now` import starts there.
     fn has_known_start(&self, record: &ImportRecord) -> bool {
         record.begins_after > 0 || !self.begins_now
     }
@@ -196,7 +205,7 @@ impl Copier {
 
     /// Commits `effects`, unless the import's record has changed since `record_offset`, or the `cursor` has moved.
     ///
-    /// A conflict is no failure. The next round reads the recorded cursor, and goes on from there.
+    /// Such a conflict is not an error: the next round reads the recorded cursor and continues from there.
     async fn commit(
         &self,
         calls: &Calls,
@@ -207,7 +216,8 @@ impl Copier {
         let Some(first) = effects.first_mut() else { return Ok(()) };
         calls.commands.admission.throttle.wait_in_background(&calls.commands.node).await;
 
-        // Only the first effect needs the conditions, since each later one counts only if its predecessor does.
+        // Only the first effect needs the conditions, since `commit_chain` commits each later one only if its
+        // predecessor was committed.
         first.writes.require(ImportRecord::key(&self.link.application), Some(record_offset));
         first.writes.conditions.push(cursor.unmoved(&self.cursor));
 

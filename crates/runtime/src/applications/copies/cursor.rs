@@ -1,8 +1,11 @@
 //! Stores how far an importer has copied the events of a source.
 //!
-//! The cursor is a stream of the importer's journal, to which each effect of the copy appends one event. It is a stream
-//! and not a record, so that each effect of a page can depend on the effect before it. The stream also keeps the
-//! earlier places, which a [resumption](super::resumption) searches.
+//! The cursor is a stream in the importer's journal. Each copied effect appends one event to it, which names the place
+//! of the original effect in the source's history.
+//!
+//! A stream has two advantages over a record. When several effects are copied at once, each can be made conditional on
+//! the cursor event of the one before it. And the earlier places are kept, so that a [resumption](super::resumption)
+//! can go back to one of them after the source has lost events.
 
 use catga_core::{Condition, Fault, NewEvent, Offset, RecordedEvent, StreamName};
 use catga_journal::Journal;
@@ -19,7 +22,7 @@ pub(super) struct Moved {
     /// The place in the source up to which everything is copied.
     #[prost(message, required, tag = "1")]
     pub(super) to: SourcePlace,
-    /// False if the effect of this event only moves the cursor, and has copied nothing.
+    /// False if the effect that contains this event copies nothing, and only moves the cursor.
     #[prost(bool, tag = "2")]
     pub(super) is_copy: bool,
 }
@@ -27,7 +30,7 @@ pub(super) struct Moved {
 /// The present cursor, as read from the last event of its stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Cursor {
-    /// None before the first read.
+    /// The place in the source up to which everything is copied; `None` while the stream has no event.
     pub(super) place: Option<SourcePlace>,
     /// The version of the stream; zero while the stream has no event.
     version: u64,

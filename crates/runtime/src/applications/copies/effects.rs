@@ -1,8 +1,8 @@
-//! Turns a page from the source into effects for the importer's journal.
+//! Turns a page of effects from the source (the exporting application) into effects for this application's journal.
 //!
 //! Each effect of the source becomes one local effect, with the same events, time and context. The local effect also
-//! repeats the erasures of the original, and moves the cursor. The translation stops at an event that this release
-//! cannot decode, so that such an event does not enter the journal.
+//! erases the people whom the original erased, and moves the cursor, which records how far the copying has come. The
+//! translation stops at an event that this release cannot decode, so that such an event does not enter the journal.
 
 use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{
@@ -32,15 +32,16 @@ pub(super) struct LocalEffect {
 pub(super) struct TranslatedPage {
     /// The effects before the first one that could not be translated.
     pub(super) effects: Vec<LocalEffect>,
-    /// The fault of the first effect that could not be translated, if there is such an effect.
+    /// `Ok` if the whole page was translated; otherwise the fault of the first effect that could not be.
     pub(super) rest: Result<(), Fault>,
 }
 
-/// The state that the effects of one page share. The journal does not show these effects yet.
+/// Translates one page. It tracks what the earlier effects of the page change, since they are not in the journal yet.
 struct Translation<'a> {
     copier: &'a Copier,
     commands: &'a Commands,
-    /// The local version of each stream that has a boundary in the page, counting the events translated so far.
+    /// The version in this journal of each stream that has a boundary (see `is_boundary`) in this page. It includes the
+    /// events translated so far.
     versions: VecMap<StreamName, u64>,
     /// The people whom an earlier effect of the page erases.
     erased: VecSet<String>,
@@ -54,7 +55,8 @@ pub(super) async fn of_page(
 ) -> Result<TranslatedPage, Fault> {
     let mut translation =
         Translation { copier, commands, versions: VecMap::new(), erased: VecSet::new() };
-    // A boundary is recorded with the version of its stream, which may differ from the version in the source.
+    // Look up the local version of each stream that has a boundary in this page. A boundary is recorded with its
+    // version in this journal, which may differ from its version in the source.
     for event in page.effects.iter().flat_map(|effect| &effect.events) {
         if is_boundary(event) {
             let stream = StreamName::from_stored(event.stream.as_str());
@@ -73,7 +75,7 @@ pub(super) async fn of_page(
     Ok(TranslatedPage { effects, rest: Ok(()) })
 }
 
-/// True if `event` is a boundary of its stream, such as the end. The events before a boundary may be forgotten.
+/// True if `event` is a boundary: it ends its stream or begins it again, so that the earlier events may be forgotten.
 fn is_boundary(event: &CopiedEvent) -> bool {
     event.tags.iter().any(|tag| Boundary::of_tag(&Tag::from_stored(tag.as_str())).is_some())
 }
@@ -109,7 +111,8 @@ impl Translation<'_> {
             }
         }
 
-        // The cursor must be the last event, since the next effect of the page depends on the last event of this one.
+        // The cursor event must come last. `commit_chain` makes the next effect of the page conditional on the last
+        // event of this effect.
         writes.events.push(Moved { to: effect.place, is_copy: true }.to_event(&self.copier.cursor));
         Ok(LocalEffect {
             at: Timestamp::from_millis(effect.at_ms),
@@ -119,7 +122,8 @@ impl Translation<'_> {
         })
     }
 
-    /// Converts `event`. Fails if it belongs to a stream of Catga, or if this release imports it and cannot decode it.
+    /// Converts `event`. Fails if it belongs to one of Catga's internal streams, or if this release imports its type
+    /// but cannot decode it.
     fn checked_event(&self, event: CopiedEvent) -> Result<NewEvent, String> {
         let CopiedEvent { stream, name, schema, payload, tags, asked_as } = event;
         let tags: Vec<_> = tags.into_iter().map(Tag::from_stored).collect();
@@ -134,8 +138,9 @@ impl Translation<'_> {
             return Err(format!("`{}` is in a stream of Catga itself", event.name));
         }
 
-        // The read lists the types of this release first. A higher index is a type that only other releases import, so
-        // this release copies such an event without a check.
+        // `asked_as` is an index into the event types that were requested from the source. That list begins with this
+        // release's types, followed by those that only other releases import. An event of the latter is copied without
+        // a check.
         if let Some(own) = asked_as.and_then(|index| self.copier.events.0.get(index as usize)) {
             // The check takes a recorded event, so the position, the version and the time are placeholders.
             let meta =
@@ -149,7 +154,8 @@ impl Translation<'_> {
         Ok(event)
     }
 
-    /// Counts `event` in the version of its stream. If `event` is a boundary, adds the records for that to `writes`.
+    /// Increments the version of the event's stream, if `versions` tracks that stream. If `event` is a boundary, also
+    /// adds the boundary's records to `writes`.
     fn count_and_add_boundary(
         &mut self,
         event: &NewEvent,

@@ -1,4 +1,4 @@
-//! Describes a type of events that an application exports or imports, so that the code of copies need not be generic.
+//! Describes an exported or imported event type at run time, so that the code that copies events need not be generic.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -9,14 +9,14 @@ use catga_core::{
 use crate::base::message_type::MessageType;
 use crate::command::releases::{EventSchemas, NameCollisions};
 
-/// A type of events that an application exports or imports.
+/// An event type that an application exports or imports.
 #[derive(Clone, Copy)]
 pub(crate) struct EventType {
     pub(crate) message: MessageType,
     pub(crate) version: u32,
     /// The current name, and then the former ones.
     pub(crate) names: &'static [&'static str],
-    /// The category of the streams, as the program declares it.
+    /// The category of the streams that contain these events, as the program declares it.
     pub(crate) category: &'static str,
     /// True if a recorded event has this type.
     pub(crate) is: fn(&RecordedEvent) -> bool,
@@ -48,17 +48,18 @@ impl EventVisitor for EventTypes {
 }
 
 impl EventType {
-    /// The category in the form that it has within the name of a stream.
+    /// The category as it is spelled inside a `StreamName`.
     pub(crate) fn stored_category(&self) -> String {
         StreamName::new(self.category, "").category().to_owned()
     }
 
-    /// All names of this type, separated by blanks. A read and the record of an import list a type in this form.
+    /// All names of this type, separated by spaces. `Read::events` and `ImportRecord::events` list types in this form.
     pub(crate) fn joined_names(&self) -> String {
         self.names.join(" ")
     }
 
-    /// True if this type has any of the `joined_names`. So two releases agree on a type that one of them has renamed.
+    /// True if one of the space-separated `joined_names` is a current or former name of this type. One shared name is
+    /// enough, so a type still matches after a release has renamed it.
     pub(crate) fn has_one_of(&self, joined_names: &str) -> bool {
         joined_names.split(' ').any(|name| self.names.contains(&name))
     }
@@ -71,7 +72,7 @@ impl EventType {
                 self.message.name, self.category
             ));
         }
-        // Decoding may run an upcast, which is code of the program.
+        // Catch panics, since decoding may run an upcast: the program's own code that converts an older version.
         catch_unwind(AssertUnwindSafe(|| (self.decode)(event)))
             .unwrap_or_else(|panic| Err(format!("its upcast panicked: {}", panic_message(&*panic))))
     }

@@ -1,9 +1,11 @@
 //! Defines the messages by which an importer fetches events: the query `catga.events` and its reply.
 //!
-//! The importer sends a [`Read`], and the source builds a [`Page`] of effects. Each reply is one [`Part`] of the
-//! encoded page. Most pages fit into one part. For a larger page, the importer repeats its read until it has all parts.
+//! The importer sends a [`Read`], and the exporting application (the *source*) builds a [`Page`] of effects. Each reply
+//! is one [`Part`] of the encoded page. Most pages fit into one part. For a larger page, the importer repeats its read
+//! until it has all parts.
 //!
-//! All messages are Protocol Buffers, and different releases exchange them.
+//! All messages are Protocol Buffers. Their format must stay compatible, since the two sides may run different
+//! releases.
 
 use bytes::Bytes;
 use catga_core::{IMPORTED_TAG, MessageId, payload_hash};
@@ -18,16 +20,17 @@ pub(crate) const NAME: &str = catga_calls::Roster::LONG_POLL;
 /// The most bytes of a page that one [`Part`] carries.
 pub(super) const PART_BYTES: usize = 512 << 10;
 
-/// The largest page for which an importer asks for further parts. It exceeds any effect that a log accepts.
+/// An importer gives up on a page that claims to be larger than this. The limit exceeds any effect that a log accepts.
 const PAGE_BYTES_MAX: u64 = 32 << 20;
 
-/// The name of the event that stands in for the last event of a stream, if the importer does not get that event itself.
+/// The name of a placeholder event that tells the importer that a stream has ended. It is sent when the stream's real
+/// last event has a type that the importer does not copy.
 pub(super) const STREAM_ENDED: &str = "catga.stream.ended";
 
 /// A place in the history of a source: an offset, and the message id of the effect at that offset.
 ///
-/// By the id, a source that has lost records notices that it has a different effect at the offset. Both parts of the id
-/// are zero if the id is not known.
+/// A source that has lost records may have reused the offset for a different effect, and the id reveals that. `session`
+/// and `sequence` make up the id, and are both zero if it is not known.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct SourcePlace {
     #[prost(uint64, tag = "1")]
@@ -52,19 +55,22 @@ impl SourcePlace {
 /// The request of an importer for the next page.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Read {
-    /// The wanted types of events. Each entry has all names of one type, separated by blanks.
+    /// The wanted types of events. Each entry lists the current and former names of one type, separated by spaces.
     #[prost(string, repeated, tag = "1")]
     pub(super) events: Vec<String>,
     /// The incarnation of the source's journal that the importer expects.
     #[prost(fixed64, tag = "2")]
     pub(super) incarnation: u64,
-    /// The place after which the page begins. None for the first read of a copy that begins now.
+    /// The place after which the page begins. `None` for the first read of a `from_now` import, which asks the source
+    /// where to start.
     #[prost(message, optional, tag = "3")]
     pub(super) after: Option<SourcePlace>,
-    /// The offset of the cursor that the importer has recorded. The source must keep the events after it.
+    /// The offset up to which the importer has durably recorded its progress (its *cursor*). The source must keep the
+    /// events after it.
     #[prost(uint64, tag = "4")]
     pub(super) stored: u64,
-    /// An operator has accepted the loss of forgotten events up to this offset, so they do not fail the read.
+    /// An operator has accepted the loss of events up to this offset. The read fails if the source has forgotten
+    /// (deleted) a wanted event after it.
     #[prost(uint64, tag = "5")]
     pub(super) missed_upto: u64,
     /// True if the importer also wants to learn which people the source erases.
@@ -73,11 +79,11 @@ pub(crate) struct Read {
     /// How many bytes of the page the importer has received in earlier parts.
     #[prost(uint64, tag = "7")]
     pub(super) got_bytes: u64,
-    /// True if the importer only asks whether the source has the place `after`.
+    /// True if the importer wants no events, and only asks whether the source still has the effect at `after`.
     #[prost(bool, tag = "8")]
     pub(super) is_probe: bool,
-    /// Identifies the copy, and stays the same if the importer is restored from a backup. The source uses it only for a
-    /// read without `after`. Zero if it is not known.
+    /// An id for this import, which stays the same if the importer is restored from a backup; zero if it is not known.
+    /// The source uses it only for a read without `after`, to return the same start if that read is repeated.
     #[prost(fixed64, tag = "9")]
     pub(super) copy: u64,
 }
@@ -96,7 +102,7 @@ pub(super) struct Page {
     pub(super) has_passed_events: bool,
 }
 
-/// The part of one effect of the source that the importer wants.
+/// One effect of the source, reduced to the events and erasures that the importer wants.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct CopiedEffect {
     #[prost(message, required, tag = "1")]
@@ -111,7 +117,8 @@ pub(super) struct CopiedEffect {
     /// The stored ids of the people whom the effect has erased.
     #[prost(string, repeated, tag = "5")]
     pub(super) erased: Vec<String>,
-    /// Set if the effect belongs to a chain of subscribers and sends. The chain then goes on in the importer.
+    /// Set if the effect belongs to a chain of subscribers and sends, each triggered by the one before. It says where
+    /// that chain began. If the chain leads to a saga in the importer, that saga gets the events since then.
     #[prost(message, optional, boxed, tag = "6")]
     pub(super) cause: Option<Box<RemoteCause>>,
 }
@@ -129,12 +136,13 @@ pub(super) struct CopiedEvent {
     pub(super) payload: Bytes,
     #[prost(string, repeated, tag = "5")]
     pub(super) tags: Vec<String>,
-    /// The index of the event's type in [`Read::events`]; none for [`STREAM_ENDED`].
+    /// The index of the event's type in [`Read::events`]; `None` for [`STREAM_ENDED`].
     #[prost(uint32, optional, tag = "6")]
     pub(super) asked_as: Option<u32>,
 }
 
-/// The reply to a [`Read`]: a whole encoded page, or a piece of a page whose only effect is too large for one reply.
+/// The reply to a [`Read`]: a whole encoded page, or one piece of it. A page is split only if it consists of a single
+/// effect that is too large for one reply.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Part {
     #[prost(bytes = "bytes", tag = "1")]
@@ -142,21 +150,22 @@ pub(super) struct Part {
     /// The length of the whole encoded page.
     #[prost(uint64, tag = "2")]
     page_bytes: u64,
-    /// The hash of the whole encoded page. The source builds the page anew for each part, so the parts could differ.
+    /// The hash of the whole encoded page. The source rebuilds the page for each part, so the importer uses the hash to
+    /// check that all parts come from the same page.
     #[prost(fixed64, tag = "3")]
     page_hash: u64,
 }
 
 impl CopiedEffect {
-    /// True if the source has got these events by an import of history. The effect then has the old time of its events,
-    /// which says nothing about the lag of a copy.
+    /// True if the source did not record these events live, but loaded them from existing history (as JSON lines, say).
+    /// `at_ms` is then the old time of the events, and says nothing about how far the importer lags behind.
     pub(super) fn has_imported_time(&self) -> bool {
         self.events.iter().flat_map(|event| &event.tags).any(|tag| tag == IMPORTED_TAG)
     }
 }
 
 impl Page {
-    /// Encodes the part of this page that follows its first `got_bytes`.
+    /// Encodes this page, and returns the encoded `Part` that starts at byte `got_bytes`.
     pub(super) fn part(&self, got_bytes: u64) -> Bytes {
         let page = Bytes::from(self.encode_to_vec());
         let start = page.len().min(got_bytes.try_into().unwrap_or(usize::MAX));
@@ -170,13 +179,14 @@ impl Page {
         part.encode_to_vec().into()
     }
 
-    /// Decodes `part`, and appends its bytes to those that were `got` so far. Returns the page once it is complete.
+    /// Decodes `part`, and appends its bytes to `got`, the bytes received so far. Returns the page once it is complete.
     pub(super) fn add_part(got: &mut Vec<u8>, part: Bytes) -> Result<Option<Self>, String> {
         let Part { bytes, page_bytes, page_hash } =
             Part::decode(part).map_err(|error| error.to_string())?;
         got.extend_from_slice(&bytes);
 
-        // An empty part or an absurd length would keep the importer reading for ever. Both go on to the hash, and fail.
+        // Do not ask for more after an empty part or an absurd length, which would keep the importer reading for ever.
+        // The hash check below then rejects the incomplete page.
         let is_plausible = page_bytes <= PAGE_BYTES_MAX && !bytes.is_empty();
         if (got.len() as u64) < page_bytes && is_plausible {
             return Ok(None);

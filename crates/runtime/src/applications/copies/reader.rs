@@ -1,4 +1,5 @@
-//! Fetches one page of events from the source, with one request for each part of the page.
+//! Fetches one page of events from the exporting application (the *source*). A large page arrives in several parts,
+//! with one request for each.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::page::{NAME, Page, Read};
 use super::source::POLL_TIME;
 use crate::calls::{Calls, Link, Repeat, request};
 
-/// The time for the response to arrive, after the source has waited [`POLL_TIME`] for events.
+/// The extra time allowed for the response to arrive, on top of the [`POLL_TIME`] that the source may wait for events.
 const RETURN_TIME: Duration = Duration::from_secs(3);
 
 /// Fetches the page that `read` asks for.
@@ -18,8 +19,9 @@ pub(super) async fn read_page(link: &Link, calls: &Calls, mut read: Read) -> Res
     loop {
         read.got_bytes = got.len() as u64;
         let request = request::new(NAME, 1, read.encode_to_vec().into(), &NO_CONTEXT);
-        // A query that stays silent is usually repeated. A long poll is silent on purpose, and so is not. The source
-        // answers a probe and the read of a further part at once.
+        // A query is normally sent again if no response comes soon. Turn that off for a long poll, where the source
+        // waits for new events on purpose. The source answers two kinds of request at once: one for a further part, and
+        // a probe, which only asks whether the source still has a certain effect.
         let is_long_poll = !read.is_probe && read.got_bytes == 0;
         let repeat = if is_long_poll { Repeat::Never } else { Repeat::Query };
 

@@ -1,8 +1,10 @@
-//! Finds where a copy goes on after its source has lost events, such as by a restore.
+//! Finds where to continue copying after the source (the exporting application) has lost events, for example because it
+//! was restored from a backup.
 //!
-//! The stream of the cursor lists every place that the copy has reached. This module walks that stream backwards, until
-//! the source confirms that it still has one of those places. The cursor then moves back to that place. The events that
-//! were copied after it stay in this journal, and are only counted as lost.
+//! The cursor is a stream that lists every *place* (an effect in the source's history) that the copying has reached.
+//! This module walks that stream backwards, until the source confirms that it still has one of those places. The cursor
+//! then moves back to that place. The events that were copied after it stay in this journal, and are merely counted for
+//! the operator's report.
 
 use catga_core::{Fault, FaultCode, NewEvent, Offset};
 
@@ -15,19 +17,20 @@ use crate::calls::Calls;
 /// How many events of the cursor's stream are read at a time.
 const PAGE_EVENTS: usize = 1000;
 
-/// How a copy returns to the last place that it has in common with its source.
+/// What it takes to move the cursor back to the last copied place that the source still has.
 pub(crate) struct Resumption {
     /// The number of copied effects that the source no longer has.
     pub(crate) lost: u64,
-    /// The event that moves the cursor back; none if the source still has the place of the cursor.
+    /// The event that moves the cursor back; `None` if the source still has the place of the cursor.
     pub(crate) event: Option<NewEvent>,
 }
 
 impl Resumption {
-    /// Compares the copy with the source, whose journal has `incarnation` now.
+    /// Finds the last copied place that the source still has. `incarnation` is that of the source's present journal.
     ///
-    /// The source is known to have none of the copied effects after the offset `common`. `begins_after` is the offset
-    /// of the source after which the copy began, as the record of the import has it.
+    /// `common` and `begins_after` are offsets in the source's journal. The effects that were copied from after
+    /// `common` are already known to be lost. Copying first began after `begins_after`, which comes from the
+    /// `ImportRecord`.
     pub(crate) async fn find(
         copier: &Copier,
         calls: &Calls,
@@ -39,7 +42,7 @@ impl Resumption {
         let move_to = |to: SourcePlace| Moved { to, is_copy: false }.to_event(&copier.cursor);
         let mut lost = 0;
         let mut must_move = false;
-        // The offset of the last place that the source has not confirmed.
+        // The lowest offset so far that the source no longer has.
         let mut lowest_lost = u64::MAX;
 
         let mut before = Offset(u64::MAX);
@@ -47,7 +50,8 @@ impl Resumption {
             let page = journal.stream_page_before(&copier.cursor, before, PAGE_EVENTS).await?;
             for moved in page.events.iter().map(Moved::of) {
                 let Moved { to: place, is_copy } = moved?;
-                // An older place with a higher offset was given up by an earlier resumption, which has counted it.
+                // Offsets normally fall during this walk. A higher one means that an earlier resumption has moved the
+                // cursor back from that place. Skip it, since it was counted as lost then.
                 if place.offset > lowest_lost {
                     continue;
                 }
@@ -61,8 +65,9 @@ impl Resumption {
             before = page.upto;
         }
 
-        // The source has none of the places, so the copy starts again. A copy with `from_now` must still not get the
-        // old events of the source, so it starts just before its lowest place, or at `common` if that is lower.
+        // The source has none of the places, so copying starts over. A `from_now` import must still not get the
+        // source's old events. It restarts just before the lowest place that it ever reached, or at `common` if that is
+        // lower.
         let start = if copier.begins_now {
             common.min(lowest_lost.saturating_sub(1))
         } else {

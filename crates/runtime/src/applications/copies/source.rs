@@ -1,8 +1,9 @@
-//! Answers the reads of an importer with pages of this journal's history.
+//! Serves pages of this journal's history to an *importer*, an application that copies its events. This application is
+//! then the *source*.
 //!
 //! Before it returns events, the source checks that it still has the history that the importer has copied so far. It
-//! may lack that history after a restore, or after its store has lost records. The source also fails a read if it has
-//! forgotten events that the importer wants, so that a copy never has a silent gap.
+//! may lack that history after a restore, or after its store has lost records. A read also fails if the source has
+//! forgotten (deleted) events that the importer wants, so that the importer never misses events unnoticed.
 //!
 //! [`selection`] picks the wanted events from the history, and fills the page.
 
@@ -29,7 +30,7 @@ pub(crate) struct Source {
     pub(crate) events: EventTypes,
     /// True if the callers may decrypt personal data and copy erasures.
     pub(crate) has_people: bool,
-    /// Finds out whether events of the exported streams were forgotten.
+    /// Used to check whether events of the exported streams were forgotten.
     forgotten: ForgottenEvents,
     importers: Importers,
 }
@@ -45,7 +46,7 @@ impl Source {
         }
     }
 
-    /// Answers the encoded `read` of `importer` with one encoded part of a page.
+    /// Answers the encoded `read` of `importer` with an encoded page. A large page is sent in parts, one for each read.
     pub(crate) async fn answer(
         &self,
         scheduler: &Scheduler,
@@ -60,7 +61,7 @@ impl Source {
             return Err(may_lack_events("it was restored, or has a new journal"));
         }
 
-        // The first read of a copy that begins now gets no events, only the place at which the copy starts.
+        // The first read of a `from_now` import has no `after`. It gets no events, only the place where copying starts.
         let Some(after) = read.after else {
             let head = commands.node.confirmed_head(POLL_TIME).await?.offset;
             let start = importers::start_of(commands, importer, read.copy, head).await?;
@@ -75,7 +76,7 @@ impl Source {
         self.importers.note(commands, importer, read.stored).await?;
         let page = selection.page(scheduler, after).await?;
 
-        // This check follows the read, so that it also covers the events that were forgotten during the read.
+        // Check for forgotten events only after building the page, to also catch those that were forgotten meanwhile.
         let checked_after = Offset(after.offset.max(read.missed_upto));
         let checked_upto = Offset(page.upto.offset);
         let is_wanted = |event: &RecordedEvent| selection.index_of(event).is_some();
@@ -92,7 +93,7 @@ impl Source {
     }
 }
 
-/// The place of the effect at `offset` in this journal.
+/// Pairs `offset` with the message id of the effect at that offset in this journal.
 async fn place_at(scheduler: &Scheduler, offset: Offset) -> Result<SourcePlace, Fault> {
     match offset {
         Offset::ZERO => Ok(SourcePlace::default()),
@@ -118,7 +119,7 @@ async fn check_place(scheduler: &Scheduler, place: SourcePlace) -> Result<(), Fa
     Ok(())
 }
 
-/// The fault that stops a copy until an operator resumes the import.
+/// The fault that stops the importer from copying until an operator resumes the import.
 fn may_lack_events(why: &str) -> Fault {
     let message = format!("the source may lack events that were copied: {why}; see `imports lost`");
     Fault::new(FaultCode::PositionUnknown, message)

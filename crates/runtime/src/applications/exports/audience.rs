@@ -1,9 +1,9 @@
 //! Answers the requests for one export of a running node.
 //!
-//! An [`Audience`] reads the headers of a request, and decides as which principal the call runs. It then passes the
-//! request to one of three places, and turns the answer into a response:
+//! An [`Audience`] reads the headers of a request, and decides which principal (user or application) the call runs as.
+//! It then passes the request to one of three places, and turns the answer into a response:
 //!
-//! - [`CalleeJob`] answers a send, a step or a compensation of the caller.
+//! - [`CalleeJob`] answers a *job* of the caller: a send, a saga step or a compensation.
 //! - [`direct_call`] answers any other request for an exported command or query.
 //! - [`builtin_queries`] answers the queries of Catga itself, such as `catga.contract`.
 
@@ -35,7 +35,7 @@ const LOG_TARGET: &str = "catga_runtime::node::applications::audience";
 
 /// One export of a running node: a group of callers, and what they may use.
 pub(super) struct Audience {
-    /// The identity of the export's transport; none for HTTP.
+    /// The identity of the export's transport; `None` for HTTP.
     pub(super) medium: Option<String>,
     /// The names of the calling applications. The value is true if the caller is trusted to name the user of a call.
     pub(super) callers: VecMap<String, bool>,
@@ -45,7 +45,8 @@ pub(super) struct Audience {
     messages: VecMap<&'static str, ExportedMessage>,
     /// Serves the exported events.
     source: Source,
-    /// After this application has moved out of a monolith, tells the monolith which events are used here.
+    /// If this application began as a module of another one, tells that application which events are read and recorded
+    /// here.
     event_watch: EventWatch,
     /// Set if this node belongs to a shard.
     shard: Option<Arc<OwnShard>>,
@@ -71,7 +72,7 @@ impl Audience {
 
     /// True if all nodes that serve this export must have the same journal.
     ///
-    /// It is false for the replicas of a service without state. Such a replica has its journal in memory, and exports
+    /// It is false for the replicas of a stateless service. Each of them has its own journal in memory, and exports
     /// neither events nor a command that takes a `Tx` or a `Saga`.
     pub(super) fn needs_one_journal(&self, calls: &Calls) -> bool {
         let is_plain = |name| {
@@ -102,7 +103,8 @@ impl Audience {
         check_resumed(&node.jobs.scheduler).await?;
 
         let Some(message) = self.messages.get(&*name) else {
-            // The query may be a long poll, which must not keep the node alive.
+            // This is a built-in query or an unknown name. Drop `node` first: the query may be a long poll, which must
+            // not keep the node alive.
             let calls = node.jobs.calls.clone();
             let sagas = node.jobs.sagas.clone();
             drop(node);
@@ -130,7 +132,7 @@ impl Audience {
         response_of(answer?, &node, message, &headers)
     }
 
-    /// Parses the headers that `caller` has `sent`, and sets the principal as whom the call runs.
+    /// Parses the headers that `caller` has `sent`, and sets the principal that the call runs as.
     fn read_headers(
         &self,
         caller: &str,
@@ -144,7 +146,8 @@ impl Audience {
         }
 
         let context = &mut headers.context;
-        // An application must not reach the idempotency keys of another caller, whichever user it names.
+        // Scope idempotency keys to the calling application rather than to the user. An application then cannot reach
+        // another caller's keys by naming the same user.
         context.key_owner = Some(Arc::clone(&application_principal));
         let is_trusted = self.callers.get(caller) == Some(&true);
         if !is_trusted {
@@ -190,10 +193,10 @@ fn response_of(
     Ok(answer.into_response(headers.is_json, rejected))
 }
 
-/// Replaces the text of a `fault` that a handler may have written, and logs the failure.
+/// If `fault` has a code whose text a handler may have written, replaces that text by a fixed one and logs the failure.
 ///
-/// The text may quote personal data. A delivery, a send or a step of the caller would store it in the caller's journal,
-/// where an erasure in this application does not reach.
+/// The text may quote personal data. If the call comes from a subscriber, a send or a saga step, the caller stores the
+/// text in its own journal. Erasing the person in this application would not remove it there.
 fn withhold_text(fault: &mut Fault, message: &str, correlation_id: Option<&str>) {
     use FaultCode::{Denied, InvalidMessage, NoHandler, NotFound, PayloadMismatch, WrongState};
     if matches!(

@@ -6,7 +6,9 @@
 //!
 //! # The states of a job
 //!
-//! The state is in the journal, under the key of the job. Each request reads the state anew, on whichever node.
+//! The state is in the journal, under the job's key. Each request reads it afresh, so any node can answer. In the
+//! table, an *edge layer* is middleware around the whole call, and a *turn* is one node's exclusive right to run the
+//! handler.
 //!
 //! | state            | what happens                                                  | next state       |
 //! |------------------|---------------------------------------------------------------|------------------|
@@ -29,11 +31,12 @@
 //! | between attempts | a withdrawal arrives                                          | timed out        |
 //!
 //! A *final answer* is a reply, or a rejection that is not transient. The states "answered", "failed", "withdrawn" and
-//! "timed out" are recorded ends, and every later request gets the same result. "Timed out" is a withdrawal that the
-//! caller gets as the fault `step-timed-out`, since the handler may have had an effect. "Expired" is not recorded.
+//! "timed out" are recorded ends, and every later request gets the same result. "Timed out" means that the job was
+//! withdrawn after its handler had begun. The handler may have had side effects, so the caller gets the fault
+//! `step-timed-out`. "Expired" is not recorded.
 //!
-//! A handler without a `Tx` needs two keys. The key of the job records that the handler has begun, and the *second key*
-//! `KEY/answer` records the end.
+//! A handler without a `Tx` needs two effects, and therefore two keys. The effect under the job's key records that the
+//! handler has begun. The one under the *second key*, `KEY/answer`, records how the job has ended.
 //!
 //! # Modules
 //!
@@ -65,7 +68,7 @@ use crate::node::NodeInner;
 use crate::sagas::SagaOfJob;
 use crate::sends::of_shard;
 
-/// The greatest age at which a job may still begin. An older job may have run under a key that is forgotten by now.
+/// A job older than this must not begin: it may have run already, and the journal may have forgotten its key since.
 const AGE_MAX: Duration = Duration::from_hours(7 * 24);
 
 /// How long the key of a job is remembered. It is a day longer than [`AGE_MAX`], to allow for clocks that differ.
@@ -74,7 +77,7 @@ const KEY_RETENTION: Duration = Duration::from_hours(8 * 24);
 /// How far the caller's clock may be ahead of this node's clock.
 const AHEAD_MAX: Duration = Duration::from_hours(1);
 
-/// One request of a job, or of its withdrawal, while this node answers the request.
+/// The state for answering one request, which asks either to run a job or to withdraw it.
 pub(super) struct CalleeJob<'a> {
     node: &'a NodeInner,
     message: &'a ExportedMessage,
@@ -96,7 +99,8 @@ impl<'a> CalleeJob<'a> {
     ) -> Self {
         let mut context = headers.context.clone();
         context.key_retention = Some(KEY_RETENTION);
-        // The job of another shard already has this owner. A new string would remove the mark that such a job carries.
+        // All job keys belong to `OWNER`. A job from another shard already has that owner, and must keep its `Arc`:
+        // `passed_job` recognizes such a job by the address of the string.
         if !passed_job::is_marked(&context) {
             context.key_owner = Some(OWNER.into());
         }
@@ -121,20 +125,23 @@ impl<'a> CalleeJob<'a> {
         self.check_incarnation()?;
         let node = &*self.node.context;
         let name = self.message.message.name;
-        // The turns belong to the key of the job, so they are created before `recorded_answer` may switch keys.
+        // Turns are recorded under keys derived from the job's key. Create `turns` now, because `recorded_answer` may
+        // switch `self.key()` to the second key.
         let mut turns = JobTurns::new(self.node, name, self.key());
 
-        // The journal is read before the body is decoded or the handler is looked up. So a release that changes the
-        // encoding or the handler does not repeat a job.
+        // Look for a recorded answer before decoding the body or looking up the handler. A finished job is then not
+        // repeated even if a new release has changed the encoding or the handler.
         if let Some(answer) = self.recorded_answer().await? {
             return Ok(answer);
         }
-        // If a handler has begun, the key is still known, and the age of the job does not matter.
+        // The age limit guards against forgotten keys. Skip it if the journal shows that the handler has begun, since
+        // the key is then evidently still known.
         if !self.is_external && self.is_too_old()? {
             return self.answer_too_old().await;
         }
 
-        // An earlier request may still run a handler without a `Tx`, on this node or on another one.
+        // A handler without a `Tx` may still be running for an earlier request, on this node or on another one. If so,
+        // tell the caller to wait.
         let handler = HandlerKind::of(self.node, name);
         let is_plain = handler == HandlerKind::Plain;
         let mut running_job = if is_plain { running.enter(self.callers_key()) } else { None };
@@ -155,8 +162,8 @@ impl<'a> CalleeJob<'a> {
         }
 
         let payload = self.message.payload(&self.node.context, self.headers, body)?;
-        // The send of another shard has chosen the key of its saga. That key makes a repetition safe, so this job
-        // records nothing under its own key.
+        // A send from another shard may name the key of the saga to begin. A repeated request then joins the same saga,
+        // so nothing needs to be recorded under the job's own key.
         if self.headers.saga_key.is_some() {
             let answer = of_shard::answer(&self.node.jobs.scheduler, name, payload, self.headers);
             return Box::pin(answer).await;
@@ -167,7 +174,8 @@ impl<'a> CalleeJob<'a> {
         }
 
         if let Some(running_job) = &mut running_job {
-            // The caller must learn of the last failure before another attempt begins.
+            // If the previous attempt failed after the caller had stopped waiting, report that failure instead of
+            // beginning another attempt.
             if let Some(failure) = self.late_failure(turn, running_job) {
                 turns.end(None).await;
                 return Ok(failure);
@@ -176,8 +184,8 @@ impl<'a> CalleeJob<'a> {
             running_job.admit(node, is_send.then_some(name))?;
 
             let has_turn = turns.take().await?;
-            // Another request may have ended the job meanwhile. After the first turn, this read also switches to the
-            // second key.
+            // Read again, since another request may have ended the job meanwhile. If the first turn was just taken,
+            // this read finds the effect that records it, and switches `self.key()` to the second key.
             if let Some(answer) = self.recorded_answer().await? {
                 return Ok(answer);
             }
@@ -187,7 +195,7 @@ impl<'a> CalleeJob<'a> {
         }
 
         let attempt = self.attempt(running, &payload, handler).await;
-        // Without a recorded answer the job goes on, so the turn must end for the next attempt.
+        // Without a recorded answer, the caller will retry. End the turn, so that any node can make the next attempt.
         if let Some(running_job) = running_job
             && !attempt.is_recorded()
         {
@@ -197,8 +205,8 @@ impl<'a> CalleeJob<'a> {
         attempt.answer
     }
 
-    /// Fails if the job is meant for another incarnation of this journal. This journal may then lack the key of a job
-    /// that has already run.
+    /// Fails if the caller expects another incarnation of this journal, as happens after a restore. The job may have
+    /// run already and its key may have been lost, so it could run twice.
     ///
     /// A journal in memory has a new incarnation after each start, and is exempt.
     fn check_incarnation(&self) -> Result<(), Fault> {
@@ -235,7 +243,8 @@ impl<'a> CalleeJob<'a> {
             return Ok(answer);
         }
 
-        // The stream of a saga is kept for longer than the key that began the saga.
+        // The key is not known. If the job began a saga, the answer may still be in the saga's stream, which is kept
+        // for longer than the key.
         let answer = self.join_saga().await?;
         answer.ok_or_else(|| {
             Fault::new(FaultCode::Expired, "the job is over a week old, and its key is not known")
@@ -256,12 +265,13 @@ impl<'a> CalleeJob<'a> {
     /// The failure of the previous attempt, if that attempt ended after the caller had stopped waiting.
     fn late_failure(&self, turn: TurnState, running_job: &RunningJob<'_>) -> Option<CallAnswer> {
         let kept = running_job.take_failure();
-        // A node without peers does not record the ends of turns, and its memory has every late failure.
+        // A node without peers relies on its memory: it makes all attempts itself, and does not record when a turn
+        // ends.
         if self.node.context.peers.is_none() {
             return kept;
         }
 
-        // In a cluster the journal decides, since another node may have reported the kept failure already.
+        // In a cluster, trust the journal rather than `kept`: another node may have reported that failure already.
         let TurnState::FailedLate(code) = turn else { return None };
         // Only the node that made the attempt has the text of the failure. The journal has just its code.
         kept.or_else(|| {
@@ -271,8 +281,8 @@ impl<'a> CalleeJob<'a> {
         })
     }
 
-    /// True if this request waits for the end of the job's saga. A send never waits. A step does not wait in a brief
-    /// request, and asks again later.
+    /// True if this request waits for the end of the job's saga. A send never waits. A step waits unless the request is
+    /// marked as *brief*; the caller then asks again later.
     fn waits_for_saga(&self) -> bool {
         self.headers.waits_for_saga && !self.headers.is_brief
     }
@@ -298,10 +308,11 @@ impl<'a> CalleeJob<'a> {
     }
 }
 
-/// Keeps the unrecorded answer of `attempt` for the next request, if the caller has stopped waiting for it.
+/// If `attempt` failed after the caller had stopped waiting, keeps that failure in memory for the job's next request.
 ///
-/// Returns the fault code that the end of the turn must record for the other nodes. There is none if the attempt was
-/// postponed, since the caller does not count such an attempt.
+/// Returns the fault code to record when the turn ends, so that other nodes can report the failure too. Returns `None`
+/// if the failure was not late, or if the handler asked to postpone the job. A postponed attempt does not count towards
+/// the caller's limit of attempts, so the caller need not learn of it.
 fn keep_late_failure(attempt: &EndedAttempt, running_job: &RunningJob<'_>) -> Option<FaultCode> {
     let failure = attempt.answer.as_ref().ok()?;
     if !attempt.is_late {

@@ -1,7 +1,8 @@
 //! Answers a direct call: a command or a query that code of another application has sent, and waits for.
 //!
 //! The caller repeats the request until its deadline. The idempotency key makes that safe for a handler with a `Tx` or
-//! a `Saga`. Any other handler of a command does not run for a repeated request.
+//! a `Saga`. Any other command handler could run twice, so it is not run at all if the request is marked as a
+//! repetition.
 
 use bytes::Bytes;
 use catga_core::{Fault, SideEffects};
@@ -35,14 +36,16 @@ pub(super) async fn answer(
 
     let payload = message.payload(&node.context, headers, body)?;
     let mut context = headers.context.clone();
-    // The caller may have seen its position before a restore. Such a position is ignored, and does not fail the call.
+    // `after` is the journal position that the caller has last seen. If it dates from before a restore of this journal,
+    // ignore it rather than fail the call.
     context.after.take_if(|seen| check_incarnation(journal, *seen).is_err());
     let job = message.job_of(node, headers);
     if let Some(job) = &job {
         context.job = job.handle();
     }
 
-    // Without a key, the next request of the caller would not find the saga, and would begin a second one.
+    // A *brief* request waits only a moment for the saga, and the caller asks again later. Allow that only with an
+    // idempotency key: without one, the next request would not find the saga, and would begin a second one.
     let is_brief = headers.is_brief
         && context.key.is_some()
         && node.jobs.calls.catalog.is_saga(message.message.name);
@@ -52,7 +55,8 @@ pub(super) async fn answer(
         SideEffects::of(message.run(node, &payload, context, headers)).await
     };
 
-    // The caller must not take a failed command for "not executed" if the handler has already changed something.
+    // Report it if the handler changed something before the command failed. The caller must not treat such a command as
+    // "not executed".
     let has_side_effects =
         side_effects > 0 && message.is_command && !matches!(answer.said, Said::Reply(_));
     let got = match job {

@@ -37,7 +37,7 @@ pub struct Export {
     pub(crate) callers: VecMap<String, bool>,
     /// True if the callers may decrypt personal data and copy erasures.
     pub(super) has_people: bool,
-    /// None if the export is served over HTTP.
+    /// `None` if the export is served over HTTP.
     pub(crate) transport: Option<Arc<dyn CallTransport>>,
 }
 
@@ -64,7 +64,7 @@ impl Export {
         self
     }
 
-    /// Exports the events of the tuple `E`, and the ends of their streams.
+    /// Exports the event types in the tuple `E`. Callers also learn when a stream of such events ends.
     pub fn events<E: EventSet>(mut self) -> Self {
         E::visit(&mut self.events);
         self
@@ -82,8 +82,8 @@ impl Export {
         self
     }
 
-    /// Admits the application `name`, and lets it name the principal and the tenant of each call. Grants are never
-    /// passed between applications.
+    /// Admits the application `name`, and lets it name the principal and the tenant of each call. The principal's
+    /// grants (permissions) are never passed between applications.
     pub fn trusted_caller(mut self, name: impl Into<String>) -> Self {
         self.callers.insert(name.into(), true);
         self
@@ -100,8 +100,8 @@ impl Export {
         self
     }
 
-    /// The identity of the transport; none for HTTP. Exports with the same medium receive the same requests, and only
-    /// the name of the caller tells which export a request is for.
+    /// Identifies how requests reach this export: the identity of its transport, or `None` for HTTP. If several exports
+    /// have the same medium, only the caller's name tells which of them a request is for.
     pub(super) fn medium(&self) -> Option<String> {
         self.transport.as_ref().map(|transport| transport.identity())
     }
@@ -124,7 +124,7 @@ impl Export {
             invalid(why);
         }
 
-        // On one medium, the name of the caller must select a single export.
+        // Exports on the same medium must not share a caller, since the caller's name selects the export.
         for other in earlier.iter().filter(|other| other.medium() == self.medium()) {
             for caller in self.callers.keys().filter(|caller| other.callers.contains_key(*caller)) {
                 invalid(format!(

@@ -1,4 +1,5 @@
-//! Runs one exported command or query, for a direct call or for a job.
+//! Runs one exported command or query, for a direct call (whose caller waits for the answer) or for a job (a send or a
+//! saga step of the caller).
 //!
 //! Decoding a message and encoding its answer need the message's type. [`ExportedMessage`] keeps those steps as
 //! function pointers, so the rest of the server is not generic, and is compiled only once.
@@ -55,9 +56,9 @@ pub(crate) struct ExportedMessage {
     dispatch: DispatchFn,
     /// Converts the answer that the journal has recorded at an offset into the current schema.
     pub(super) recorded: fn(&RecordedOutcome, Offset) -> Said,
-    /// Decodes a rejection for the response; none if that fails. The flag is true if the caller wants JSON.
+    /// Decodes a rejection for the response; `None` if that fails. The flag is true if the caller wants JSON.
     pub(super) rejected: fn(&EncodedRejection, bool) -> Option<Rejected>,
-    /// Converts an encoded reply into JSON; none if that fails.
+    /// Converts an encoded reply into JSON; `None` if that fails.
     pub(super) reply_json: fn(&[u8]) -> Option<Vec<u8>>,
 }
 
@@ -92,9 +93,10 @@ impl ExportedMessage {
         }
     }
 
-    /// Creates the local job that carries the caller's cause; none if `headers` have no cause.
+    /// Wraps the *cause* from the caller's `headers` in a `CurrentJob`; `None` if the caller has sent no cause.
     ///
-    /// The cause decides which events a saga gets. It applies to each saga that this message begins.
+    /// The cause is the event or command that has led to this call. Each saga that this message begins gets the events
+    /// since that cause, and not only those since its own start.
     pub(super) fn job_of(&self, node: &NodeInner, headers: &CallHeaders) -> Option<CurrentJob> {
         let mut cause = headers.cause.clone()?;
         let entry = node.jobs.scheduler.catalog.get(self.message.name);
@@ -106,7 +108,7 @@ impl ExportedMessage {
         Some(CurrentJob::of_cause(&*node.context.journal, Cause::of_remote_job(cause)))
     }
 
-    /// Fails with `upgrade-pending` unless this release can answer a caller that has the message in `version`.
+    /// Fails with `upgrade-pending` unless this release can answer a caller that uses this `version` of the message.
     pub(super) fn check_version(&self, version: u32) -> Result<(), Fault> {
         let MessageDescription { name, oldest_version, version: newest, .. } = &self.description;
         if (*oldest_version..=*newest).contains(&version) {
@@ -157,7 +159,7 @@ impl ExportedMessage {
         let mut answer = self.run(node, payload, brief_context, headers).await;
 
         match answer.fault() {
-            // The position tells the caller that the saga has begun, so that the caller may ask again later.
+            // Set `recorded_at`. It tells the caller that the saga has begun, and that it may ask for the result later.
             Some(fault) if fault.code() == FaultCode::SagaRunning => {
                 let applied = node.context.journal.applied().get();
                 answer.recorded_at = Some(node.context.position(applied));
@@ -168,7 +170,7 @@ impl ExportedMessage {
                 let second = self.run(node, payload, context, headers).await;
                 let second_is_in_doubt =
                     second.fault().is_some_and(|fault| fault.outcome() == Outcome::Unknown);
-                // If the first run may have begun the saga, the caller must not be told that nothing was executed.
+                // Use the second answer, unless it says "not executed" although the first run may have begun the saga.
                 if !first_is_in_doubt || second_is_in_doubt || second.recorded_at.is_some() {
                     answer = second;
                 }
@@ -186,8 +188,9 @@ impl ExportedMessage {
         context: Context,
         headers: &CallHeaders,
     ) -> CallAnswer {
-        // A delivery, a send or a step of the caller retries by itself. As within one application, a resilience policy
-        // in the handler then does not retry, and may postpone the caller's attempt.
+        // If the call comes from a subscriber, a send or a saga step, the caller retries it. `CallSite::Attempt` says
+        // so to any resilience policy (retries, circuit breaker) that the handler uses. Just as for local work, the
+        // policy then does not retry on its own, and may ask to postpone the caller's next attempt.
         let handler =
             || node.jobs.scheduler.catalog.get(self.message.name).ok().map(|entry| &entry.handler);
         let is_attempt = headers.is_background()
@@ -205,14 +208,14 @@ impl ExportedMessage {
             let correlation_id = headers.context.correlation.as_deref();
             tracing::warn!(target: LOG_TARGET, message = self.message.name, fault = %node.context.error_texts.in_logs().logged(&fault), correlation_id, "a call failed");
         }
-        // Even a wait of zero is sent. It tells the caller that the handler has failed, and that the callee is not
-        // down.
+        // Always set `postponed`, if only to zero. Its presence tells the caller that the fault comes from the handler,
+        // and does not mean that this application is down.
         let postponed = Some(postponed.unwrap_or_default());
         CallAnswer { postponed, ..for_caller(fault).into() }
     }
 }
 
-/// Replaces the text of `fault` by a general one if only this application may read the original.
+/// Replaces the text of `fault` by a generic one if the original may reveal internals, such as a database error.
 pub(super) fn for_caller(fault: Fault) -> Fault {
     let Some(text) = fault.text_for_callers() else { return fault };
     let public = Fault::new(fault.code(), text).with_outcome(fault.outcome());
@@ -236,7 +239,8 @@ fn dispatch<'a, M: Request>(
             Err(error) => return (Said::Fault(malformed::<M>(&error)), None),
         };
 
-        // A longer deadline was cut to `DEADLINE_MAX`. The caller may wait beyond that, so the query is not dropped.
+        // Cancel a query at its deadline, unless that deadline is `DEADLINE_MAX`. Longer deadlines arrive here capped
+        // at that value, so such a caller may really be waiting for longer.
         let is_limited = context.deadline < Some(DEADLINE_MAX);
         let report = Arc::new(OnceLock::new());
         let envelope = Some(Box::new(Envelope {

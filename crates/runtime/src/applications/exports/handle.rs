@@ -12,7 +12,7 @@ use super::medium::Medium;
 use crate::Node;
 use crate::maintenance::retention::importers;
 
-/// The prefix of the principal of a call that another application makes in its own name, as in `app:orders`.
+/// The prefix of an application's principal. A call that `orders` makes in its own name runs as `app:orders`.
 pub const APPLICATION_PREFIX: &str = "app:";
 
 /// The exports of a node, from [`Node::exports`].
@@ -21,7 +21,7 @@ pub struct Exports<'n>(pub(crate) &'n Node);
 
 impl Exports<'_> {
     /// Lists the applications that copy events, each with the position up to which it is known to have copied. This
-    /// application forgets no event after any of these positions.
+    /// application does not forget (delete) an event until all of them have copied it.
     ///
     /// # Errors
     /// When the journal cannot be read.
@@ -31,8 +31,8 @@ impl Exports<'_> {
         Ok(cursors.into_iter().map(|(name, offset)| (name, node.position(offset))).collect())
     }
 
-    /// Lets this application forget events that `importer` has not copied. If `importer` reads events again, it is
-    /// listed again.
+    /// Removes `importer` from the [list](Self::importers), so that this application may forget events that `importer`
+    /// has not copied. If `importer` reads events again, it returns to the list.
     ///
     /// # Errors
     /// `not-found` if `importer` is not in the [list](Self::importers).
@@ -54,8 +54,8 @@ impl Exports<'_> {
         server.is_some_and(|server| server.serves_http(shards))
     }
 
-    /// Answers a request that has arrived over HTTP. The HTTP server must have authenticated the `caller`. Returns none
-    /// if the node stops before the request is answered.
+    /// Answers a request that has arrived over HTTP. The HTTP server must have authenticated the `caller`. Returns
+    /// `None` if the node stops before the request is answered.
     #[doc(hidden)]
     pub async fn answer(self, caller: &str, request: CallRequest) -> Option<CallResponse> {
         let http = Medium { node: Arc::downgrade(&self.0.0), name: None, claim: None };

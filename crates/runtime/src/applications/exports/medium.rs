@@ -1,8 +1,10 @@
 //! Admits the requests of other applications, and spawns a task for each.
 //!
-//! A *medium* is one way by which requests arrive: a transport such as NATS, or the HTTP server. Several exports may
+//! A *medium* is a channel on which requests arrive: a transport such as NATS, or the HTTP server. Several exports may
 //! share a medium, and the name of the caller then selects the export. A request is refused if its caller is unknown,
 //! if the node serves too many requests, or if the node shuts down.
+//!
+//! A medium also answers *claims*: the messages by which nodes find out which journal serves under an application name.
 
 use std::future::ready;
 use std::sync::{Arc, Weak};
@@ -29,9 +31,10 @@ const LOG_TARGET: &str = "catga_runtime::node::applications::server";
 pub(super) struct Medium {
     /// Weak, so that a transport does not keep the node alive.
     pub(super) node: Weak<NodeInner>,
-    /// The identity of the transport; none for HTTP.
+    /// The identity of the transport; `None` for HTTP.
     pub(super) name: Option<String>,
-    /// None for HTTP, and if several journals may serve the exports of this medium.
+    /// Keeps nodes with another journal from serving under this application's name. `None` for HTTP, and for stateless
+    /// exports, whose nodes may each have a journal of their own.
     pub(super) claim: Option<NameClaim>,
 }
 
@@ -49,7 +52,7 @@ impl CallHandler for Medium {
 
     fn answer_claim(&self, claim: &[u8]) -> Option<Bytes> {
         let own = self.claim.as_ref()?;
-        // A node that was dropped no longer defends the name.
+        // Once this node is dropped, stop answering claims, so that another journal can take over the application name.
         if self.node.strong_count() == 0 {
             return None;
         }
@@ -78,18 +81,20 @@ impl Medium {
         let audience_index = server.audiences.iter().position(admits_caller).ok_or_else(denied)?;
 
         let permit = server.in_flight.clone().try_acquire_owned().map_err(|_| overloaded())?;
-        // A shutdown waits neither for the long poll of a copy nor for the end of a saga. Another node can answer both.
+        // A shutdown waits for each request that holds an `awaited` permit. Take no such permit for an importer's long
+        // poll or for a saga, since another node can answer those requests.
         let entry = node.jobs.scheduler.catalog.get(&request.name);
         let is_saga = entry.is_ok_and(|entry| matches!(entry.handler, Handler::Saga(_)));
         let delays_shutdown = !is_saga && request.name != page::NAME;
         let awaited = delays_shutdown.then(|| server.awaited.clone().try_acquire_owned());
-        // This check follows the permit, so that a shutdown waits for each request that passes the check.
+        // Check `draining` only after taking the permit. In the opposite order, a shutdown could begin in between and
+        // not wait for this request.
         if server.draining.get() >= SET {
             return Err(shutting_down());
         }
 
-        // Callers that wait for slow sagas must not take all permits. Once half are taken, such a caller is told after
-        // a moment that its saga still runs.
+        // Callers that wait for slow sagas must not take all permits. Once half are taken, mark the request as `BRIEF`:
+        // it then waits only a moment, and answers that the saga is still running.
         if is_saga
             && server.in_flight.available_permits() < IN_FLIGHT_MAX / 2
             && caller_asks_again(&request)
@@ -123,8 +128,8 @@ impl Medium {
     }
 }
 
-/// True if the caller repeats `request` after the answer that its saga still runs. Every job does so. A direct call
-/// does so if it has the header `BRIEF`, with either value.
+/// True if the caller will repeat `request` when told that its saga is still running. Sends and saga steps, which have
+/// the header `JOB_SINCE`, always do so. A direct call does so if it has the header `BRIEF`, with either value.
 fn caller_asks_again(request: &CallRequest) -> bool {
     request.headers.get(header::JOB_SINCE).is_some() || request.headers.get(header::BRIEF).is_some()
 }

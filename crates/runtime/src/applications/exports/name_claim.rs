@@ -1,8 +1,9 @@
 //! Keeps two journals from serving under one application name. Each journal knows only its own idempotency keys, so a
 //! retry that reached the other journal would run a second time.
 //!
-//! A node sends a *claim* to all nodes that serve the name: once before it serves, and then every few seconds. If two
-//! journals serve, the one that has served for longer keeps the name.
+//! A node sends a *claim*, a message that identifies its journal, to all nodes that serve under the name: once before
+//! it starts serving, and then every few seconds. If two journals serve, the one that has served for longer keeps the
+//! name.
 //!
 //! | state      | what happens                                                    | next state |
 //! |------------|-----------------------------------------------------------------|------------|
@@ -25,7 +26,8 @@ use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::Notify;
 
-/// How long a durable journal keeps the name after its last answer, so that it does not lose it by a restart.
+/// How long this node stays locked out after another durable journal last answered its claim. The delay lets the other
+/// journal's nodes restart without losing the name.
 const KEPT_FOR: Duration = Duration::from_secs(60);
 
 /// The reason that a node reports while another journal has the name.
@@ -35,7 +37,7 @@ const TAKEN: &str = "another journal serves under this name, so a key could coun
 /// The claim of this node on one transport.
 pub(super) struct NameClaim {
     own: Mutex<Claim>,
-    /// The time on the host's clock until which another durable journal has the name.
+    /// Until this time on the host's clock, the name counts as taken by another durable journal.
     taken_until: Mutex<Duration>,
     /// Notified when a claim arrives from another journal that has served for longer. This node then checks at once.
     pub(super) challenged: Notify,
@@ -47,7 +49,7 @@ struct Claim {
     /// Identifies the journal of the node.
     #[prost(fixed64, tag = "1")]
     incarnation: u64,
-    /// The wall time at which the node began to serve; none while the node does not serve.
+    /// The wall time at which the node began to serve; `None` while the node does not serve.
     #[prost(uint64, optional, tag = "2")]
     since_ms: Option<u64>,
     /// False for a journal in memory.
@@ -62,7 +64,7 @@ impl NameClaim {
         Self { own: Mutex::new(own), taken_until: Mutex::default(), challenged: Notify::new() }
     }
 
-    /// Notes the wall time at which this node began to serve, or with none that it does not serve.
+    /// Sets the wall time at which this node began to serve; `None` means that it is not serving.
     pub(super) fn set_serving(&self, since_ms: Option<u64>) {
         self.own.lock().since_ms = since_ms;
     }
@@ -77,7 +79,8 @@ impl NameClaim {
         let answer = transport.claim_name(own.encode_to_vec().into()).await;
 
         let mut taken_until = self.taken_until.lock();
-        // While the transport is down, the other journal cannot answer. It must not lose the name for that reason.
+        // Extend a lockout while the transport is down. The other journal cannot answer then, and must not lose the
+        // name for that reason.
         if answer.is_err() && host.now() < *taken_until {
             *taken_until = host.now() + KEPT_FOR;
         }
@@ -109,8 +112,8 @@ impl NameClaim {
                 self.challenged.notify_one();
                 None
             }
-            // The other node must stop, or does not serve yet. In the second case, an answer saves it the wait for a
-            // timeout.
+            // Either the other node serves a journal that began serving later, and this answer makes it stop. Or it is
+            // not serving yet, and learns which journal has the name without having to wait for a timeout.
             _ => Some(own.encode_to_vec().into()),
         }
     }

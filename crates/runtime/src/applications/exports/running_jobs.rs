@@ -1,4 +1,4 @@
-//! Limits and supervises the handlers that run on this node for the jobs of other applications.
+//! Limits and supervises the handlers that run on this node for the jobs (sends and saga steps) of other applications.
 //!
 //! A caller waits only some seconds for an attempt, and a handler may run for much longer. So the caller cannot limit
 //! the number of running handlers, and may miss their failures. This module does the limiting, and keeps each missed
@@ -17,10 +17,11 @@ use crate::scheduler::NO_TIME_LIMIT;
 
 const LOG_TARGET: &str = "catga_runtime::node::applications::running_jobs";
 
-/// The most handlers without a `Tx` that run for jobs at once. It is half of the requests that a node serves at once.
+/// At most this many handlers without a `Tx` run for jobs at once. It is half of `IN_FLIGHT_MAX`, the node's limit on
+/// concurrent requests.
 const RUNNING_MAX: usize = 2048;
 
-/// The most late failures that are kept. A further one replaces the oldest.
+/// At most this many `LateFailure`s are kept. Beyond that, the oldest is dropped.
 const FAILURES_MAX: usize = 4096;
 
 /// The jobs that run on this node, for all of its exports.
@@ -35,8 +36,8 @@ struct State {
     sends: VecMap<&'static str, usize>,
     /// Oldest first.
     failures: VecDeque<LateFailure>,
-    /// The jobs whose attempts have crashed earlier processes, by key. The supervisor rejects such a job only once, so
-    /// this map rejects its later requests.
+    /// The jobs that crashed the process repeatedly before this start, by key. The supervisor refuses such a job only
+    /// once, so this map remembers to refuse its later requests too.
     crashed: VecMap<String, Interrupted>,
     /// For each command, the handle by which the supervisor watches its handler.
     works: VecMap<&'static str, Work>,
@@ -53,12 +54,12 @@ struct LateFailure {
 pub(super) struct RunningJob<'a> {
     jobs: &'a RunningJobs,
     key: String,
-    /// The command of the job, once the job is counted in [`State::sends`].
+    /// If the job is a send, its command. It is set once `admit` has counted the job in [`State::sends`].
     send: Option<&'static str>,
 }
 
 impl RunningJobs {
-    /// Marks the job with `key` as running. Returns none if the job already runs on this node.
+    /// Marks the job with `key` as running. Returns `None` if the job already runs on this node.
     pub(super) fn enter(&self, key: &str) -> Option<RunningJob<'_>> {
         let is_new = self.0.lock().running.insert(key.to_owned());
         is_new.then(|| RunningJob { jobs: self, key: key.to_owned(), send: None })
@@ -89,7 +90,7 @@ impl RunningJobs {
             state.works.entry(command).or_insert_with(new_work).clone()
         };
 
-        // The `handler` future has a time limit of its own.
+        // Set no time limit here, since the `handler` future enforces its own.
         let attempted = work.attempt(key, NO_TIME_LIMIT, handler).await;
         work.advanced();
 
@@ -117,7 +118,7 @@ impl RunningJob<'_> {
     ) -> Result<(), Fault> {
         let overloaded = |message| Err(Fault::new(FaultCode::Overloaded, message));
         let mut state = self.jobs.0.lock();
-        // The set already includes this job.
+        // `>` rather than `>=`, since `running` already includes this job.
         if state.running.len() > RUNNING_MAX {
             return overloaded(format!("the callee runs {RUNNING_MAX} jobs without a `Tx`"));
         }
@@ -135,8 +136,8 @@ impl RunningJob<'_> {
         Ok(())
     }
 
-    /// Keeps a late `failure` as the answer to the next request of this job. Otherwise the caller would never count a
-    /// failed attempt of a slow handler, and so would never give up.
+    /// Keeps a late `failure` as the answer to the next request of this job. Otherwise the caller would never see a
+    /// slow handler fail, would never use up its attempts, and would retry for ever.
     pub(super) fn keep_failure(&self, failure: CallAnswer) {
         let failures = &mut self.jobs.0.lock().failures;
         if failures.len() == FAILURES_MAX {

@@ -1,7 +1,8 @@
 //! Serves the exports of a node on their transports, from the start of the node until its shutdown.
 //!
-//! One task keeps all transports served. It retries a transport that fails, and reports the failure to the supervisor.
-//! The requests themselves go to the [`Medium`] of their transport.
+//! One task listens on all transports. It retries a transport that fails, and reports the failure to the supervisor.
+//! The requests themselves go to the [`Medium`] of their transport, which handles them. Where needed, the task also
+//! checks that no other journal serves under this application's name.
 //!
 //! | state    | requests                                  | the next state begins when                |
 //! |----------|-------------------------------------------|-------------------------------------------|
@@ -39,11 +40,11 @@ use crate::scheduler::Scheduler;
 /// The most requests that a node serves at once.
 pub(super) const IN_FLIGHT_MAX: usize = 4096;
 
-/// The value of a [`Watermark`] that is used as a flag, once the flag is set. A watermark wakes its waiters in a fixed
-/// order, which keeps simulations deterministic.
+/// The server uses [`Watermark`]s as flags, and advances one to this value to set it. They are used because a watermark
+/// wakes its waiters in a fixed order, which keeps simulations deterministic.
 pub(super) const SET: Offset = Offset(1);
 
-/// How long the start of the node waits for the first attempts to serve the transports.
+/// How long a starting node waits for the first attempt to listen on each transport.
 const START_WAIT: Duration = Duration::from_secs(2);
 
 /// The least time that a shutdown gives the transports to send the last responses.
@@ -58,7 +59,7 @@ pub(crate) struct ExportServer {
     pub(super) audiences: Vec<Audience>,
     /// The transports of the exports, without duplicates.
     transports: Vec<Arc<dyn CallTransport>>,
-    /// Each request holds one permit, which limits their number.
+    /// Limits the number of concurrent requests: each holds one permit.
     pub(super) in_flight: Arc<Semaphore>,
     /// Each request that a shutdown must wait for holds one permit.
     pub(super) awaited: Arc<Semaphore>,
@@ -104,8 +105,8 @@ impl ExportServer {
         callers.any(|caller| !except.contains(caller))
     }
 
-    /// Refuses further requests, and waits for the running handlers. The node must still accept calls meanwhile, since
-    /// a running handler may call it.
+    /// Refuses further requests, and waits for the running handlers. The rest of the node must keep accepting local
+    /// calls meanwhile, since those handlers may send commands or queries.
     pub(crate) async fn drain(&self) {
         self.draining.advance(SET);
         // All permits are free once the last awaited request has ended.
@@ -113,7 +114,7 @@ impl ExportServer {
     }
 
     /// Waits until the last responses have left this process, since the process may exit right after the shutdown. The
-    /// task that [`serve`](Self::serve) has started must have ended before.
+    /// task that [`serve`](Self::serve) has started must have ended first.
     ///
     /// Returns false if the responses have not left within `time_left` or [`FLUSH_WAIT`], whichever is longer.
     pub(crate) async fn flush(&self, host: &dyn Host, time_left: Duration) -> bool {
@@ -139,7 +140,8 @@ impl ExportServer {
         let stop = StopOnDrop(self.clone());
         let scheduler = node.jobs.scheduler.clone();
         let task = async move {
-            // A restored journal may be a copy for tests, which must not take requests from the nodes that are in use.
+            // Do not serve a restored journal until an operator resumes it. It may be a test copy, which must not take
+            // requests away from the production nodes.
             let serving = report_until_resumed(&scheduler).then(|()| join_all(serving_loops));
             unless(stop.0.draining.reach(SET), serving).await;
             // The running requests may still finish, so keep the guard until the node drops this task.
@@ -148,7 +150,7 @@ impl ExportServer {
         };
         let task = host.spawn("exports", Box::pin(task));
 
-        // A journal that waits for `resume` makes no attempt, so there is nothing to wait for.
+        // Skip the wait if the journal was restored and awaits `resume`: no transport is tried until then.
         if check_resumed(&node.jobs.scheduler).await.is_ok() {
             let _ = timeout(&**host, START_WAIT, join_all(first_attempts)).await;
         }
@@ -203,9 +205,10 @@ async fn keep_serving(
     }
 }
 
-/// Reports the problems of a served transport to the supervisor, and repeats the claim to the application's name.
+/// Periodically reports any problem of a served transport to the supervisor, and checks by `claim` that no other
+/// journal has taken this application's name.
 ///
-/// Returns only if another journal has the name, with the text that says so.
+/// Returns only if another journal has the name. The result is the error text.
 async fn watch(
     transport: &dyn CallTransport,
     claim: Option<&NameClaim>,
@@ -226,7 +229,8 @@ async fn watch(
             pause.await;
             continue;
         };
-        // A challenge by another journal cuts the pause short, so that the next check begins at once.
+        // `challenged` fires when a journal that has served for longer claims the name. That cuts the pause short, so
+        // that the next check begins at once.
         let check_and_pause = claim.check(transport, host).and_then(|()| pause.map(Ok));
         if let Some(Err(why)) = unless(claim.challenged.notified(), check_and_pause).await {
             return why;
@@ -234,7 +238,8 @@ async fn watch(
     }
 }
 
-/// Waits while the journal is a restored one that no operator has resumed, and reports that wait to the supervisor.
+/// If the journal was restored from a backup, waits until an operator runs `resume`. Reports the wait to the supervisor
+/// as a failure.
 async fn report_until_resumed(scheduler: &Scheduler) {
     let node = &scheduler.commands.node;
     let work = node.supervisor.work(WorkKind::Task, "exports");

@@ -1,8 +1,10 @@
-//! Makes a direct call: sends an imported command or query to its callee, and waits for the answer.
+//! Makes a direct call: sends an imported command or query to the application that exports it (the *callee*), and waits
+//! for the answer.
 //!
-//! An [`ImportDispatch`] is registered in place of a handler. It runs the edge layers and encodes the message.
-//! [`Callee`] then adds the headers, such as the idempotency key of a command, and sends the request. Sends and saga
-//! steps of an imported command do not pass through here, since they are [jobs](crate::calls::JobCall).
+//! An [`ImportDispatch`] is registered in place of a handler. It runs the edge layers (middleware around the whole
+//! call) and encodes the message. [`Callee`] then adds the headers, such as the idempotency key of a command, and sends
+//! the request. Sends and saga steps of an imported command do not pass through here, since they are
+//! [jobs](crate::calls::JobCall).
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -29,7 +31,8 @@ use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload};
 use crate::command::sends::{CauseOfJob, CurrentJob, RemoteCause};
 
-/// How long a delivery, a send or a step is postponed if its direct call has found the callee down.
+/// If a subscriber, a send or a saga step makes a direct call and finds the callee down, its next attempt is postponed
+/// by this long.
 const POSTPONEMENT: Duration = Duration::from_secs(5);
 
 /// Stands in for the handler of one imported message.
@@ -37,7 +40,7 @@ pub(crate) struct ImportDispatch<E> {
     pub(crate) callee: Callee,
     /// The edge layers that wrap the call.
     pub(crate) edge: Arc<E>,
-    /// None for a query.
+    /// `None` for a query.
     pub(crate) metrics: Option<HandlerMetrics>,
 }
 
@@ -55,8 +58,8 @@ pub(crate) const fn is_command<M: Request>() -> bool {
 /// Stores the read `level` of an imported query in its `envelope`, from where it is sent to the callee. Returns the
 /// level that this node itself must reach.
 pub(crate) fn pass_level(envelope: &mut Envelope, level: ReadLevel) -> ReadLevel {
-    // A position in this journal says nothing about the callee's journal. Only a linearizable read is sure to include
-    // everything that the holder of the position has seen.
+    // `after` asks for a read that includes everything up to a position in this journal, which means nothing to the
+    // callee. Replace it by a linearizable read, the only level that is sure to include all that the caller has seen.
     let had_position = envelope.context.after.take().is_some();
     envelope.level = if had_position { ReadLevel::Linearizable } else { level };
     ReadLevel::Local
@@ -83,7 +86,8 @@ impl<M: Request, E: Layer> Dispatch<M> for ImportDispatch<E> {
             let call =
                 ImportedCall { callee: &self.callee, message, context, level, report: &mut report };
             let answer = CatchPanic::new(within_layers(&*self.edge, call)).await;
-            // Once a command has a report, it may have been sent, and so may have run despite the panic.
+            // `report` is filled just before a command is sent. If it is set, the command may have run despite the
+            // panic.
             let answer =
                 answer.unwrap_or_else(|panic| layer_panicked::<M>(&panic, report.is_some()));
 
@@ -95,13 +99,13 @@ impl<M: Request, E: Layer> Dispatch<M> for ImportDispatch<E> {
     }
 }
 
-/// The call that the edge layers wrap. The request is sent when the innermost layer proceeds.
+/// The call that the edge layers wrap. The request is sent when the innermost layer calls `proceed`.
 struct ImportedCall<'a, M> {
     callee: &'a Callee,
     message: M,
     context: &'a Context,
     level: ReadLevel,
-    /// Filled for a command before its request is sent.
+    /// Receives the id and position of a command before its request is sent. Stays `None` for a query.
     report: &'a mut Option<Report>,
 }
 
@@ -120,7 +124,8 @@ impl<M: Request> Call for ImportedCall<'_, M> {
     async fn proceed(self) -> Self::Outcome {
         let Self { callee, message, context, level, report } = self;
         check(&message)?;
-        // The callee decodes the message as a peer would.
+        // With `has_peers`, `payload` checks that the encoded message decodes back unchanged. That matters here too,
+        // since the callee gets only the bytes.
         let has_peers = true;
         let body = payload(&mut Some(message), has_peers)?;
         let report = is_command::<M>().then_some(report);
@@ -135,7 +140,7 @@ impl<M: Request> Call for ImportedCall<'_, M> {
 }
 
 impl Callee {
-    /// Makes a direct call of the message `name`. `report` is the slot for the report of a command; none for a query.
+    /// Makes a direct call of the message `name`. `report` is the slot for the report of a command; `None` for a query.
     fn call<'a>(
         &'a self,
         name: &'static str,
@@ -159,13 +164,15 @@ impl Callee {
 
             let repeat = if let Some(report) = report {
                 let id = context.message_id.unwrap_or_else(|| calls.commands.ids.unrecorded());
-                // Any position of this journal makes a later imported query linearizable; see `pass_level`. So with
-                // this position, a query on any node of this application sees the command.
+                // Report this journal's current position, although the command is recorded in the callee's. An imported
+                // query that is given any position becomes linearizable (see `pass_level`). So a query with this
+                // position sees the command, on whichever node of this application it is made.
                 let report = report.insert(Report::new(id));
                 report.position = Some(node.position(node.journal.applied().get()));
                 report.visible = true;
 
-                // This may be the retry of a command that ran in this journal, before its module moved to the callee.
+                // This may be the retry of a command that ran in this journal before its module moved to the callee. If
+                // so, return the answer that was recorded here.
                 let admission = &calls.commands.admission;
                 match admission.answer_before_move(name, version, hashes, context).await {
                     Ok(Some(recorded)) => return recorded,
@@ -176,7 +183,8 @@ impl Callee {
                 Repeat::Command
             } else {
                 request::set_level(&mut request, level);
-                // The query must see every command whose answer this node has received from the callee.
+                // Send the callee's latest position that this node has seen. The query then reflects every command that
+                // the callee has answered to this node.
                 if let Some(seen) = link.seen() {
                     request.headers.set(header::POSITION, seen);
                 }
@@ -186,8 +194,10 @@ impl Callee {
             let within = link.patience(context.deadline.unwrap_or(node.limits.deadline));
             let calling_job = CurrentJob::of_call(&*node.journal, context);
             let answer = match calling_job {
-                // A query begins no saga, and so needs no real cause. An empty one still tells the callee that this
-                // application may store the text of a fault.
+                // The query comes from a subscriber, a send or a step. Such a call normally carries a *cause* for the
+                // sagas that it begins (see `send_with_cause`), but a query begins none. Send an empty cause anyway. It
+                // tells the callee that this application may store the text of a fault, so that the callee can withhold
+                // a text that may quote personal data.
                 Some(_) if repeat == Repeat::Query => {
                     request::set_cause(&mut request, &RemoteCause::default());
                     self.send(request, repeat, within).await
@@ -202,8 +212,8 @@ impl Callee {
         })
     }
 
-    /// Returns the result in `answer`. Also tells the calling code whether the call has had side effects, and whether
-    /// the calling delivery, send or step must be postponed.
+    /// Converts `answer` into a `StepResult`. Also notes, in thread-local state of the calling code, whether the call
+    /// has had side effects, and whether the calling subscriber, send or step must be postponed.
     fn conclude(&self, answer: CallAnswer, repeat: Repeat) -> StepResult {
         let link = &self.link;
         let result = match answer.said {
@@ -221,8 +231,10 @@ impl Callee {
 
         match &result {
             StepResult::Fault(fault) if fault.code() == FaultCode::DependencyUnavailable => {
-                // A fault of the callee's handler always has `postponed`, so without it the callee itself is down. An
-                // attempt that has already called some system is not postponed, since it would repeat that call.
+                // A fault from the callee's handler always has `postponed` set, so `None` means that the callee itself
+                // is down. In that case, postpone the current attempt, so that its failure does not use up a retry. The
+                // exception is an attempt that has already called some other system, since each retry would repeat that
+                // call.
                 let waits_for_callee = answer.postponed.is_none() && !CallSite::has_called();
                 if waits_for_callee {
                     CallSite::postpone(POSTPONEMENT);
@@ -234,7 +246,8 @@ impl Callee {
             }
             _ if repeat == Repeat::Command => {
                 CallSite::note_call();
-                // `note_call` counts a side effect. Take that back, since the answer tells whether the command is one.
+                // `note_call` also counts a side effect. Take that back, or the command would count twice: `count_call`
+                // in `catga_core` counts each command that a handler sends, unless it was not executed.
                 catga_core::count_side_effects(-1);
             }
             _ => {}
@@ -242,8 +255,9 @@ impl Callee {
         result
     }
 
-    /// Sends a command for the delivery, send or step `job`, together with the cause of that job. The cause decides
-    /// which events the sagas get that the command begins in the callee.
+    /// Sends a command on behalf of `job` (a subscriber's delivery, a send or a step), together with the job's *cause*:
+    /// the event or command that has led to the job. A saga that the command begins in the callee gets the events since
+    /// that cause.
     async fn send_with_cause(
         &self,
         job: &CurrentJob,
@@ -253,7 +267,8 @@ impl Callee {
         let commands = &self.calls.commands;
         let node = &commands.node;
         let mut cause = job.cause(&*node.journal, &request.name, commands.ids.unrecorded()).await?;
-        // If the chain of jobs has reached this command before, the command begins a new round.
+        // If the chain of jobs since the cause already includes this command, the chain is repeating itself. Begin a
+        // new *round*, so that its sagas do not get the events that earlier sagas of the chain have received.
         if !cause.add(&request.name) {
             cause.begin_again(None);
         }
@@ -265,7 +280,8 @@ impl Callee {
 
         let answer = self.send(request, Repeat::Command, within).await;
 
-        // No event counts for two sagas in a row. So the later sagas of `job` skip what the callee's sagas have got.
+        // Two successive sagas of a chain must not receive the same event. Make any later saga that `job` begins skip
+        // the events that the callee's sagas have received.
         let since_ms = cause.since_ms.unwrap_or(now_ms);
         let answered_ms = node.host.wall_ms();
         job.change_cause(|cause| cause.skip_remote(&answer.got, since_ms, answered_ms));
@@ -281,8 +297,8 @@ impl Callee {
             return link.call(calls, request, repeat, within).await;
         }
 
-        // A command must reach the journal that this application knows, or a restore of that journal. With this header,
-        // a callee that has started on any other journal refuses the command.
+        // Send the incarnation of the callee's journal that this application remembers. The callee refuses the command
+        // unless it runs on that journal or on a restore of it, which guards against a wrong data directory.
         match ImportRecord::known_incarnation(link, calls, within).await {
             Ok(Some(known)) => request.headers.set(header::INCARNATION, format_args!("{known:x}")),
             Ok(None) => {}
@@ -302,7 +318,7 @@ fn set_key(
     id: MessageId,
     context: &Context,
 ) {
-    // The callee sees only the hash of the key, so this node must report an empty key.
+    // Report an empty key here. The callee cannot notice one, since it sees only the key's hash.
     if context.key.as_deref().is_some_and(|key| key.trim_start().is_empty()) {
         report_empty_key(node, name);
     }
@@ -315,7 +331,7 @@ fn set_key(
     }
 }
 
-/// Hashes the idempotency key in `context` together with its owner and its tenant; none if `context` has no key.
+/// Hashes the idempotency key in `context` together with its owner and its tenant; `None` if `context` has no key.
 ///
 /// The callee scopes a key only by the calling application. Without the owner, two users of this application who chose
 /// the same key would get each other's answers.

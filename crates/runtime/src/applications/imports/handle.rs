@@ -29,11 +29,12 @@ pub struct ImportHandle {
 }
 
 impl ImportHandle {
-    /// Asks the imported application to decrypt `data`. Returns none once that application has erased the person. Its
-    /// export needs [`people`](crate::applications::Export::people).
+    /// Asks the imported application to decrypt `data`. Returns `None` once that application has erased the person.
+    /// That application's export needs [`people`](crate::applications::Export::people).
     ///
-    /// The errors of a subscriber, a send or a step are stored, and may quote what was decrypted. So to decrypt in such
-    /// work, this application needs root keys and
+    /// A subscriber, a send or a saga step may quote decrypted data in an error, whose text this application stores. So
+    /// if one of them decrypts, an erasure must reach those texts too. For that, this application needs root keys (the
+    /// master keys that encrypt personal data) and
     /// [`erase_with_source`](crate::applications::Import::erase_with_source).
     ///
     /// # Errors
@@ -44,7 +45,8 @@ impl ImportHandle {
     ) -> Result<Option<T>, Fault> {
         let node = self.node.get()?;
         let mut source = self.clone();
-        // A shard has no import of itself. Its `people` decrypt the values of all shards of its group.
+        // If the handle names this node's own group of shards, use `people()`, which decrypts the values of every shard
+        // in the group. An import would not do, since a shard has no import of itself.
         let own_shard = node.applications.shard.as_ref();
         if own_shard.is_some_and(|own| own.shards.name() == self.application) {
             return Node(node).people().decrypt(data).await;
@@ -70,8 +72,8 @@ impl ImportHandle {
         text.map(decode).transpose()
     }
 
-    /// Lists the work that the imported application has lost, such as by a restore. To find it, this reads the whole
-    /// history of this application's sagas.
+    /// Lists the work that the imported application has lost, such as by a restore. This reads the whole history of
+    /// this application's sagas.
     ///
     /// # Errors
     /// When the imported application does not answer.
@@ -80,11 +82,12 @@ impl ImportHandle {
         Ok(Comparison::of(&import, &calls).await?.lost)
     }
 
-    /// Lets sends, steps and the copy of events go on with the present journal of the imported application. It repairs
-    /// nothing, and returns what is [`lost`](Self::lost). If the imported application has forgotten events that were
-    /// not copied, the copy goes on without them.
+    /// Accepts the present journal of the imported application, for example after a restore, so that sends, saga steps
+    /// and the copying of events continue. It repairs nothing, and returns what is [`lost`](Self::lost). If the
+    /// imported application has forgotten events before they were copied, copying continues without them.
     ///
-    /// Call it also to accept an application that replaces a module of this one without taking over the module's data.
+    /// Also call it if the imported application replaces a module of this application, and deliberately starts without
+    /// that module's data.
     ///
     /// # Errors
     /// When the imported application does not answer.
@@ -92,16 +95,17 @@ impl ImportHandle {
         let (import, calls) = self.find()?;
         origin::abandon_handled(&calls, &import.link).await?;
         let lost = resume(&import, &calls).await?;
-        // Wakes the task that watches the import, so that its findings end at once.
+        // Wake the task that watches the import, so that it clears its findings at once.
         import.link.changed.notify_one();
         Ok(lost)
     }
 
-    /// Moves the module that this import has replaced into an application of its own, which must not run yet.
+    /// Moves a module and its data into an application of its own. This release must have replaced the module by this
+    /// import, and the new application must not be running yet.
     ///
-    /// It makes a backup from which the new application is restored, and ends the sagas and sends that go on in the new
-    /// application. Those are the jobs that this program can neither run nor call, and the sends whose names begin with
-    /// one of `send_prefixes`. After a failure, call it again.
+    /// It makes a backup from which the new application is restored. The sagas and sends that move are ended here, and
+    /// continue there. They are the ones that this program can neither run locally nor pass on to an import, and the
+    /// sends whose names begin with one of `send_prefixes`. After a failure, call it again.
     ///
     /// # Errors
     /// As for [`Node::backup`](crate::Node::backup). The fault `wrong-state` if a member may still have the module, if
@@ -119,8 +123,8 @@ impl ImportHandle {
         Box::pin(move_out(&calls, &import.link, &node.backups, into.into(), send_prefixes)).await
     }
 
-    /// Checks the operator's `prefixes` before [`hand_over`](Self::hand_over). If this application has named sends of
-    /// the module's commands, there must be at least one prefix, and each prefix must match a send.
+    /// Checks the operator's `prefixes` before [`hand_over`](Self::hand_over). They are checked only if a named send of
+    /// one of the module's commands is pending. There must then be at least one prefix, and each must match a send.
     #[doc(hidden)]
     pub fn check_named_sends<'a>(
         &'a self,
@@ -149,10 +153,11 @@ impl ImportHandle {
     }
 }
 
-/// Reports a finding if a subscriber, a send or a step decrypts data of `import`, and an erasure in the imported
-/// application would not reach the error texts that this application stores for such work.
+/// Reports a finding if decrypted data of `import` could outlive the person's erasure. That can happen when a
+/// subscriber, a send or a step decrypts it, because their error texts are stored and may quote the data. It is safe
+/// only if those texts are encrypted and this application repeats the erasures of the imported one.
 fn warn_unless_erasable(import: &CheckedImport, node: &NodeContext) {
-    // The errors of other code are not stored.
+    // The caller is not a subscriber, a send or a step, so its errors are not stored.
     if CallSite::current() == CallSite::Other {
         return;
     }

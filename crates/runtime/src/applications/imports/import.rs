@@ -1,7 +1,7 @@
 //! Defines [`Import`], by which a program declares what it uses of another application, and checks that declaration.
 //!
-//! The start of the node turns each `Import` into one [`CheckedImport`] for each application that it names. That is one
-//! application, unless the program imports a group of shards.
+//! When the node starts, each `Import` becomes one [`CheckedImport`]. An import of a group of shards becomes one for
+//! each shard.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ pub struct NoMessages;
 pub(crate) struct ImportOptions {
     /// The name of the application, or of the group of shards.
     name: String,
-    /// The transport to the application, or one for each shard, by its number.
+    /// The transport to the application. For a group of shards, one transport per shard, indexed by shard number.
     transports: Vec<Arc<dyn CallTransport>>,
     pub(crate) shards: Option<Shards>,
     events: EventTypes,
@@ -63,7 +63,7 @@ pub(crate) struct CheckedImport {
     pub(crate) link: Arc<Link>,
     /// The imported commands and queries.
     pub(crate) messages: Vec<MessageDescription>,
-    /// None unless the import has events or erasures to copy.
+    /// `None` unless the import has events or erasures to copy.
     pub(crate) copy: Option<Arc<Copier>>,
 }
 
@@ -110,22 +110,23 @@ impl<C> Import<C> {
         self
     }
 
-    /// Copies only the events that are recorded after this application first asks for events. Sends and steps of this
-    /// import wait for that first read, so that their events are copied.
+    /// Copies only the events that are recorded after this application first asks for events. Sends and saga steps to
+    /// the imported application wait until that first request is done, so that the events that they cause there are not
+    /// missed.
     pub fn from_now(mut self) -> Self {
         self.options.begins_now = true;
         self
     }
 
-    /// Forgets the copy of a stream once `time`, such as `30d`, has passed since the stream ended. By default, the copy
-    /// is kept.
+    /// Forgets (deletes) the copied events of a stream once `time`, such as `30d`, has passed since the stream ended.
+    /// By default, they are kept.
     pub fn ended(mut self, time: impl Into<String>) -> Self {
         self.options.forget_after = Some(time.into());
         self
     }
 
-    /// Erases each person in this application whom the imported application erases. Both applications must use the same
-    /// ids for people, and the export needs [`people`](crate::applications::Export::people).
+    /// Whenever the imported application erases a person, erases that person in this application too. Both applications
+    /// must use the same ids for people, and the export needs [`people`](crate::applications::Export::people).
     pub fn erase_with_source(mut self) -> Self {
         self.options.has_erasures = true;
         self
@@ -149,7 +150,7 @@ impl ImportOptions {
         let applications = shards.as_ref().map_or(slice::from_ref(&name), Shards::applications);
         let callees = || (0..applications.len()).filter(|number| Some(*number) != own_shard);
 
-        // Of the names and the transports of many shards, only the first mistake of each kind is reported.
+        // There may be many shards, so report only the first bad name and the first bad transport among them.
         let message_checks = messages.iter().map(|message| check_message(&message.name));
         let other_checks = [
             shards.as_ref().map_or(Ok(()), Shards::check),
@@ -160,7 +161,7 @@ impl ImportOptions {
             invalid(why);
         }
 
-        // `from_now` also applies to an import that copies only erasures.
+        // `ended` needs imported events. `from_now` needs either events or erasures.
         if events.0.is_empty() && (forget_after.is_some() || (begins_now && !is_copied)) {
             invalid("`from_now` and `ended` apply to its events, and it has none".to_owned());
         }

@@ -1,8 +1,9 @@
-//! Lets an import go on after its callee was restored from a backup, or has a new journal.
+//! Lets an import go on after its callee (the imported application) was restored from a backup, or has a new journal.
 //!
-//! The record of an import names the incarnation of the callee's journal. If the callee has another incarnation, it may
-//! have lost steps that it has answered, and events that were copied from it. So the jobs and the copy of the import
-//! wait. `imports lost` lists the losses, and `imports resume` accepts them by recording the new incarnation.
+//! The `ImportRecord` stores the *incarnation* of the callee's journal, an id that changes with each restore. If the
+//! callee has another incarnation, it may have lost saga steps that it has answered, and events that were copied from
+//! it. Sends and steps to the callee then wait, and so does the copying of its events. The operator's command
+//! `imports lost` lists the losses, and `imports resume` accepts them by recording the new incarnation.
 
 use catga_core::Fault;
 use catga_host::BoxFuture;
@@ -17,7 +18,7 @@ use crate::scheduler::conflicts::Conflicts;
 
 const LOG_TARGET: &str = "catga_runtime::node::applications::import_handle";
 
-/// The work that this application knows of, and that an imported application has lost, such as by a restore.
+/// The work that an imported application has lost, for example by a restore, as far as this application can tell.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -25,7 +26,7 @@ pub struct Lost {
     /// The steps and compensations whose answers the imported application has lost, up to 10,000. Sends and direct
     /// calls are not listed, since they leave no record in this application.
     pub steps: Vec<LostStep>,
-    /// The number of lost effects whose events this application has copied.
+    /// The number of lost effects whose events this application had already copied.
     pub copied_effects: u64,
 }
 
@@ -50,14 +51,14 @@ impl Comparison {
             let incarnation = description.position.incarnation;
             let known = record.incarnation.replace(incarnation);
             let former = known.filter(|known| *known != incarnation);
-            // The last offset that the callee's two incarnations share; none if the incarnation has not changed.
+            // The last offset that the callee's two incarnations share; `None` if the incarnation has not changed.
             let common = former.map(|former| description.common_offset(former));
             let mut lost = Lost::default();
             if let Some(common) = common {
                 lost.steps = lost_steps(journal, &link.application, incarnation, common).await?;
             }
 
-            // To resume also means to accept that the copy lacks the events that the callee has forgotten.
+            // Resuming also accepts the loss of any events that the callee has forgotten before they were copied.
             record.missed_upto = description.forgotten_upto;
             let mut writes = record.writes(link, Some(offset));
             if let Some(copier) = &import.copy {
@@ -73,7 +74,8 @@ impl Comparison {
     }
 }
 
-/// Binds `import` to the present journal of its callee, and returns what the callee has lost.
+/// Records the callee's present journal as the one that `import` uses from now on, and returns what the callee has
+/// lost.
 pub(super) async fn resume(import: &CheckedImport, calls: &Calls) -> Result<Lost, Fault> {
     let mut conflicts = Conflicts::default();
     let lost = loop {

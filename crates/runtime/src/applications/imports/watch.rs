@@ -1,8 +1,12 @@
-//! The background task that compares one import with what its callee exports, and reports differences as findings.
+//! The background task that compares one import with what its callee (the imported application) exports, and reports
+//! differences as findings.
 //!
-//! Each round asks the callee for its description. That shows a message that the callee lacks or has in an incompatible
-//! version, and a callee that was restored from a backup. The first answer of a callee also binds the import to the
-//! callee's journal.
+//! Each round asks the callee for its description. The description reveals whether the callee lacks an imported
+//! message, has it in an incompatible version, or was restored from a backup. When the callee answers for the first
+//! time, the incarnation of its journal is stored in the `ImportRecord`. Another incarnation later reveals a restore.
+//!
+//! The task also finishes an interrupted move of a module to the callee, and resumes the import if a callee has lost
+//! its journal in memory. On a shard, it checks that the callee remembers no other journal of this shard.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,7 +29,7 @@ use crate::{Finding, FindingCode};
 /// How long the task waits for the next comparison, unless the link notices a change of the callee.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// Replaces [`INTERVAL`] while there are findings, so that a finding ends soon after its cause.
+/// Replaces [`INTERVAL`] while there are findings, so that a finding is cleared soon after its cause is fixed.
 const INTERVAL_WITH_FINDINGS: Duration = Duration::from_secs(2);
 
 /// The shortest time between two comparisons, however often the link notices a change.
@@ -61,8 +65,8 @@ pub(crate) async fn run(import: Arc<CheckedImport>, calls: Arc<Calls>) {
 
 /// Makes one comparison, and returns its findings.
 ///
-/// `awaits_first_answer` is kept between rounds. It is true from when the callee is seen never to have answered, until
-/// the work that follows its first answer has succeeded.
+/// `awaits_first_answer` is kept between rounds. It is set when a round finds that the callee has never answered. It is
+/// cleared once the callee has answered and any interrupted move of a module to it is finished.
 async fn compare(
     import: &CheckedImport,
     event_watch: &EventWatch,
@@ -75,8 +79,9 @@ async fn compare(
 
     *awaits_first_answer |= ImportRecord::has_never_answered(&*node.journal, application).await?;
     let (_, record) = ImportRecord::bound(link, calls).await?;
-    // The backup number zero marks the move of a module that was interrupted, although its backup has reached the
-    // callee. The jobs of that module are then still open here.
+    // A backup number of zero marks an interrupted `imports hand-over`: the backup was made, but its number was not
+    // recorded. The callee was restored from it all the same. The module's jobs are then still open here, and must be
+    // ended.
     let move_was_interrupted =
         record.hand_over.as_ref().is_some_and(|hand_over| hand_over.backup == Some(0));
     if *awaits_first_answer && move_was_interrupted {
@@ -86,7 +91,9 @@ async fn compare(
 
     let description = link.describe(calls).await?;
     if let Some(shard) = &link.shard {
-        // If this node is a shard that has lost its journal, the flag makes it refuse direct calls.
+        // The callee is a shard. If this application is a shard of the same program, the callee remembers this
+        // application's journal. If this node has lost that journal, set `has_objection`, so that it refuses direct
+        // calls.
         let checked = check_not_lost(calls, &description).await;
         shard.has_objection.store(checked.is_err(), Ordering::Relaxed);
         checked?;

@@ -1,9 +1,16 @@
-//! Completes or undoes the move of a module when an operator runs `resume`.
+//! Hands the jobs of a moved module to the running program when an operator runs `resume`. That carries the move
+//! through, or undoes it.
 //!
-//! If the journal has a move that is not complete, the result depends on the program that runs on the journal:
+//! A move takes a module out of its program (the *monolith*) into a new application, which is restored from a backup of
+//! the monolith. Before that backup, the module's open jobs (sagas and sends) are *marked*, which stops them from
+//! running. After the backup, its number is recorded in the monolith's journal. A move is *complete* in a journal that
+//! has this number, and *incomplete* in one that lacks it.
 //!
-//! - The new application keeps the marked jobs, and ends the jobs that stayed in the monolith.
-//! - The monolith, in a release that has the module again, takes the marked jobs back and keeps all others.
+//! The restored journal always has an incomplete move, since the backup was made before its number was recorded. What
+//! `resume` does with an incomplete move depends on which program runs on the journal:
+//!
+//! - The new application unmarks the marked jobs so that they run. It ends its copies of the monolith's other jobs.
+//! - The monolith, in a release that has the module again, unmarks the marked jobs and keeps all others.
 //!
 //! Either way, the record of the move is then removed.
 
@@ -28,8 +35,8 @@ enum Program {
     NewApplication,
 }
 
-/// Gives the marked jobs of each incomplete move to the running program. `resume` calls this before it lets any job
-/// run.
+/// For each incomplete move, unmarks the marked jobs so that the running program takes them over. `resume` calls this
+/// before it lets any job run.
 pub(crate) fn adopt(calls: &Calls) -> BoxFuture<'_, Result<(), Fault>> {
     Box::pin(async move {
         let mut conflicts = Conflicts::default();
@@ -38,7 +45,7 @@ pub(crate) fn adopt(calls: &Calls) -> BoxFuture<'_, Result<(), Fault>> {
     })
 }
 
-/// One try of [`adopt`]. It conflicts if the record of an import changes meanwhile.
+/// One try of [`adopt`]. It fails with a conflict if an `ImportRecord` changes meanwhile.
 async fn try_adopt(calls: &Calls) -> Result<(), Fault> {
     let commands = &*calls.commands;
     let scheduler = &calls.scheduler;
@@ -49,15 +56,16 @@ async fn try_adopt(calls: &Calls) -> Result<(), Fault> {
 
     for ScannedRecord { name: application, offset, record } in imports {
         let Some(hand_over) = record.hand_over else { continue };
-        // This program imports the module, so it has nothing to adopt. It only ends the jobs that a complete move has
-        // left marked. That must wait while any move is incomplete, since the marks may then belong to that move.
+        // This program imports the module, so it is the monolith after the move, and adopts nothing. If the move is
+        // complete, the marked jobs belong to the new application, so end those that are left here. But not while
+        // another move is incomplete: a mark does not name its move, so the jobs of that move would end too.
         if calls.links.get(&application).is_ok() {
             if hand_over.backup.is_some() && !any_move_is_incomplete {
                 end_marked_jobs(calls, &application).await?;
             }
             continue;
         }
-        // This move was completed earlier.
+        // Only an incomplete move has jobs to adopt.
         if hand_over.backup.is_some() {
             continue;
         }
@@ -72,7 +80,8 @@ async fn try_adopt(calls: &Calls) -> Result<(), Fault> {
         let jobs = OpenJobs::read(scheduler).await?;
         let own_incarnation = journal.incarnation();
         if is_new && !Failpoint::JobOnBothSides.is_active() {
-            // A job with this journal's incarnation has begun since the restore, or was adopted by an earlier try.
+            // End the jobs that stay in the monolith. Keep the marked ones, and those with this journal's incarnation:
+            // they began after the restore, or were adopted by an earlier try.
             let runs_in_monolith =
                 |job: &OpenJob| ![HANDED_OVER, own_incarnation].contains(&job.incarnation);
             jobs.change(scheduler, &runs_in_monolith, Move::End("the former application")).await?;
@@ -83,8 +92,10 @@ async fn try_adopt(calls: &Calls) -> Result<(), Fault> {
         // The record is removed last, so that an interrupted adoption is repeated.
         let mut writes = ImportRecord::removal(&application, offset);
         if is_new {
-            // The keys of jobs are derived from the secret of their import. Each restore of this backup must give a job
-            // the same key, so the random secret of each unused import is replaced by one derived from the backup.
+            // A job that calls an import gets an idempotency key derived from that import's secret. If the backup lacks
+            // the import, its secret is drawn at random after the restore. A second restore of the same backup would
+            // draw another, so the job would get another key and run twice. So for each import that has never answered,
+            // derive the secret from one that is in the backup.
             for link in &calls.links.0 {
                 let (offset, mut import) = ImportRecord::of(link, commands).await?;
                 if import.incarnation.is_none() {
@@ -93,7 +104,8 @@ async fn try_adopt(calls: &Calls) -> Result<(), Fault> {
                 }
             }
         } else if hand_over.incarnation != own_incarnation {
-            // The monolith runs on the backup, so this journal can no longer become the new application.
+            // The monolith's program runs on the restored backup. Record that, so that this journal can never become
+            // the new application.
             origin::take_back(&hand_over, &mut writes);
         }
         commands.request_writes(writes).await?;
@@ -102,7 +114,7 @@ async fn try_adopt(calls: &Calls) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Tells by its commands which program this node runs. Fails if the program is too unlike both.
+/// Works out which of the two programs this node runs, from the commands that it handles. Fails if they fit neither.
 fn running_program(
     calls: &Calls,
     application: &str,

@@ -1,9 +1,9 @@
-//! After the move of a module, finds the events that one application reads and should import from the other.
+//! Finds missing event imports after a module has moved out of its program (the *monolith*) into a new application.
 //!
-//! For example, a view of the monolith folds `PaymentMade`, which only the new application records since the move. Both
-//! journals have the events from before the move, so the view looks sound although it gets no further events. The
-//! monolith therefore asks the new application which events that application reads and records, and compares both
-//! sides.
+//! For example, a view of the monolith folds `PaymentMade`, which only the new application records since the move. The
+//! monolith should import that event, but the omission is easy to miss: its journal still has the events from before
+//! the move, so the view looks sound although it gets no new ones. The monolith therefore asks the new application
+//! which events that application reads and records, and compares those with its own.
 
 use bytes::Bytes;
 use catga_core::sorted::VecSet;
@@ -20,13 +20,13 @@ use crate::{Finding, FindingCode};
 /// The name of the query whose reply is an [`EventUse`].
 pub(crate) const NAME: &str = "catga.event-use";
 
-/// The most effects that one scan of the journal reads. If more are new, the scan skips all but the latest.
+/// One scan of the journal reads at most this many effects. If there are more new ones, it skips the oldest.
 const WINDOW: u64 = 20_000;
 
 /// The names of the events that one of the two applications uses.
 #[derive(Debug, Serialize, Deserialize)]
 struct EventUse {
-    /// The events that the program reads, and that none of its imports copies.
+    /// The events that the program reads but does not import.
     read: Vec<String>,
     /// The events that were added to the journal since the move.
     recorded: Vec<String>,
@@ -58,7 +58,8 @@ impl EventWatch {
         Ok(serde_json::to_vec(&own).expect("names can be written as JSON").into())
     }
 
-    /// Runs in the monolith. Asks the new application, and returns a finding for each event that either side misses.
+    /// Runs in the monolith. Asks the new application, and returns a finding for each event that one side reads without
+    /// importing it, although only the other side records it.
     pub(crate) async fn compare(
         &self,
         calls: &Calls,
@@ -90,7 +91,8 @@ impl EventWatch {
         Ok(missed_here.chain(missed_there).collect())
     }
 
-    /// Scans the new events of this journal, and returns what this application has used since the offset `moved_at`.
+    /// Scans the new events of this journal, and returns which events this application reads, and which it has recorded
+    /// since the offset `moved_at`.
     async fn own_use(&self, calls: &Calls, moved_at: Offset) -> Result<EventUse, Fault> {
         let journal = calls.journal();
         let mut scanned = self.scanned.lock().await;

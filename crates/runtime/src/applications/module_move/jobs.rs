@@ -1,4 +1,5 @@
-//! Lists the open sagas and sends of a journal for the move of a module, and marks or ends the chosen ones.
+//! Lists the open jobs (sagas and sends) of a journal, and marks or ends those that the move of a module selects. A
+//! *marked* job is reserved for the module's new application, and does not run until it is unmarked.
 
 use catga_core::{Fault, FaultCode};
 use futures_util::StreamExt;
@@ -16,22 +17,22 @@ use crate::sends::SendRecord;
 /// How many jobs are changed concurrently.
 const BATCH: usize = 64;
 
-/// The most names of sends that a report lists.
+/// A report lists at most this many send names.
 const LISTED_MAX: usize = 100;
 
 /// A saga that has not ended, or a send that has not run.
 pub(super) struct OpenJob {
-    /// The name of the job's record, without the prefix of sagas or sends.
+    /// The key of the job's record, without `sagas::PREFIX` or `sends::PREFIX`.
     name: String,
     command: String,
     is_saga: bool,
     /// True for a send whose name the program has chosen.
     is_named: bool,
-    /// The incarnation of the journal that may run the job, or [`HANDED_OVER`].
+    /// The incarnation of the journal that may run the job, or [`HANDED_OVER`] if the job is marked.
     pub(super) incarnation: u64,
 }
 
-/// All open jobs of a journal, at the time at which they were read.
+/// A snapshot of all open jobs of a journal.
 pub(super) struct OpenJobs(Vec<OpenJob>);
 
 impl OpenJob {
@@ -40,7 +41,7 @@ impl OpenJob {
         self.incarnation == HANDED_OVER
     }
 
-    /// True if this program can neither run the job nor pass it to another application as a call.
+    /// True if this program can neither run the job nor pass it on to an imported application.
     pub(super) fn is_foreign(&self, scheduler: &Scheduler) -> bool {
         if self.is_saga {
             !scheduler.catalog.is_saga(&self.command)

@@ -1,4 +1,5 @@
-//! Runs `imports hand-over` in the monolith: marks the open jobs of a module, makes a backup, and ends the marked jobs.
+//! Runs `imports hand-over` in the *monolith*, the application that a module leaves. It marks the module's open jobs
+//! (sagas and sends), makes a backup for the new application, and ends the marked jobs.
 //!
 //! The order of these steps lets each job run on exactly one side. A marked job does not run, so the backup has the
 //! job's last state. The monolith ends its copy of the job only after the backup is recorded. The command may be
@@ -23,10 +24,11 @@ use crate::{BackupError, Backups};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::hand_over";
 
-/// Moves a module to the callee of `link`, by way of a backup that is written to `destination`.
+/// Moves a module to the application that `link` leads to (the *callee*), through a backup that is written to
+/// `destination`.
 ///
-/// The jobs that move are those that this application can neither run nor call, and the sends whose names begin with
-/// one of `send_prefixes`.
+/// The jobs that move are those that this application can neither run locally nor pass on to an import, and the sends
+/// whose names begin with one of `send_prefixes`.
 pub(crate) fn move_out<'a>(
     calls: &'a Calls,
     link: &'a Link,
@@ -46,7 +48,8 @@ pub(crate) fn move_out<'a>(
         let journal = commands.node.current_journal().await?;
         let (offset, mut record) = ImportRecord::of(link, commands).await?;
         if let Some(number) = record.hand_over.as_ref().and_then(|hand_over| hand_over.backup) {
-            // The earlier command may have been interrupted before its last step.
+            // An earlier `imports hand-over` has already recorded its backup. Repeat its last step in case it was
+            // interrupted, and then refuse.
             end_marked_jobs(calls, application).await?;
             let backup = backup_name(number);
             return Err(refused(format!(
@@ -70,12 +73,14 @@ pub(crate) fn move_out<'a>(
         let hand_over = record_of_move(journal, &calls.catalog, application);
         let marked_at = hand_over.marked_at;
         record.hand_over = Some(hand_over);
-        // Both journals have the events up to here, so the copy must not fetch them again.
+        // Both journals will have the events up to here, so the import must copy only later ones from the new
+        // application.
         record.begins_after = marked_at;
         commands.request_writes(record.writes(link, Some(offset))).await?;
 
         let backup = backups.make(destination).await?;
-        // A node that starts with the module changes `marked_at`. The backup may then lack the work of that node.
+        // A node may have started meanwhile in a release that still has the module, and the backup may lack its work.
+        // Such a node overwrites `marked_at`, so check that it is unchanged.
         let (offset, mut record) = ImportRecord::of(link, commands).await?;
         let hand_over = record.hand_over.as_mut();
         let Some(hand_over) = hand_over.filter(|hand_over| hand_over.marked_at == marked_at) else {
@@ -98,7 +103,8 @@ pub(crate) fn move_out<'a>(
 
 /// Creates the record of a move to `application` whose jobs have just been marked.
 ///
-/// The record lists the commands of both sides. By those lists, a node later tells which of the two programs it runs.
+/// The record lists the commands that move and those that stay. A node later compares its own commands with these lists
+/// to find out whether it is the monolith or the new application.
 fn record_of_move(journal: &dyn Journal, catalog: &Catalog, application: &str) -> HandOverRecord {
     let mut hand_over = HandOverRecord {
         incarnation: journal.incarnation(),
@@ -120,8 +126,8 @@ fn record_of_move(journal: &dyn Journal, catalog: &Catalog, application: &str) -
 /// Makes the operator choose which named sends move, since the new application cannot replace or remove those that
 /// stay.
 ///
-/// Fails if this application has named sends of the module's commands, and `prefixes` is empty or has a prefix that
-/// matches no send.
+/// The choice is needed only if a pending send of one of the module's commands has a name. The check then fails if
+/// `prefixes` is empty, or if one of them matches no send.
 pub(crate) async fn check_named_sends(
     calls: &Calls,
     link: &Link,
@@ -133,7 +139,8 @@ pub(crate) async fn check_named_sends(
 
     let has_chosen =
         !prefixes.is_empty() && prefixes.iter().all(|prefix| jobs.has_name_with(prefix));
-    // The choice was made when the move began. If the callee has answered, `move_out` refuses with a better reason.
+    // Skip the check if a move has already begun, since the choice was made then. Also skip it if the callee has
+    // already answered: `move_out` then refuses with a clearer message.
     let is_too_late = record.hand_over.is_some() || record.incarnation.is_some();
     if has_chosen || left.is_empty() || is_too_late {
         return Ok(());
@@ -145,11 +152,12 @@ pub(crate) async fn check_named_sends(
     )))
 }
 
-/// Ends the marked jobs of an interrupted move, once the callee of `link` has answered from the backup of that move.
+/// Ends the jobs that an interrupted move has left marked. Called once the callee of `link` has answered, and has
+/// turned out to be restored from the backup of that move.
 pub(crate) async fn finish_interrupted(calls: &Calls, link: &Link) -> Result<(), Fault> {
     for other in &calls.links.0 {
-        // A mark does not say which module its job belongs to. While any callee has never answered, some marked jobs
-        // may be waiting for the move to that callee.
+        // End nothing while any imported application has never answered. Some marked jobs may be waiting to move there,
+        // and a mark does not say which module its job belongs to.
         if ImportRecord::has_never_answered(calls.journal(), &other.application).await? {
             return Ok(());
         }
@@ -157,7 +165,7 @@ pub(crate) async fn finish_interrupted(calls: &Calls, link: &Link) -> Result<(),
     end_marked_jobs(calls, &link.application).await
 }
 
-/// Ends every job that is still marked, as a job that goes on in `application`.
+/// Ends every job that is still marked, without compensation, since the job continues in `application`.
 pub(super) async fn end_marked_jobs(calls: &Calls, application: &str) -> Result<(), Fault> {
     let jobs = OpenJobs::read(&calls.scheduler).await?;
     jobs.change(&calls.scheduler, &OpenJob::is_marked, Move::End(application)).await?;
@@ -190,7 +198,8 @@ async fn check_members(calls: &Calls) -> Result<(), BackupError> {
 
 /// Fails if another import may have replaced a module too. The jobs of the two modules could not be told apart.
 async fn check_other_imports(calls: &Calls, link: &Link) -> Result<(), BackupError> {
-    // An earlier release may have moved a module under another name, to an application that has not started yet.
+    // An earlier release may have handed a module over through an import that this release has renamed or removed.
+    // Refuse while that new application has not answered yet.
     for ScannedRecord { name: application, record, .. } in
         ImportRecord::of_former_imports(calls).await?
     {

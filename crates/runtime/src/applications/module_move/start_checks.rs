@@ -1,7 +1,11 @@
-//! Notices at the start of a node that its program does not fit the move of a module that the journal has recorded.
+//! Checks at the start of a node that the program fits any module move that the journal has recorded.
 //!
-//! Commands and subscribers run as soon as a node has started, and do not wait for `resume`. So these checks cannot be
-//! left to the [adoption](super::adoption).
+//! A move takes a module out of its program (the *monolith*) into a new application, which is restored from a backup of
+//! the monolith. A journal records the move before that backup is made, and adds the backup's number afterwards. The
+//! move is *incomplete* in any journal that lacks the number, including one that was just restored from that backup.
+//!
+//! Commands and subscribers run as soon as a node has started, and do not wait for the operator's `resume`. So these
+//! checks cannot be left to the [adoption](super::adoption) of the moved jobs, which runs only at `resume`.
 
 use catga_core::{Fault, FaultCode};
 use catga_journal::Journal;
@@ -13,8 +17,9 @@ use crate::command::catalog::Catalog;
 use crate::command::commit::Writes;
 use crate::scheduler::listing::ScannedRecord;
 
-/// Replaces `marked_at` of an incomplete move once the module has run in this journal again. The backup of a move
-/// counts only if its offset exceeds `marked_at`, and no offset exceeds this one.
+/// Invalidates the backup of an incomplete move, once the module runs in this journal again. It replaces
+/// `HandOverRecord::marked_at`, the offset at which the move began. A backup is accepted only if its offset exceeds
+/// `marked_at`, and no offset exceeds `u64::MAX`.
 const OUTDATED: u64 = u64::MAX;
 
 /// Fails if the program has a module that has moved out of this journal. The module would record events that the new
@@ -58,7 +63,7 @@ pub(crate) async fn note_former_program(
 
         let is_restored = hand_over.incarnation != journal.incarnation();
         if is_restored {
-            // The new application is meant to start on this backup.
+            // Record nothing if this program is the new application, since the backup was made for it.
             if is_new_program(catalog, hand_over) {
                 continue;
             }

@@ -26,7 +26,7 @@ impl ImportHandle {
     /// The replies are not a snapshot, since each shard answers at a different moment.
     ///
     /// # Errors
-    /// `not-found` if the node imports no shards with this name, or their contract lacks the query.
+    /// `not-found` if this import is not a group of shards, or their contract lacks the query.
     pub async fn ask_all<M: Query + Clone>(
         &self,
         query: M,

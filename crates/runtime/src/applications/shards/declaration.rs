@@ -12,11 +12,11 @@ use crate::base::placement::Placement;
 /// The most shards of one program.
 const SHARDS_MAX: usize = 1024;
 
-/// Extracts the key of a message; none if the message has another type. The key is returned as the name of a stream
-/// without a category, so that a message and a stream with equal keys get the same shard.
+/// Extracts the shard key from a message of one particular type; `None` for any other type. The key is returned as the
+/// name of a stream without a category, so that a message and a stream with equal keys get the same shard.
 type KeyOf = dyn Fn(&dyn Any) -> Option<StreamName> + Send + Sync;
 
-/// A type of messages whose key chooses the shard.
+/// A message type, with the function that extracts its shard key.
 #[derive(Clone)]
 struct KeyedMessage {
     message: MessageType,
@@ -43,30 +43,32 @@ struct KeyedMessage {
 pub struct Shards {
     pub(crate) placement: Arc<Placement>,
     keys: Vec<KeyedMessage>,
-    /// The categories that [`streams`](Self::streams) has declared, in the form that they have in the names of streams.
+    /// The categories that [`streams`](Self::streams) has declared, spelled as in a `StreamName`.
     pub(super) categories: Vec<String>,
     /// The names of the messages that [`local`](Self::local) has declared.
     pub(crate) local: Vec<&'static str>,
 }
 
 impl Shards {
-    /// The applications `NAME-0`, `NAME-1` and so on, among which a hash spreads the keys. `count` can never change.
+    /// Declares `count` shards, named `NAME-0`, `NAME-1` and so on. A hash spreads the keys among them. `count` can
+    /// never change.
     ///
-    /// The number of a shard is the first 8 bytes of the SHA-256 of the [key's text](StreamName::key), big-endian,
-    /// modulo `count`.
+    /// To find the shard number for a key, take the SHA-256 of the [key's text](StreamName::key), read its first 8
+    /// bytes as a big-endian integer, and reduce that modulo `count`.
     pub fn hashed(name: impl Into<String>, count: usize) -> Self {
         let name = name.into();
-        // One shard too many is enough to fail the check at the start, and a huge `count` then allocates little.
+        // Cap the list, so that a huge `count` does not allocate much. One shard above the limit still makes `check`
+        // fail.
         let numbers = 0..count.min(SHARDS_MAX + 1);
         let applications = numbers.map(|number| format!("{name}-{number}")).collect();
         Self::of(Placement { name, applications, function: None })
     }
 
-    /// The `applications`, among which `place` chooses by the [text of a key](StreamName::key). A later release may
-    /// append applications.
+    /// Declares the `applications` as shards. `place` maps the [text of a key](StreamName::key) to the index of its
+    /// shard. A later release may append applications.
     ///
     /// Once `place` has given a number for a key, it must give that number in all releases. So `place` must return
-    /// `None` for the keys that a later shard may get.
+    /// `None` for keys that are reserved for a future shard, such as those of a region that has no shard yet.
     pub fn placed(
         name: impl Into<String>,
         applications: impl IntoIterator<Item = impl Into<String>>,
@@ -85,8 +87,9 @@ impl Shards {
         }
     }
 
-    /// Sends each `M` to the shard of its `key`. Each command of the contract needs a key. A query without a key can
-    /// only be [sent to all shards](crate::ImportHandle::ask_all).
+    /// Routes each `M` by the value that `key` extracts from it, such as an account id. Each command in the contract
+    /// (the messages that the shards export) needs a key. A query without a key can only be
+    /// [sent to all shards](crate::ImportHandle::ask_all).
     pub fn key<M: Request, K: StreamKey>(
         mut self,
         key: impl Fn(&M) -> K + Send + Sync + 'static,
@@ -104,14 +107,15 @@ impl Shards {
         self
     }
 
-    /// Declares that each shard handles `M` by itself. `M` is a command or a query outside of the contract, or an
-    /// imported event that has a subscriber.
+    /// Declares that `M` is never routed: a shard handles it itself. `M` may be a command or a query outside the
+    /// contract, which then runs on the shard that sends it. It may also be an imported event with a subscriber, which
+    /// then runs on every shard.
     pub fn local<M: Message>(mut self) -> Self {
         self.local.push(M::NAME);
         self
     }
 
-    /// The name of all shards together.
+    /// The name of the whole group, such as `accounts` for the shards `accounts-0` to `accounts-3`.
     pub fn name(&self) -> &str {
         &self.placement.name
     }
@@ -121,7 +125,8 @@ impl Shards {
         &self.placement.applications
     }
 
-    /// The number of the shard that has `key`; none if the function of [`placed`](Self::placed) names none.
+    /// The number of the shard that owns `key`; `None` if the function given to [`placed`](Self::placed) assigns the
+    /// key to no shard.
     pub fn number_of(&self, key: &(impl StreamKey + ?Sized)) -> Option<usize> {
         self.placement.number_of(&StreamName::new("", key).key())
     }
@@ -135,15 +140,16 @@ impl Shards {
         self.keyed().any(|keyed| keyed.id == message)
     }
 
-    /// The number of the shard that has the key of `message`. None if the message has no key, if the program's function
-    /// for the key panics, or if no shard has the key.
+    /// The number of the shard that owns the key of `message`. `None` if the message type has no key, if the program's
+    /// key function panics, or if no shard owns the key.
     pub(crate) fn owner_of(&self, message: &dyn Any) -> Option<usize> {
         let keyed = self.keys.iter().find(|keyed| keyed.message.id == (*message).type_id())?;
         let key = catch_unwind(AssertUnwindSafe(|| (keyed.key_of)(message))).ok()??;
         self.placement.number_of(&key.key())
     }
 
-    /// Returns the first mistake in this declaration. The builder makes the checks that also need the services.
+    /// Returns the first mistake in this declaration. Checks that also need the program's services are left to the
+    /// builder.
     pub(crate) fn check(&self) -> Result<(), String> {
         let all = self.applications();
         let least = if self.placement.function.is_some() { 2 } else { 1 };

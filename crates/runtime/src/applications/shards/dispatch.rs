@@ -1,6 +1,8 @@
-//! Sends a direct call to the shard of its key.
+//! Routes a direct call (a command or a query whose caller waits for the answer) to the shard that owns the message's
+//! key.
 //!
-//! If that shard is this node's own, the call goes to the local handler. Otherwise it goes to the import of that shard.
+//! If that shard is this node's own, the call goes to the local handler. Otherwise it goes to an *import*, a handler
+//! that sends the call to the other shard.
 
 use std::any::Any;
 use std::pin::Pin;
@@ -16,10 +18,10 @@ use crate::calls::Link;
 /// Stands in for the handler of one message of a sharded contract.
 pub(crate) struct ShardDispatch<M> {
     pub(crate) shards: Shards,
-    /// One for each shard, by its number: the local handler for this node's own shard, and an import for each other
-    /// one.
+    /// Indexed by shard number. This node's own shard has the local handler, and every other shard has an import.
     pub(crate) handlers: Vec<Box<dyn Dispatch<M>>>,
-    /// If this node is a shard, its links to the first few other shards. They remember which journal this shard had.
+    /// If this node is a shard, its links to the first few other shards. Those shards remember which journal this shard
+    /// had, and so can reveal that it was lost; see `check_journal`.
     pub(crate) witnesses: Vec<Arc<Link>>,
     /// The incarnation of this node's journal.
     pub(crate) incarnation: u64,
@@ -34,7 +36,8 @@ impl<M: Request> Dispatch<M> for ShardDispatch<M> {
         cx: &mut task::Context<'_>,
     ) -> Poll<Answer<M::Reply, M::Error>> {
         if let Some(envelope) = &mut envelope {
-            // A client may have its position from another shard. Such a position would fail the call, so it is dropped.
+            // `after` is the journal position that the client has last seen. Drop it if it belongs to another journal,
+            // such as another shard's, since it would fail the call.
             envelope.context.after.take_if(|seen| seen.incarnation != self.incarnation);
         }
 
@@ -50,8 +53,9 @@ impl<M: Request> Dispatch<M> for ShardDispatch<M> {
 
 /// Fails while one of the `witnesses` remembers a different journal of this shard.
 ///
-/// Shard 0 may start while all others are down. If its data directory was empty by mistake, its start cannot notice
-/// that. This check then stops the shard once another shard is back.
+/// A shard normally makes this check when it starts. But shard 0 may start while all others are down, and then cannot
+/// notice if its data directory is empty by mistake. So the check is also made for each call, and fails once a witness
+/// is back.
 fn check_journal(witnesses: &[Arc<Link>]) -> Result<(), Fault> {
     let mut shards = witnesses.iter().filter_map(|link| link.shard.as_ref());
     if shards.any(|shard| shard.has_objection.load(Ordering::Relaxed)) {
@@ -64,7 +68,7 @@ fn check_journal(witnesses: &[Arc<Link>]) -> Result<(), Fault> {
 /// Returns the number of the shard that must handle `message`.
 ///
 /// `asked` is the shard that the caller has already chosen, if any. If the key belongs to another shard, the call fails
-/// and is not passed on. So two shards with different lists cannot send a call in a circle.
+/// and is not passed on. Otherwise two shards that disagree about a key could pass the call back and forth for ever.
 fn choose_shard(
     shards: &Shards,
     name: &str,

@@ -1,8 +1,8 @@
-//! Ensures at the start of a node that its journal stays the same shard of the same list of shards.
+//! Checks at the start of a node that its journal is used for the same shard as before, in the same list of shards.
 //!
 //! No data ever moves between shards. If a journal started as another shard, or with another number of hashed shards,
-//! nodes would look for stored keys in the wrong journals. So each shard records its identity in its journal, and each
-//! start compares that record with the program:
+//! nodes would look for stored keys in the wrong journals. So each shard records its *identity* (its number and the
+//! list of shards) in its journal, and each start compares that record with the program:
 //!
 //! | the journal has         | the program is             | result                                                |
 //! |-------------------------|----------------------------|-------------------------------------------------------|
@@ -13,8 +13,11 @@
 //! | that of a placed shard  | the same, in a longer list | the new identity is recorded                          |
 //! | an identity             | anything else              | the start fails                                       |
 //!
-//! A journal without an identity may be an empty directory that has replaced the real journal by mistake. The other
-//! shards remember the journal that they have called, and *object* to such a replacement.
+//! A *placed* shard is one declared with `Shards::placed`, where a function of the program assigns the keys rather than
+//! a hash.
+//!
+//! A journal without an identity may come from an empty directory that has replaced the real one by mistake. Each shard
+//! remembers the journal incarnation of the shards that it has called, and *objects* to such a replacement.
 
 use std::time::Duration;
 
@@ -35,23 +38,23 @@ use crate::scheduler::conflicts::Conflicts;
 
 const LOG_TARGET: &str = "catga_runtime::node::shards::identity";
 
-/// How long the first start of a shard waits for an answer of shard 0.
+/// How long a shard waits at its first start for shard 0 to answer.
 const FIRST_SHARD_WAIT: Duration = Duration::from_mins(1);
 
 /// The pause between two requests to shard 0 during that wait.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// How many of the other shards can object to the journal of a shard. They are the first ones in the list.
+/// A shard asks this many other shards, the first ones in the list, whether they object to its journal.
 pub(crate) const NEXT_ASKED: usize = 3;
 
-/// How long the first start of shard 0 waits for their objections.
+/// How long shard 0 waits at its first start for objections from the other shards.
 const OBJECTION_WAIT: Duration = Duration::from_secs(1);
 
 /// The environment variable by which an operator lets the named shard begin again without its data.
 const EMPTY_SHARD: &str = "CATGA_EMPTY_SHARD";
 
-/// How many of the journal's first events a start checks for streams of other shards. This sample is enough to notice a
-/// placement function that gives many keys to other shards.
+/// At each start, this many events from the beginning of the journal are checked: their streams must still belong to
+/// this shard. The sample is enough to notice a changed placement function that reassigns many keys.
 const EVENTS_CHECKED: usize = 1000;
 
 /// The steps that a shard adds to the start of a node. They are behind a trait, so that a program without shards does
@@ -69,15 +72,16 @@ fn key() -> StreamName {
     StreamName::from_stored("catga.agenda/shard")
 }
 
-/// Fails unless `journal` fits this node. `shard` is none if the node belongs to no shard, and then the journal must
-/// not be that of a shard either.
+/// Fails unless `journal` fits this node. `shard` is `None` if the node belongs to no shard. The journal must then not
+/// belong to a shard either.
 pub(crate) async fn check(
     journal: &dyn Journal,
     shard: Option<&dyn ShardStart>,
 ) -> Result<(), Fault> {
     match shard {
         Some(shard) => shard.check(journal).await,
-        // A journal without `time_ms` comes from a backend that has no scheduler, and so cannot have this record.
+        // Skip the lookup if `time_ms` is `None`. Such a journal backend does not support the scheduler, and cannot
+        // have an identity record.
         None if journal.time_ms().is_some() && journal.record(&key()).await?.is_some() => {
             Err(refused("this journal is a shard, and has only some keys; start it as that shard"))
         }
@@ -149,10 +153,12 @@ async fn recorded_identity(
     }
 }
 
-/// Fails if `journal` has run keyed commands before the program had shards, and the shards are hashed. The hash would
-/// give most of the stored keys to other shards.
+/// Checks a journal without an identity, which may date from before the program had shards. Fails if it is to become a
+/// hashed shard, but has already run commands that now have a shard key. The hash would assign most of their stored
+/// data to other shards.
 async fn check_no_unsharded_data(shard: &OwnShard, journal: &dyn Journal) -> Result<(), Fault> {
-    // A placement function can leave the stored keys here, and so does the hash if there is only one shard.
+    // Two cases are fine: a placement function can assign all stored keys to this shard, and a single shard owns every
+    // key anyway.
     if shard.shards.placement.function.is_some() || shard.others().next().is_none() {
         return Ok(());
     }
@@ -170,8 +176,8 @@ async fn check_no_unsharded_data(shard: &OwnShard, journal: &dyn Journal) -> Res
 
 /// Fails unless shard 0 has the same list of shards as this new `shard`, and does not object to its journal.
 ///
-/// An empty journal cannot know that the list was shorter before. Without this check, the new shard would take keys
-/// whose data is in other journals.
+/// Suppose the count is raised from 4 to 5 by mistake. The fifth shard starts on an empty journal, which has no
+/// identity to compare with. Without this check, it would take keys whose data is in the other four journals.
 async fn confirm_with_first_shard(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
     let host = &calls.node.host;
     let first = &shard.shards.applications()[0];
@@ -198,7 +204,7 @@ async fn confirm_with_first_shard(shard: &OwnShard, calls: &Calls) -> Result<(),
 
 /// Runs at the first start of shard 0, and fails if another shard objects to its journal.
 ///
-/// In a new installation, shard 0 starts before all others. So it goes on if they do not answer.
+/// In a new installation, shard 0 starts before all others. So the start continues if they do not answer.
 async fn ask_for_objections(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
     // A journal in memory is new at each start, so no shard can object to it.
     if calls.journal().guarantees().survives == Survives::Nothing {
@@ -217,8 +223,8 @@ async fn ask_for_objections(shard: &OwnShard, calls: &Calls) -> Result<(), Fault
 
 /// Fails if this shard has lost its journal, according to the description of an `other` shard.
 ///
-/// The other shard remembers an incarnation of this shard. If this journal neither has that incarnation nor was
-/// restored from it, every key of this shard would begin again without its data.
+/// The other shard remembers an incarnation of this shard. This journal must be that incarnation, or be restored from
+/// it. Otherwise the shard would serve all its keys as if they had no data.
 pub(crate) async fn check_not_lost(calls: &Calls, other: &Description) -> Result<(), Fault> {
     let Some((own, known)) = &other.journal_of_caller else { return Ok(()) };
     // An operator has accepted the loss.

@@ -1,8 +1,8 @@
-//! Carries the idempotency key and the grants of a direct call that one shard passes on to another.
+//! Carries the client's idempotency key and grants (permissions) along when one shard passes a call on to another.
 //!
-//! An ordinary call between applications has a hash of the key, and no grants. Between shards that is not enough. The
-//! retry of a client may arrive at any shard, including the shard that runs the command. So that shard must see the
-//! same key with the same owner, whether the call was passed on or not.
+//! An ordinary call between applications has a hash of the key, and no grants. Between shards that is not enough.
+//! Suppose shard 0 passes a client's command on to shard 1, and the client's retry then arrives at shard 1 directly.
+//! Shard 1 recognizes the retry only if both requests have the same key and the same key owner (normally the user).
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use catga_calls::{Headers, header};
@@ -34,9 +34,10 @@ pub(crate) fn write(context: &Context, headers: &mut Headers) {
     }
 }
 
-/// Restores the key and the grants in the `context` of a request from another shard.
+/// Copies the key and the grants from the `headers` of another shard's request into `context`.
 pub(crate) fn read(headers: &Headers, context: &mut Context) -> Result<(), Fault> {
-    // A send or a step has a key of its own and no grants. It is only marked, so that it skips the edge layers.
+    // A send or a saga step has a key of its own and no grants, so there is nothing to copy. Only mark it, so that it
+    // skips the edge layers (middleware such as authorization).
     if headers.get(header::JOB_SINCE).is_some() {
         passed_job::mark(context);
         return Ok(());
@@ -48,7 +49,7 @@ pub(crate) fn read(headers: &Headers, context: &mut Context) -> Result<(), Fault
         return Err(Fault::invalid(format!("the header `{}` is malformed", header::PASSED)));
     };
 
-    // If the client has set no key, the context keeps the key that the other shard has made for its own repetitions.
+    // If the client has set no key, keep the one that the other shard has generated to make its own retries safe.
     if let Some(key) = call.key {
         context.key = Some(key.into());
         context.key_owner = call.key_owner.map(Into::into);

@@ -1,7 +1,8 @@
-//! Lets the sends and steps of other shards skip the edge layers, as sends and steps do within one journal.
+//! Lets the jobs (sends and saga steps) of other shards skip the edge layers, as local jobs do. Edge layers are the
+//! middleware around a whole call.
 //!
-//! Such jobs have no grants, so an edge layer that authorizes callers would reject them. The export therefore marks the
-//! context of each such job, and [`UnlessPassedJob`] bypasses the layers for a marked context.
+//! Jobs have no grants (permissions), so an edge layer that authorizes callers would reject them. The receiving shard
+//! therefore marks the context of each such job, and [`UnlessPassedJob`] bypasses the layers for a marked context.
 
 use std::sync::{Arc, LazyLock};
 
@@ -10,8 +11,9 @@ use futures_util::future::Either;
 
 use crate::command::admission::job_keys::OWNER;
 
-/// The mark of a job from another shard. Its text is the key owner that all jobs of other applications have, and only
-/// its address in memory is special. So no request can forge the mark, and a nested call does not inherit it.
+/// The mark of a job from another shard. It is stored in `Context::key_owner`. Its text is `OWNER`, the same as for any
+/// job of another application, and it is recognized only by its address in memory. So no request can forge the mark,
+/// and a nested call does not inherit it.
 static MARK: LazyLock<Arc<str>> = LazyLock::new(|| OWNER.into());
 
 /// Marks `context` as that of a job from another shard.

@@ -1,8 +1,8 @@
-//! Fetches the key of a person from another shard, and erases a person on all shards.
+//! Fetches a person's encryption key from another shard, and erases a person on all shards.
 //!
 //! Each shard has its own key for a person, and an encrypted value names the shard that has encrypted it. To decrypt a
 //! value of another shard, a node asks that shard for the key. The key travels encrypted with a root key, which all
-//! shards share. The asking node keeps the key only for one response or one value.
+//! shards share. The asking node does not cache it: the key is dropped once one response or one value is decrypted.
 
 use std::sync::Arc;
 
@@ -19,8 +19,8 @@ use crate::command::people::{AllShards, Asked, erase_here};
 
 /// The name of the query, which only other shards may send.
 ///
-/// The reply has the format of a [`decryption`], with the key of the person in place of the text. The key is empty if
-/// the person was erased, and absent if the shard does not know the person.
+/// The reply has the same format as a [`decryption`] reply, with the person's key in place of the decrypted text. The
+/// key is empty if the person was erased, and absent if the shard does not know the person.
 pub(crate) const NAME: &str = "catga.people";
 
 /// The body of the query. The fields are a stable format, since shards of different releases exchange them.
@@ -35,7 +35,7 @@ struct Wanted {
     erasure: Option<String>,
 }
 
-/// Reaches the people of all shards from the given shard, through the links of its node.
+/// Implements `AllShards` for this node's shard, by sending the query to the other shards.
 pub(crate) struct ShardPeople(pub(crate) Arc<OwnShard>, pub(crate) Late<Calls>);
 
 catga_core::format_by!(Debug for ShardPeople, |_, f| f.write_str("ShardPeople"));

@@ -17,7 +17,8 @@ use crate::{Node, RecordedCall, Sagas};
 /// The name of the query, which only other shards may send.
 pub(crate) const NAME: &str = "catga.saga";
 
-/// A pointer to [`search`]. Only the builder of a shard creates one, so other programs do not link that code.
+/// A pointer to [`search`]. The builder creates this pointer only for a shard, so the linker can leave that code out of
+/// other programs.
 pub(crate) type Search =
     for<'a> fn(&'a OwnShard, &'a Calls, WantedSaga) -> BoxFuture<'a, Result<RecordedCall, Fault>>;
 
@@ -41,7 +42,8 @@ impl Node {
         self.0.applications.shard.is_some()
     }
 
-    /// Finds the call by which `owner` has begun the saga `command` with `key`, on this shard or on another one.
+    /// Finds the recorded call that began a saga, on this shard or on another one. The saga is identified by its
+    /// `command`, its idempotency `key`, and the `owner` of that key (normally the calling user).
     #[doc(hidden)]
     pub async fn recorded_call(
         &self,
@@ -105,8 +107,8 @@ async fn find_here(sagas: &SagaRuntime, wanted: &WantedSaga) -> Result<RecordedC
     let saga = Sagas(sagas).get(&wanted.command, &wanted.key, wanted.owner.as_deref());
     let call = saga.status().await?.call;
 
-    // The HTTP route fetches the answer by sending the input of the saga again. If the key of that input chose another
-    // shard, the route would begin a second saga on that shard.
+    // The HTTP route fetches the answer by sending the input of the saga again. Fail if that input would be routed to
+    // another shard, where it would begin a second saga.
     let catalog = &sagas.scheduler.catalog;
     if call.input.as_ref().is_some_and(|input| catalog.callee_of(input).is_some()) {
         let why = "the input of this saga is unreadable, or has the key of another shard";

@@ -2,6 +2,8 @@
 //!
 //! During a rolling upgrade, the members of a cluster run different builds. The cluster activates a new engine version
 //! only once all members support it. Until then, a node must not use a [`Feature`] that needs the new version.
+//!
+//! This file also warns if the active version is too old to keep the caller, the tenant and the cause of events.
 
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use crate::FindingCode;
 /// The first engine version that guarantees support for the scheduler.
 const HAS_JOBS: u32 = 4;
 
-/// The first engine version whose histories keep the caller, the tenant and the cause of a command.
+/// The first engine version that keeps a command's caller, tenant and cause in the event history.
 const KEEPS_METADATA: u32 = 4;
 
 /// How long a command waits for the activation of an engine version. The leader proposes the activation within a
@@ -57,8 +59,8 @@ impl NodeContext {
         let _ = self.deadlines.by(until, self.activated(feature)).await;
     }
 
-    /// Raises a finding if the events of `effect` have a caller, a tenant or a cause, and the active engine version
-    /// is too old to keep these in the history.
+    /// Raises a finding (a health warning) if the events of `effect` have a caller, a tenant or a cause, and the active
+    /// engine version is too old to keep these in the history.
     #[inline]
     pub(crate) fn check_metadata(&self, effect: &Effect) {
         let metadata = &effect.metadata;

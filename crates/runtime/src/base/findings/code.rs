@@ -26,7 +26,7 @@ pub(super) struct Declaration {
 
 /// A parameter of a finding, as the table declares it.
 pub(super) struct Parameter {
-    /// The text `pub` if a viewer may see the parameter, and otherwise empty.
+    /// The text `pub` if a user with the `viewer` role may see the parameter, and otherwise empty.
     pub(super) visibility: &'static str,
     pub(super) name: &'static str,
 }
@@ -77,7 +77,7 @@ macro_rules! findings {
 pub(super) use findings;
 
 impl Declaration {
-    /// The row for `code`. None if the program has defined the code, or only a newer build of Catga knows it.
+    /// The row for `code`. `None` if the program has defined the code, or only a newer build of Catga knows it.
     pub(super) fn of(code: &str) -> Option<&'static Self> {
         DECLARATIONS.iter().find(|row| row.code == code)
     }
@@ -89,7 +89,7 @@ impl FindingCode {
         DECLARATIONS[self as usize].code
     }
 
-    /// Creates a finding with this code, and with the class that is declared for the code.
+    /// Creates a finding with this code, and with the [`FindingClass`] that Catga declares for the code.
     #[inline(never)]
     pub fn finding(self, message: impl Into<String>) -> Finding {
         let Declaration { code, class, .. } = DECLARATIONS[self as usize];
@@ -111,12 +111,12 @@ impl FindingCode {
         self.finding(format!("{items}: {count}, such as {example}"))
     }
 
-    /// True if a finding with `code` has the severity `info`, so that no operator must act.
+    /// True if a finding with `code` has the severity `info`, which means that no operator needs to act.
     pub fn is_notice(code: &str) -> bool {
         Declaration::of(code).is_some_and(|row| row.is_notice)
     }
 
-    /// True if a viewer may see this `parameter` of a finding with `code`.
+    /// True if a user with the `viewer` role may see this `parameter` of a finding with `code`.
     pub fn is_public(code: &str, parameter: &str) -> bool {
         let Some(row) = Declaration::of(code) else { return false };
         row.parameters

@@ -1,4 +1,5 @@
-//! Tests the table of findings and the files generated from it. With `UPDATE_MANUAL` set, it rewrites those files.
+//! Tests the table of findings and the files generated from it. With the environment variable `UPDATE_MANUAL` set, the
+//! tests rewrite those files.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -64,8 +65,8 @@ fn row_of_manual(row: &Declaration) -> String {
     format!("| `{}` | {} | {lasts} | {} |\n", row.code, parameters.join(", "), meaning)
 }
 
-/// Writes a Prometheus alert rule. With the `operator` `=~` it matches the codes of `rows`, and with `!~` all other
-/// codes.
+/// Returns a Prometheus alert rule. If `operator` is `=~`, the rule matches the codes of `rows`. If it is `!~`, the
+/// rule matches all other codes.
 ///
 /// The alert fires only after three minutes, so that a deployment or a retry has time to end the finding.
 fn rule(name: &str, severity: &str, operator: &str, rows: &[Declaration]) -> String {
@@ -75,8 +76,8 @@ fn rule(name: &str, severity: &str, operator: &str, rows: &[Declaration]) -> Str
         // One alert for each node. A deployment drains the nodes one after another, so some node is always not ready,
         // and an alert for the whole cluster would fire.
         "NotReady" => (format!("{series} > 0"), "instance"),
-        // One alert for the whole cluster, since findings move with the leadership. The alert keeps firing for a
-        // while, because a new leader needs time to notice them.
+        // One alert for the whole cluster, since an election moves findings to the new leader. The alert keeps firing
+        // for a while, because the new leader needs time to notice the problem.
         _ => (
             format!("max without (instance, pod) ({series}) > 0\n        keep_firing_for: 5m"),
             "job",

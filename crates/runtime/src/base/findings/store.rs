@@ -1,8 +1,8 @@
 //! Remembers the findings that a health report cannot compute from the current state of the node.
 //!
 //! A finding gets into the store in one of two ways. Code that notices an incident, such as a command with an empty
-//! idempotency key, *raises* a finding. And a check that runs in the background *replaces* all its findings after each
-//! run.
+//! idempotency key, *raises* a finding. A check that runs in the background instead *replaces* its whole list of
+//! findings after each run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +51,7 @@ impl FindingStore {
         Self { host, raised: Mutex::default(), checked: Mutex::default() }
     }
 
-    /// Adds `finding`, or replaces the finding with the same code and parameters. Returns true if there was none.
+    /// Adds `finding`, or replaces the finding with the same code and parameters. Returns true if the finding is new.
     pub(crate) fn raise(&self, finding: Finding) -> bool {
         let now = self.host.now();
         let mut raised = self.raised.lock();

@@ -1,4 +1,6 @@
-//! The parts in the context of a node: its journal, its peers, its supervisor, its tracer and its stored findings.
+//! Implements [`Part`] for the components of a [`NodeContext`]: the journal, the peers, the supervisor, the tracer and
+//! the store of findings. Through that trait, a component reports its health problems and fill levels, and acts in a
+//! shutdown.
 
 use std::time::Duration;
 

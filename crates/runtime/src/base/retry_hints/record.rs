@@ -1,7 +1,8 @@
-//! The stored form of retry hints: an optional field beside the text of the last error.
+//! The stored form of [`RetryHints`]: an optional field beside the text of the last error, for example in a send's
+//! record.
 //!
-//! An earlier build skips that field, and drops it when it rewrites the record. So the hints in a record always belong
-//! to its text, and a record without hints has a text from which they can be read.
+//! An earlier build does not know that field, and drops it when it rewrites the record. So a record never pairs a new
+//! error text with stale hints. If the field is missing, the hints are parsed from the text instead.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use prost::Message;
 
 use super::{Reason, RetryHints};
 
-/// An ordinary failure is an empty message, which differs from an absent one.
+/// [`RetryHints`] as a protobuf message. An empty message means an ordinary failure, whereas an absent message means
+/// that the hints must be parsed from the error's text.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RetryHintsRecord {
     /// The code of the fault as text; empty without a fault.
@@ -29,7 +31,8 @@ impl Reason {
 }
 
 impl RetryHints {
-    /// The hints of a stored `error`. A code or a reason of a later build counts as none.
+    /// The hints of a stored `error`: from `record` if there is one, and otherwise from the text. A code or a reason
+    /// that only a later build knows becomes `None`.
     pub(crate) fn of_record(record: Option<&RetryHintsRecord>, error: &str) -> Self {
         let Some(record) = record else { return Self::from_text(error) };
         let code = FaultCode::parse(&record.code);

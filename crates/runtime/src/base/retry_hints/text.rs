@@ -1,7 +1,10 @@
-//! Reads retry hints from the text of an error. No other code decides about a retry by a text.
+//! Reads retry hints from the text of an error. No other code bases a retry decision on an error's text.
 //!
-//! Two kinds of errors have no values: one in a record of an earlier build, and one that the program has made a string.
-//! Earlier builds read the phrases of this file from all errors, so the runtime still writes them. Never change one.
+//! This is needed in two cases where only the text is known: an earlier build has stored the error without hints, or
+//! the program has turned the error into a string.
+//!
+//! Never change the phrases in this file. Earlier builds look for them in every error, so the runtime still writes
+//! them.
 
 use std::time::Duration;
 
@@ -12,17 +15,17 @@ use crate::base::stored_texts::{split_code, split_wait};
 
 /// Begins the error of an attempt that has reached its time limit.
 pub(crate) const TIMED_OUT: &str = "the attempt timed out after";
-/// Within the fault of a guard at its limit of concurrency.
+/// Part of the fault's message when calls to an external system have reached their concurrency limit.
 pub(crate) const AT_CONCURRENCY: &str = " calls are running and ";
-/// Within the fault of a guard at its rate limit.
+/// Part of the fault's message when calls to an external system have reached their rate limit.
 pub(crate) const AT_RATE: &str = "its rate limit is reached";
-/// Within the fault of a call whose handler is still running.
+/// Part of the fault's message when another application's handler may still be working on the call.
 pub(crate) const AT_WORK: &str =
     "an earlier attempt may have reached its handler, and has no answer yet";
-/// The standard library writes this before the number of an error.
+/// The standard library writes this before the number of an OS error, as in `(os error 28)`.
 const OS_ERROR: &str = "(os error ";
 
-/// The first phrase that a text contains gives the reason.
+/// The reason that each phrase stands for. If a text contains several phrases, the first in this list wins.
 const PHRASES: [(&str, Reason); 6] = [
     (AT_WORK, Reason::CalleeAtWork),
     (AT_RATE, Reason::Queued),
@@ -33,8 +36,8 @@ const PHRASES: [(&str, Reason); 6] = [
 ];
 
 impl RetryHints {
-    /// The hints that `error` has as text. A wait and a reason count anywhere. A code counts only at the beginning,
-    /// since a word such as `denied` may be part of any message.
+    /// Parses the hints out of the text `error`. A wait and a reason's phrase are recognized anywhere in the text. A
+    /// fault code is recognized only at the beginning, since a word such as `denied` may be part of any message.
     pub(crate) fn from_text(error: &str) -> Self {
         let code = split_code(error).map(|(code, _)| code);
         let phrase = PHRASES.iter().find(|(phrase, _)| error.contains(phrase));

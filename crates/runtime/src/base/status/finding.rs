@@ -22,8 +22,8 @@ pub struct Finding {
     pub message: String,
     /// When the problem began.
     ///
-    /// For a finding about sagas or dead letters, this is when the oldest of them was blocked. For any other finding,
-    /// it is when this node first saw the finding.
+    /// For a finding about sagas or dead letters, this is when the oldest of those sagas was blocked, or the oldest
+    /// dead letter was recorded. For any other finding, it is when this node first saw the finding.
     pub since: Timestamp,
     /// True if this finding makes the node not ready.
     pub is_blocking: bool,
@@ -53,8 +53,8 @@ impl FindingClass {
 }
 
 impl Finding {
-    /// Creates a finding for a health check of the program. The finding needs an operator, and leaves the node ready.
-    /// The node fills in [`since`](Self::since).
+    /// Creates a finding for a health check of the program. Its class is [`FindingClass::NeedsOperator`], and the node
+    /// stays ready. The node fills in [`since`](Self::since).
     pub fn new(code: &'static str, message: impl Into<String>) -> Self {
         Self {
             code,

@@ -1,7 +1,7 @@
 //! Writes and parses the message with which a cancelled saga answers: `saga NAME was cancelled: REASON`.
 //!
-//! A reason may be *private*, so that operators can read it, but not the saga's caller. The privacy is a mark at the
-//! end of the reason's text, and no separate field. So even a leader of an earlier build, which knows nothing of
+//! A reason may be *private*: operators can read it, but the saga's caller cannot. This is marked by a suffix on the
+//! reason's text rather than by a separate field. That way, even a leader of an earlier build, which knows nothing of
 //! private reasons, copies the mark into the answer.
 
 use crate::base::error_texts::shortened;
@@ -24,7 +24,7 @@ const CANCELLED: &str = " was cancelled";
 /// Ends a private reason.
 const PRIVATE: &str = " [not shown to its caller]";
 
-/// Shortens `reason`, and marks it as private. The request to cancel the saga records the result.
+/// Shortens `reason`, and marks it as private. The returned text is recorded with the request to cancel the saga.
 pub(crate) fn private(reason: &str) -> String {
     shortened(reason) + PRIVATE
 }
@@ -44,7 +44,8 @@ pub(crate) fn public_part(message: &str) -> &str {
     &message[..end]
 }
 
-/// True if a [`message`] says that the deadline has passed, and the saga was not failing at that time.
+/// True if a [`message`] says that the deadline has passed, and the saga was not failing (retrying a step, or paused)
+/// at that time.
 pub(crate) fn is_only_late(message: &str) -> bool {
     message.ends_with(BY_DEADLINE)
 }

@@ -1,8 +1,9 @@
-//! Finds out how long the oldest running attempt of a piece of work has run.
+//! Estimates the age of the oldest running attempt within one piece of background work, such as a subscriber.
 //!
-//! An attempt is too frequent to read the clock or to allocate for this. It only joins the current *group*, which is a
-//! counter. The next check of the health gives that group the time of the check as its date, and opens a new group. So
-//! an age is too low by at most the time between two checks.
+//! Attempts are so frequent that reading the clock or allocating for each would cost too much. Instead, a new attempt
+//! only joins the current *group*, by incrementing a counter. The next health check *dates* that group with the current
+//! time, and opens a new group. Ages are measured from that date, so they are too low by at most the time between two
+//! checks.
 
 use std::mem::take;
 use std::time::Duration;
@@ -16,11 +17,11 @@ pub(super) struct Ages {
     group: u64,
     /// How many attempts of that group are running.
     undated: u32,
-    /// The earlier groups that still have a running attempt, by number, and so the oldest first.
+    /// The earlier groups that still have a running attempt. They are sorted by number, so the oldest comes first.
     dated: VecMap<u64, DatedGroup>,
 }
 
-/// The attempts that began between two checks of the health.
+/// The attempts that began between two health checks.
 #[derive(Debug)]
 struct DatedGroup {
     /// The time of the later check.

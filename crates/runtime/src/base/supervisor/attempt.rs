@@ -1,9 +1,12 @@
 //! Runs one attempt at an item of background work, such as the delivery of an event to a subscriber.
 //!
 //! [`Work::attempt`] runs the program's code with a time limit, and catches its panic. While the code runs, an
-//! [`Attempt`] exists, by which the supervisor notices code that hangs. After a crash of the process, the attempt is
-//! also noted in a file before it begins, so that [`suspects`](super::suspects) can find an item that causes the
-//! crashes.
+//! [`Attempt`] guard exists, which lets the supervisor notice code that hangs. After a crash of the process, the
+//! attempt is also noted in a file before it begins, so that [`suspects`](super::suspects) can find an item that causes
+//! the crashes.
+//!
+//! A *suspect* is an item that was running during an earlier crash. Items that were running during two or more crashes
+//! take *turns*: they run one at a time, so that the next crash points to just one of them.
 
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -27,11 +30,12 @@ const TURN_MAX: Duration = Duration::from_secs(10);
 #[must_use = "the attempt ends when this is dropped"]
 pub(crate) struct Attempt {
     work: Work,
-    /// The note of the attempt in the file of suspects; none if it needs no note.
+    /// The attempt's note in the crash-detection file; `None` if it needs no note.
     noted: Option<Noted>,
     /// True if the program allows the attempt to take longer than `limits.stall_wait`.
     is_long: bool,
-    /// The group of the attempt in the [`Ages`](super::ages::Ages); none while the attempt rests.
+    /// The number under which [`Ages`](super::ages::Ages) tracks the attempt's age; `None` while the attempt is
+    /// [resting](Self::set_resting).
     group: Option<u64>,
 }
 
@@ -42,8 +46,8 @@ pub(crate) enum Interrupted {
     TimedOut(Duration),
     #[error("the attempt panicked{mark}{0}", mark = QUOTE)]
     Panicked(String),
-    /// The attempt did not begin, because the process has ended during this many earlier attempts at the item. Only an
-    /// operator should repeat it.
+    /// The attempt did not begin, because the process has ended during this many earlier attempts at the item. The item
+    /// should be retried only if an operator asks for it.
     #[error(
         "the process has ended during each of the last {0} attempts, as after a stack overflow, an abort or a lack \
          of memory"
@@ -52,10 +56,10 @@ pub(crate) enum Interrupted {
 }
 
 impl Work {
-    /// Runs the program's `code` for `item`, and catches its panic. While jobs are on hold, the attempt of a job never
-    /// begins.
+    /// Runs the program's `code` for `item`, and catches its panic. If an operator has started the node with
+    /// `CATGA_HOLD_JOBS=true` and this work is a job, the call waits forever instead.
     ///
-    /// `item` must have the same hash after a restart, so that crashes are counted for it.
+    /// `item` must have the same hash after a restart, because crashes are counted by that hash.
     ///
     /// # Errors
     /// When the code panics or exceeds `time_limit`, or when earlier attempts at `item` have crashed the process too
@@ -76,8 +80,8 @@ impl Work {
 
     /// Begins an attempt like [`attempt`](Self::attempt), but leaves it to the caller to run the code.
     ///
-    /// The caller must poll the returned future while the code runs. That future never ends. If `item` is a suspect
-    /// that runs alone, the future lets the next suspect begin after [`TURN_MAX`].
+    /// The caller must poll the returned future while the code runs. That future never ends. Its purpose is to pass the
+    /// turn to the next suspect after [`TURN_MAX`], if `item` is a suspect that has taken a turn.
     pub(crate) fn admit(
         &self,
         item: impl Hash,
@@ -93,7 +97,7 @@ impl Work {
     ) -> Result<(Attempt, impl Future<Output = ()> + Send), Interrupted> {
         let supervisor = &*self.0.supervisor;
         if self.is_held() {
-            // A hold lasts until the process ends.
+            // Wait forever: jobs stay on hold until the process ends.
             std::future::pending::<()>().await;
         }
 
@@ -109,7 +113,8 @@ impl Work {
     }
 
     /// Begins an attempt at `item`, which lasts until the result is dropped. This is for code that cannot be
-    /// interrupted, such as a fold. It waits neither for a hold nor for other suspects.
+    /// interrupted, such as a fold. The attempt begins at once, even if jobs are on hold or another suspect has its
+    /// turn.
     pub(crate) fn begin(&self, item: impl Hash) -> Result<Attempt, Interrupted> {
         self.begin_suspected(self.suspicion(item))
     }
@@ -126,8 +131,8 @@ impl Work {
     /// Watches one part of an attempt, such as a step of a saga, until the result is dropped. No crash is counted for
     /// it.
     ///
-    /// The part stalls after `limits.stall_wait`, or after `patience` if that is longer. The work stores only one
-    /// patience, so all its parts that have one must have the same.
+    /// The part counts as stalled after `limits.stall_wait`, or after `patience` if that is longer. A `Work` stores
+    /// only a single patience, so all calls on it that pass `Some` must pass the same value.
     pub(crate) fn watch(&self, patience: Option<Duration>) -> Attempt {
         let is_long = patience.is_some();
         let mut group = None;
@@ -141,8 +146,8 @@ impl Work {
         Attempt { work: self.clone(), noted: None, is_long, group }
     }
 
-    /// Decides whether the attempt at `item` needs a note in the file of suspects. Unless the previous process has
-    /// crashed, it needs none, and `item` is not even hashed.
+    /// Decides whether the attempt at `item` needs a note in the crash-detection file. If the previous process did not
+    /// crash, no note is needed, and `item` is not even hashed.
     fn suspicion(&self, item: impl Hash) -> Option<Suspicion> {
         if !self.0.supervisor.suspects.follows_crash() {
             return None;
@@ -150,7 +155,7 @@ impl Work {
         self.suspicion_of(&|hasher| item.hash(hasher))
     }
 
-    /// The part of [`suspicion`](Self::suspicion) that is compiled once for all types of items.
+    /// The non-generic part of [`suspicion`](Self::suspicion), which is compiled only once.
     #[cold]
     fn suspicion_of(&self, hash_item: &dyn Fn(&mut Xxh3Default)) -> Option<Suspicion> {
         let mut hasher = Xxh3Default::new();
@@ -161,22 +166,22 @@ impl Work {
 }
 
 impl Attempt {
-    /// Notes that one of several parts of the attempt is done. The attempt then ages from zero, and its work has
-    /// advanced.
+    /// Notes that one of several parts of the attempt is done. This resets the attempt's age to zero, and counts as
+    /// progress of its `Work`.
     pub(crate) fn advanced(&mut self) {
         self.work.advance(|progress| progress.restart_ageing(self.is_long, &mut self.group));
     }
 
-    /// Says whether the attempt only waits for another application. It cannot crash the process during such a wait, so
-    /// a crash is not counted for its item.
+    /// Sets whether the attempt is only waiting for another application. It cannot crash the process meanwhile, so a
+    /// crash during that wait is not counted against its item.
     pub(crate) fn set_harmless(&self, is_harmless: bool) {
         if let Some(noted) = self.noted {
             self.work.0.supervisor.suspects.set_harmless(noted, is_harmless);
         }
     }
 
-    /// Says whether the attempt only waits for parts that are [watched](Work::watch) separately. It does not age while
-    /// it rests, and ages from zero afterwards.
+    /// Sets whether the attempt is *resting*: only waiting for parts that are [watched](Work::watch) separately. The
+    /// age of a resting attempt is not tracked, and restarts from zero when the rest ends.
     pub(crate) fn set_resting(&mut self, is_resting: bool) {
         let was_resting = self.group.is_none();
         if is_resting == was_resting {

@@ -8,7 +8,8 @@ use catga_host::Environment;
 
 use crate::{Finding, FindingCode, StartFault};
 
-/// Every program reads this variable, even one that loads no configuration, so that the remedy needs no new release.
+/// Every program reads this variable, even one that loads no configuration, so that an operator can put the jobs on
+/// hold without a new release.
 const VARIABLE: &str = "CATGA_HOLD_JOBS";
 
 /// True if the environment asks for the hold.

@@ -31,8 +31,8 @@ impl WorkKind {
         }
     }
 
-    /// True for the kinds that a hold stops. Tables and projections keep folding, since commands and queries wait for
-    /// them.
+    /// True for the kinds that do not run if an operator starts the node with `CATGA_HOLD_JOBS=true`. Tables and
+    /// projections keep folding, since commands and queries wait for them.
     pub(super) fn is_job(self) -> bool {
         !matches!(self, Self::Table | Self::Projection)
     }

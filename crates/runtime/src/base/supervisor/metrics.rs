@@ -1,4 +1,5 @@
-//! Exports as Prometheus gauges how long each piece of background work has waited, and how many findings the node has.
+//! Prometheus gauges for how long each piece of background work, such as a subscriber, has gone without progress, and
+//! for how many findings (health warnings) the node has.
 
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
@@ -10,11 +11,11 @@ use crate::base::metrics::Family;
 /// The metrics of background work and of findings.
 #[derive(Debug, Default)]
 pub(crate) struct WorkMetrics {
-    /// For each piece of work: the seconds for which it has been due without advancing.
+    /// For each piece of work: for how many seconds it has had something to do without advancing.
     waited: Family<Gauge>,
     /// For each piece of work: 1 if it has stalled, and otherwise 0.
     stalled: Family<Gauge>,
-    /// For each code of a finding: the number of findings with that code.
+    /// For each finding code: the number of findings with that code.
     findings: Family<Gauge>,
 }
 

@@ -1,13 +1,14 @@
-//! Reports a send or a saga's step that has not succeeded in any attempt for some time.
+//! Reports a send or a saga's step whose attempts have all been unsuccessful for some time.
 //!
-//! A *streak* counts the attempts since the last success. It covers all sends of one command, or the same step in all
-//! sagas of one command. Each send and step also records its own failures, but those records miss two cases:
+//! A *streak* counts the attempts since the last success. It covers all sends of one command type, or the same step in
+//! all sagas of one type. Each send and step also records its own failures, but those records miss two cases:
 //!
-//! - Each item ends before it has failed often, such as a send that is replaced, or a step with `within`.
-//! - An item is postponed without end, which does not count as a failure.
+//! - Each single send or step ends before it has failed often. For example, the send is replaced by a newer one, or the
+//!   step reaches the time limit set with `within`.
+//! - A send or step is postponed again and again, which does not count as a failure.
 //!
-//! Named sends also have one streak for each name. So a name that always fails is reported although other names
-//! succeed.
+//! If the program gives its sends names, each name also has a streak of its own. So a send that always fails is
+//! reported even if the command's other sends succeed.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -22,23 +23,24 @@ use crate::{Finding, FindingCode};
 /// A streak is reported once it has this many attempts, and has lasted for [`LENGTH_MIN`].
 const ATTEMPTS_MIN: u32 = 10;
 
-/// The least time between the first and the last attempt of a reported streak.
+/// The minimum time between the first and the last attempt of a reported streak.
 const LENGTH_MIN: Duration = Duration::from_mins(1);
 
 /// How long a streak is still reported if no further attempt is made.
 const SHOWN_FOR: Duration = Duration::from_mins(15);
 
-/// How long a streak without further attempts is remembered, so that a rare attempt still continues it.
+/// How long a streak without further attempts is remembered, so that attempts that are hours apart still add up to one
+/// streak.
 const KEPT_FOR: Duration = Duration::from_hours(48);
 
-/// The most streaks that a node remembers. A limit is needed, since the names of steps and sends may contain ids.
+/// A node remembers at most this many streaks. A limit is needed, since the names of steps and sends may contain ids.
 const STREAKS_MAX: usize = 256;
 
 /// What a streak is about: the sends of a command, or one step of the sagas of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Subject<'a> {
     pub(crate) command: &'a str,
-    /// The name of the step; none for sends.
+    /// The name of the step; `None` for sends.
     pub(crate) step: Option<&'a str>,
     /// If set, the streak covers only the sends with this name.
     pub(crate) send: Option<&'a str>,
@@ -50,7 +52,8 @@ pub(crate) struct Setback<'a> {
     pub(crate) error: &'a str,
     /// How long the attempt was postponed; zero if it has failed.
     pub(crate) postponed_for: Duration,
-    /// True if another finding already names the item or the cause. The streak then adds no finding of its own.
+    /// True if another finding already reports this job, or the cause of its failure. The streak then adds no finding
+    /// of its own.
     pub(crate) is_reported: bool,
 }
 
@@ -77,7 +80,7 @@ struct Streak {
     /// The time of the last counted attempt, plus the time for which it was postponed. Attempts before then are not
     /// counted. So a backlog of a thousand sends that are all postponed until the same time counts as one attempt.
     next_due: Duration,
-    /// The error of the last attempt; none if another finding reports it.
+    /// The error of the last attempt; `None` if another finding reports it.
     error: Option<String>,
 }
 
@@ -115,12 +118,13 @@ impl Streaks {
         self.has_any.store(true, Relaxed);
     }
 
-    /// Ends the streak of `subject`, since an attempt has a result.
+    /// Ends the streak of `subject`. Called when an attempt gets an answer, even a rejection.
     pub(crate) fn end(&self, subject: Subject<'_>) {
         self.retain(&|streak| streak.subject() != subject);
     }
 
-    /// Forgets all streaks. This is for a node that stops running the jobs, and so would not learn of their successes.
+    /// Forgets all streaks. Called when this node stops running the jobs: it would not see their later successes, which
+    /// end the streaks.
     pub(crate) fn clear(&self) {
         self.retain(&|_| false);
     }
@@ -129,8 +133,8 @@ impl Streaks {
     pub(super) fn findings(&self, now: Duration) -> Vec<Finding> {
         self.retain(&|streak| now.saturating_sub(streak.next_due) < KEPT_FOR);
 
-        // The sends of a command get at most one finding. The streak of all those sends is preferred to the streak of
-        // one name, and sorts first because its `send` is none.
+        // The sends of a command get at most one finding. The streak that covers all of them takes precedence over the
+        // streak of a single name. It sorts first because its `send` is `None`.
         let all = self.all.lock();
         let mut streaks = Vec::from_iter(all.iter());
         sort_by_key(&mut streaks, |&streak| &streak.send);

@@ -1,19 +1,19 @@
 //! Finds an item that crashes the process after every start, such as an event whose handler overflows the stack.
 //!
 //! The file `attempts` in the data directory exists while a node runs, and an orderly shutdown removes it. If a start
-//! finds the file, the previous process has crashed or was killed. Only then does the node write anything for an
-//! attempt: each piece of work writes a [`note`] before each of its first attempts, and erases the note when the
-//! attempt ends. After a further crash, the notes in the file name the items that were running. These are the
-//! *suspects*.
+//! finds the file, the previous process has crashed or was killed. Only then does the node track attempts in the file.
+//! Each piece of work, such as a subscriber, is then on *probation* for its first [`PROBATION_ATTEMPTS`] attempts: it
+//! writes a [`note`] before each attempt, and erases the note when the attempt ends. After a further crash, the notes
+//! in the file name the items that were running. These are the *suspects*.
 //!
-//! | crashes in the note of an item | its next attempt | if the process crashes again |
+//! | crash count in the item's note | the item's next attempt | the count if the process crashes again |
 //! |---|---|---|
 //! | no note | runs normally; gets a note if the work is on probation | 1, if it got a note |
 //! | 1 | runs normally | 2 |
-//! | 2 or 3 | runs while no other such suspect runs, so that an innocent item can finish | one more |
+//! | 2 or 3 | takes turns with other such suspects, so that an innocent item can finish | one more |
 //! | 4 | is refused with [`Interrupted::Crashed`] | still 4 |
 //!
-//! An attempt that ends in any way erases its note, and so clears the item.
+//! An attempt that ends in any way erases its note, so its item is no longer a suspect.
 //!
 //! The file is never synced, since the operating system keeps the writes of a process that crashes. Errors of the file
 //! are ignored: a full disk must not stop work, and a lost note only delays the detection.
@@ -47,22 +47,23 @@ const CRASHES_ALONE: u16 = 2;
 /// item so often.
 const CRASHES_MAX: u16 = 4;
 
-/// A suspect is forgotten after this many starts without an attempt at it. Another node has then presumably done the
-/// item.
+/// A suspect is forgotten after this many starts without an attempt at it. By then, another node has presumably
+/// processed the item.
 const STARTS_MAX: u16 = 16;
 
-/// The most notes that a start reads. This is twice the number of attempts that the default limits allow at once.
+/// A starting node reads at most this many notes. This is twice the number of attempts that the default limits allow at
+/// once.
 const NOTES_MAX: u64 = 8192;
 
 /// The items whose attempts were running when earlier processes of this node crashed.
 #[derive(Debug)]
 pub(super) struct Suspects {
     files: Arc<dyn Files>,
-    /// The path of the file; none on a node without a data directory.
+    /// The path of the file; `None` on a node without a data directory.
     path: Option<PathBuf>,
-    /// None unless the previous process has crashed.
+    /// `None` unless the previous process has crashed.
     notes: Option<Mutex<Notes>>,
-    /// Held by the one suspect of several crashes whose turn it is.
+    /// Suspects with at least [`CRASHES_ALONE`] crashes take turns by holding this lock.
     alone: tokio::sync::Mutex<()>,
 }
 
@@ -90,7 +91,8 @@ struct InheritedNote {
 pub(super) struct Suspicion {
     /// The hash of the work and the item.
     item: u64,
-    /// The crashes during earlier attempts at the item; zero if only the probation of its work asks for the note.
+    /// The crashes during earlier attempts at the item; zero if the item is not a suspect, and needs a note only
+    /// because its work is on probation.
     crashes: u16,
 }
 
@@ -108,7 +110,8 @@ impl Suspects {
         let notes = path.as_ref().and_then(|path| match files.open(path, Open::Write) {
             Ok(file) => Notes::inherit(file).ok(),
             Err(_) => {
-                // There was no crash. The empty file tells the next start if this process ends in one.
+                // There was no crash. Create the empty file: if this process crashes, the file stays behind and tells
+                // the next start.
                 let _ = files.open(path, Open::Create);
                 None
             }
@@ -122,7 +125,7 @@ impl Suspects {
     }
 
     /// Decides whether the attempt at `item` needs a note: it does if the item is a suspect, or its work is on
-    /// probation. Uses up one attempt of the work's `probation`.
+    /// probation. Decrements `probation`, the number of probation attempts that the work has left.
     pub(super) fn suspicion(&self, probation: &AtomicU32, item: u64) -> Option<Suspicion> {
         let notes = self.notes.as_ref()?;
         let crashes = notes.lock().inherited.get(&item).map_or(0, |note| note.crashes);
@@ -132,7 +135,7 @@ impl Suspects {
     }
 
     /// Waits for the turn of a suspect that must run alone. The next such suspect waits until the result is dropped.
-    /// For any other attempt, this returns none at once.
+    /// For any other attempt, this returns `None` at once.
     pub(super) async fn turn(&self, suspicion: Option<Suspicion>) -> Option<impl Send + '_> {
         match suspicion.map(|suspicion| suspicion.crashes) {
             Some(CRASHES_ALONE..CRASHES_MAX) => Some(self.alone.lock().await),
@@ -150,8 +153,8 @@ impl Suspects {
         let mut notes = self.notes.as_ref().expect("a suspicion comes from notes").lock();
         let inherited = notes.inherited.remove(&item).map(|note| note.slot);
         if crashes >= CRASHES_MAX {
-            // The note stays in the file, since another item may crash the process before the owner of the work has
-            // recorded this refusal.
+            // Leave the note in the file. Another item may crash the process before the caller has recorded this
+            // refusal (as a dead letter, say), and the next process must then refuse this item again.
             return Err(Interrupted::Crashed(crashes));
         }
 
@@ -163,8 +166,8 @@ impl Suspects {
         Ok(Noted { slot, note })
     }
 
-    /// Erases the note of an attempt while it runs none of the program's code, and writes the note again afterwards.
-    /// The attempt keeps its slot meanwhile.
+    /// Erases an attempt's note if `is_harmless`, meaning that the attempt currently runs none of the program's code.
+    /// Otherwise writes the note again. The attempt keeps its slot meanwhile.
     pub(super) fn set_harmless(&self, noted: Noted, is_harmless: bool) {
         let notes = self.notes.as_ref().expect("a slot comes from notes").lock();
         let note = if is_harmless { None } else { Some(noted.note) };
@@ -178,7 +181,7 @@ impl Suspects {
         notes.free.push(noted.slot);
     }
 
-    /// Removes the file, which tells the next start that this process has not crashed.
+    /// Removes the file. Its absence tells the next start that this process has not crashed.
     pub(super) fn close(&self) {
         if let Some(path) = &self.path {
             let _ = self.files.remove(path);
@@ -187,8 +190,8 @@ impl Suspects {
 }
 
 impl Notes {
-    /// Reads the notes of earlier processes. Drops those that have expired, counts this start in the others, and moves
-    /// them to the beginning of the file.
+    /// Reads the notes of earlier processes. Drops the notes that have reached [`STARTS_MAX`]. Increments `starts` in
+    /// the others, and moves them to the beginning of the file.
     fn inherit(file: Arc<dyn File>) -> io::Result<Self> {
         let len = file.len()?.min(NOTES_MAX * Note::LEN as u64);
         let mut bytes = vec![0; len as usize];
@@ -211,7 +214,7 @@ impl Notes {
         Ok(notes)
     }
 
-    /// Writes `note` into `slot`, or erases the slot if `note` is none.
+    /// Writes `note` into `slot`, or erases the slot if `note` is `None`.
     fn write(&self, slot: usize, note: Option<Note>) {
         let bytes = note.map_or([0; Note::LEN], Note::encode);
         let _ = self.file.write_at(&bytes, (slot * Note::LEN) as u64);

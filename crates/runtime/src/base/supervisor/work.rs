@@ -1,8 +1,10 @@
-//! [`Work`], the handle through which the owner of a piece of background work reports to the supervisor.
+//! [`Work`], the handle through which a piece of background work, such as a subscriber, reports to the supervisor.
 //!
-//! The owner says whether items wait, when the work advances, and when it cannot reach what it needs. From these
-//! reports, this file derives the findings `work-stalled` and `work-failing`. The methods that run the program's code
-//! are in [`attempt`](super::attempt).
+//! The code that drives the work reports whether items (such as events) are waiting, when the work advances, and when
+//! it cannot reach what it needs. From these reports, this file derives the findings `work-stalled` and `work-failing`.
+//! The methods that run the program's code are in [`attempt`](super::attempt).
+//!
+//! Work is *due* while it has something to do. The "clock" below measures how long it has been due without advancing.
 //!
 //! | state | event | next state |
 //! |---|---|---|
@@ -45,7 +47,8 @@ pub(super) struct WorkState {
     pub(super) supervisor: Arc<Supervisor>,
     pub(super) kind: WorkKind,
     pub(super) name: String,
-    /// After a crash: how many more attempts get a note in the file of suspects. See [`PROBATION_ATTEMPTS`].
+    /// After a crash: how many more attempts are noted in a file before they begin, to find an item that crashes the
+    /// process. See [`PROBATION_ATTEMPTS`].
     pub(super) probation: AtomicU32,
     progress: Mutex<Progress>,
 }
@@ -60,7 +63,8 @@ impl WorkState {
 }
 
 impl Work {
-    /// Says whether items wait. Even without such items, the work is due while an attempt runs or an outage lasts.
+    /// Sets whether items are waiting. Even without such items, the work is due while an attempt runs or an outage
+    /// lasts.
     pub(crate) fn set_waiting(&self, is_waiting: bool) {
         self.change(|progress| progress.is_waiting = is_waiting);
     }
@@ -114,22 +118,22 @@ impl Work {
         self.0.progress.lock().outage.clone()
     }
 
-    /// Wraps `code`, so that a running profile counts the time of its polls for this work.
+    /// Wraps `code`, so that the profiler, if it is on, attributes the time of each poll to this work.
     pub(crate) fn timed<F>(&self, code: F) -> Timed<F> {
         self.0.supervisor.profiler.timed(self.0.kind.word(), &self.0.name, code)
     }
 
-    /// Runs `fold`, so that a running profile counts its time for this work.
+    /// Runs `fold`, and lets the profiler, if it is on, attribute the time to this work.
     pub(crate) fn time<T>(&self, fold: impl FnOnce() -> T) -> T {
         self.0.supervisor.profiler.time(self.0.kind.word(), &self.0.name, fold)
     }
 
-    /// True if a hold stops this work.
+    /// True if this work must not run, because an operator has started the node with `CATGA_HOLD_JOBS=true`.
     pub(super) fn is_held(&self) -> bool {
         self.0.supervisor.is_held && self.0.kind.is_job()
     }
 
-    /// Applies `change`. If the work was idle and becomes due by that, its wait begins now.
+    /// Applies `change`. If that turns idle work into due work, the clock starts now.
     pub(super) fn change<T>(&self, change: impl FnOnce(&mut Progress) -> T) -> T {
         let mut progress = self.0.progress.lock();
         let was_due = progress.is_due();
@@ -159,13 +163,14 @@ impl Work {
     /// The finding about an outage or a stall of this work, if it has one.
     pub(super) fn finding(&self) -> Option<Finding> {
         let finding = match self.outage() {
-            // A single failure is no finding yet. It happens, for example, when a server closes an idle connection.
+            // A single failure is not reported, unless the work has stalled. One failure happens, for example, when a
+            // server closes an idle connection.
             Some(WorkOutage { failures, last_error: error })
                 if failures > 1 || self.is_stalled() =>
             {
                 FindingCode::WorkFailing.finding(format!("{self} cannot continue: {error}"))
             }
-            // Work that is on hold is expected to stall, and the hold has its own finding.
+            // Do not report a stall if the jobs are on hold: it is expected, and the hold has its own finding.
             _ if self.is_stalled() && !self.is_held() => {
                 let cause = match self.0.progress.lock().attempts_running {
                     0 => "see its status and the log",

@@ -1,5 +1,5 @@
 //! Reports a finished command in three ways: its stage timings go to the metrics, a slow command is logged, and its
-//! spans are exported if the tracer keeps them.
+//! spans are exported if the tracer selects them (for example, because the trace is sampled).
 //!
 //! A command has one span, with a child span for each stage. If the command was forwarded and the peer has exported no
 //! spans for it, this node also builds the peer's spans from the timings in the response.
@@ -14,7 +14,7 @@ use prometheus_client::metrics::counter::Counter;
 use super::finished::{CommandOrigin, CommandResult, FinishedCommand, PeerRun};
 use super::stages::{STAGE_NAMES, Stage, Stages};
 
-/// The target of the lines about slow commands, so that a filter can exclude them.
+/// The log target for slow commands. It is separate, so that a log filter can exclude those lines.
 const SLOW: &str = "catga_runtime::slow";
 
 /// Reports the finished commands of one message type as metrics, log lines and spans.
@@ -136,7 +136,7 @@ impl CommandObserver {
     }
 
     /// Builds a child span of `parent` for each stage that took any time. The spans follow each other from `start`.
-    /// `node` is the peer on which the stages ran, or none for this node.
+    /// `node` is the peer on which the stages ran, or `None` for this node.
     fn stage_spans(
         &self,
         parent: OpenSpan,

@@ -19,11 +19,13 @@ pub(crate) enum CommandOrigin {
     Peer,
 }
 
-/// The result of a command without the types of its reply and its error, for metrics, logs and spans.
+/// A command's result for metrics, logs and spans. Unlike an [`Answer`], it is not generic over the reply and error
+/// types.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CommandResult<'a> {
     Done,
-    /// The handler has rejected the command with this code. The code is unknown if the rejection is already encoded.
+    /// The handler has rejected the command with this code. The code is `None` if the rejection is only available in
+    /// serialized form.
     Rejected(Option<&'a str>),
     Failed(&'a Fault),
     /// The caller has stopped waiting for the answer.
@@ -46,10 +48,10 @@ impl<'a> CommandResult<'a> {
 /// A command that has ended.
 pub(super) struct FinishedCommand<'a> {
     pub(super) origin: CommandOrigin,
-    /// None if the id is not known, as for a dropped command.
+    /// `None` if the id is not known, as for a dropped command.
     pub(super) id: Option<MessageId>,
     pub(super) result: CommandResult<'a>,
-    /// None if the node exports no spans.
+    /// `None` if the node exports no spans.
     pub(super) span: Option<OpenSpan>,
     /// When the command began, on the clock of the host.
     pub(super) started: Duration,

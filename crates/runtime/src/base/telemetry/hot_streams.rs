@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use crate::base::context::NodeContext;
 use crate::base::error_texts::ErrorWatch;
 
-/// The most streams in one bucket. A bucket that reaches this number keeps only the hotter half of its streams.
+/// The limit on the streams in one bucket. A bucket that reaches this number keeps only the hotter half of its streams.
 const STREAMS_MAX: usize = 256;
 
 /// The length of one bucket.
@@ -27,7 +27,7 @@ pub enum Contended {
     /// A stream.
     #[default]
     Stream,
-    /// A tag. The [`StreamName`] that comes with this value holds the text of the tag.
+    /// A tag. In a [`HotStream`], the [`StreamName`] then holds the text of the tag.
     Tag,
 }
 
@@ -48,7 +48,7 @@ pub struct Contention {
 impl Contention {
     /// The number of commands that waited.
     pub fn commands(&self) -> u64 {
-        // One command may wait in both ways, so the sum could count it twice.
+        // Take the maximum, not the sum: one command may wait in both ways, and must not count twice.
         self.waits_for_turn.max(self.waits_for_verdict)
     }
 
@@ -80,8 +80,8 @@ pub(crate) struct HotStreams(Mutex<Vec<Bucket>>);
 struct Bucket {
     /// Which ten seconds these are, counted from the start of the host's clock.
     number: u64,
-    /// Taken when the bucket was created. The key of a stream may name a person, so the bucket is discarded if any
-    /// person is erased after this point.
+    /// The journal offset at which the bucket was created. The key of a stream may name a person, so the bucket is
+    /// discarded if any person is erased after this point.
     since: ErrorWatch,
     /// The sum over all streams, including those that were dropped from `streams`.
     total: Contention,

@@ -7,8 +7,8 @@ use catga_telemetry::{NodeTracer, Span, Work};
 
 /// Returns the span of an attempt that began at `started` and ends now, as a child of the trace context `parent`.
 ///
-/// Returns none if the span is not to be exported. The tracer keeps the spans of sampled traces, and a limited number
-/// of slow or failed attempts.
+/// Returns `None` if the span is not to be exported. The tracer exports all spans of sampled traces, and a limited
+/// number of other spans if the attempt was slow or has failed.
 pub(crate) fn job_span(
     tracer: &NodeTracer,
     name: &str,

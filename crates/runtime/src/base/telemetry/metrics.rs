@@ -22,7 +22,7 @@ use crate::base::metrics::Family;
 /// The metrics of stages, of the telemetry itself, and of the leadership.
 #[derive(Debug, Default)]
 pub(crate) struct TelemetryMetrics {
-    /// None if the program has not started telemetry. The metrics of stages and spans are not registered then.
+    /// `None` if the program has not started telemetry. The metrics of stages and spans are not registered then.
     pub(crate) tracer: Option<Arc<NodeTracer>>,
     /// Whether logs and spans may show the text of a fault.
     pub(crate) texts: FaultTexts,
@@ -65,7 +65,7 @@ impl TelemetryMetrics {
         metrics
     }
 
-    /// Creates the observer that reports the commands with the name `message`. None without a tracer.
+    /// Creates the observer that reports the commands with the name `message`. `None` without a tracer.
     pub(crate) fn observer(&self, message: &'static str) -> Option<Arc<CommandObserver>> {
         let tracer = self.tracer.clone()?;
         let seconds = STAGE_NAMES.map(|stage| {
@@ -74,8 +74,9 @@ impl TelemetryMetrics {
         Some(Arc::new(CommandObserver { tracer, texts: self.texts, message, seconds }))
     }
 
-    /// Prepares a scrape: copies the current losses and the leadership into their metrics. Returns the start of the
-    /// page, which is the text of the unprefixed metrics. The caller appends the main registry.
+    /// Prepares a scrape: copies the counts of lost log lines and spans, and the leadership state, into their metrics.
+    /// Returns the start of the page, which is the text of the unprefixed metrics. The caller appends the main
+    /// registry.
     pub(crate) fn begin_page(&self, journal: &dyn Journal) -> String {
         self.lost_lines.inner().fetch_max(BackgroundWriter::lost_lines(), Ordering::Relaxed);
         let lost_spans = self.tracer.as_ref().map_or(0, |tracer| tracer.lost_spans());

@@ -77,7 +77,8 @@ struct Recording {
     host: Arc<dyn Host>,
     began: Duration,
     until: Duration,
-    /// The frames by kind and then by name. The maps need no limit, since a program has a fixed number of names.
+    /// The times of each piece of code, by its kind and then by its name. The maps need no limit, since a program has a
+    /// fixed number of names.
     frames: VecMap<&'static str, VecMap<String, Arc<Frame>>>,
 }
 
@@ -102,12 +103,12 @@ struct PollStart {
 #[derive(Debug)]
 struct Timer {
     frame: Arc<Frame>,
-    /// None before the first poll.
+    /// `None` before the first poll.
     last_poll_end: Option<Duration>,
 }
 
 impl Profiler {
-    /// Begins the profile `id`, unless a profile is running. Returns false if the running profile has another id, so
+    /// Begins the profile `id`, unless a profile is running. Returns false only if the running profile has another id:
     /// a repeated request for the same profile succeeds.
     pub(crate) fn start(&self, host: &Arc<dyn Host>, id: u64, length: Duration) -> bool {
         let began = host.now();
@@ -125,7 +126,7 @@ impl Profiler {
         true
     }
 
-    /// The times of the running profile so far, or of the last profile. None if there has been no profile.
+    /// The times of the running profile so far, or of the last profile. `None` if there has been no profile.
     pub(crate) fn last(&self) -> Option<NodeProfile> {
         let last = self.last.lock();
         let Recording { id, host, began, until, frames } = last.as_ref()?;
@@ -160,7 +161,7 @@ impl Profiler {
         Timer::around(&mut timer, run)
     }
 
-    /// Creates the timer for one call. If the profile has ended, switches the profiler off and returns none.
+    /// Creates the timer for one call. If the profile has ended, switches the profiler off and returns `None`.
     #[cold]
     fn timer(&self, kind: &'static str, name: &str) -> Option<Box<Timer>> {
         let mut last = self.last.lock();
@@ -170,7 +171,7 @@ impl Profiler {
             return None;
         }
 
-        // `get` comes first, because `entry` needs an allocated name.
+        // Try `get` first, because `entry` needs the name as an allocated `String`.
         let frames = frames.entry(kind).or_default();
         let frame = frames.get(name).cloned().unwrap_or_else(|| {
             let frame = Frame { host: Arc::clone(host), until: *until, times: Mutex::default() };

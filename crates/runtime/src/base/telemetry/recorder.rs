@@ -15,7 +15,7 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    /// Switches the recorder on for good. Further calls have no effect.
+    /// Switches the recorder on permanently. Further calls have no effect.
     pub(crate) fn start(&self, now: Duration) {
         self.since.get_or_init(|| now);
     }

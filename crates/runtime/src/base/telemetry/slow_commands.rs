@@ -13,10 +13,10 @@ use super::{CommandResult, Stopwatch};
 use crate::base::context::NodeContext;
 use crate::base::error_texts::{ErrorWatch, shortened};
 
-/// The most commands in each list.
+/// Each list keeps at most this many commands.
 const KEPT_MAX: usize = 256;
 
-/// The most commands that are added to each list in one second. An overloaded node fails many commands, and listing
+/// At most this many commands are added to each list per second. An overloaded node fails many commands, and listing
 /// all of them would add to its load.
 const PER_SECOND_MAX: u32 = 100;
 
@@ -26,9 +26,9 @@ const PER_SECOND_MAX: u32 = 100;
 pub struct NotedCommand {
     /// The name of the command.
     pub message: &'static str,
-    /// The id of the command; none if the node did not admit it.
+    /// The id of the command; `None` if the node did not admit it.
     pub id: Option<MessageId>,
-    /// Where the journal has recorded the command; none if it is not recorded.
+    /// Where the journal has recorded the command; `None` if it is not recorded.
     pub position: Option<Position>,
     /// The id of the command's trace.
     pub trace: Option<u128>,
@@ -43,7 +43,7 @@ pub struct NotedCommand {
     /// The name and the duration of each stage that took any time, including the stages on the node `forwarded_to`.
     /// Empty without telemetry.
     pub stages: Vec<(&'static str, Duration)>,
-    /// The node that ran the command. None if this node ran it, or if the other node has not reported its stages.
+    /// The node that ran the command. `None` if this node ran it, or if the other node has not reported its stages.
     pub forwarded_to: Option<NodeName>,
 }
 
@@ -53,7 +53,7 @@ pub struct NotedCommand {
 pub struct NotedCommands {
     /// The commands, newest first.
     pub commands: VecDeque<NotedCommand>,
-    /// How many commands were left out because too many came within one second, since recording began.
+    /// The total number of commands that were left out of the list because too many arrived within one second.
     pub skipped: u64,
     /// The second that `added_in_second` refers to, on the clock of the host.
     second: u64,
@@ -70,9 +70,10 @@ pub(crate) struct AnsweredCommand<'a> {
     pub(crate) id: Option<MessageId>,
     pub(crate) position: Option<Position>,
     pub(crate) context: &'a Context,
-    /// Taken when the call began. If a person was erased since then, the text of a fault may quote their data.
+    /// The journal offset at which the call began. If a person was erased since then, the text of a fault may quote
+    /// their data.
     pub(crate) watch: ErrorWatch,
-    /// The stopwatch of the command, which must not be finished yet. None without telemetry.
+    /// The stopwatch of the command, which must not be finished yet. `None` without telemetry.
     pub(crate) stopwatch: Option<&'a Stopwatch>,
 }
 
@@ -111,8 +112,8 @@ impl SlowCommands {
         }
     }
 
-    /// Returns the list of slow commands and the list of failed commands, each with at most `most` entries. With
-    /// `message`, they have only the commands of that name.
+    /// Returns the list of slow commands and the list of failed commands, each with at most `most` entries. If
+    /// `message` is given, they contain only the commands with that name.
     ///
     /// The texts of faults are decrypted for an operator, so the result must not be stored or logged.
     pub(crate) fn read(
@@ -132,7 +133,7 @@ impl SlowCommands {
 }
 
 impl NotedCommands {
-    /// Copies the newest `most` commands. With `message`, only the commands of that name count.
+    /// Copies the newest `most` commands. If `message` is given, only the commands with that name count.
     fn last(&self, message: Option<&str>, most: usize) -> Self {
         let chosen = self
             .commands

@@ -10,18 +10,18 @@ use catga_journal::EntryTimes;
 
 /// The stages of a command, in the order in which it passes through them.
 ///
-/// A response to a peer lists the durations in this order, and the peer reads them by position. So a new stage cannot
-/// join that list, and needs a new field in the response.
+/// A response to a peer lists the durations in this order, and the peer reads them by position. Adding a stage to that
+/// list would break peers with an older build, so a new stage needs a new field in the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
-    /// The middleware at the edge, validation, and the wait for a place among the commands in flight.
+    /// The middleware added with `Builder::edge`, validation, and the wait for a place among the commands in flight.
     Admit,
     /// All earlier attempts, which ended in a conflict or a change of leader.
     Retry,
     /// The wait for a leader and for its answer. This includes the stages on the leader.
     Forward,
-    /// The waits before the handler can run: for an earlier call with the same key, for the views, and after a conflict
-    /// for the command's turn on the stream.
+    /// The waits before the handler can run: for an earlier call with the same idempotency key, for the views to catch
+    /// up, and (after a conflict) for the command's turn on the stream.
     CatchUp,
     /// The handler and its layers, including the loading of streams.
     Handler,
@@ -67,7 +67,7 @@ pub(crate) struct PeerStages {
 }
 
 impl PeerStages {
-    /// Reads the stages from the fields of a peer's response. None unless there is one number for each stage; a peer
+    /// Reads the stages from the fields of a peer's response. `None` unless there is one number for each stage; a peer
     /// that measures no stages sends an empty list.
     pub(crate) fn read(micros: &[u32], is_exported: bool) -> Option<Box<Self>> {
         let micros = <[u32; STAGE_NAMES.len()]>::try_from(micros).ok()?;
@@ -123,7 +123,7 @@ impl StageClock {
     ///
     /// Entering an earlier stage starts a new attempt, and moves the time of the previous attempt to [`Stage::Retry`].
     pub(super) fn enter(&mut self, stage: Stage, now: Duration) {
-        // `divide` passes times from the past, which may lie before the start of the current stage.
+        // Never go back in time: `divide` passes past times, which may lie before the start of the current stage.
         let now_us = self.since_us.max(now.as_micros() as u64);
         let micros = &mut self.stages.micros;
         micros[self.current as usize] += now_us - self.since_us;
@@ -142,7 +142,7 @@ impl StageClock {
     /// Splits the current stage, the wait for a verdict, into `Queue`, `Sync`, `Replicate` and `Apply`.
     ///
     /// The command cannot observe these stages while it waits. They are reconstructed afterwards, from the `times` of
-    /// the log entry with its effect, and from the time at which this node `synced` that entry.
+    /// the log entry that contains the command's effect, and from the time at which this node `synced` that entry.
     pub(super) fn divide(&mut self, times: &EntryTimes, synced: Option<Duration>) {
         self.current = Stage::Queue;
         self.enter(Stage::Sync, times.appended);

@@ -22,10 +22,10 @@ pub(crate) struct Stopwatch {
     origin: CommandOrigin,
     /// When the command began, on the clock of the host.
     started: Duration,
-    /// The span of the command. None if the node has no collector to export spans to.
+    /// The span of the command. `None` if the node has no collector to export spans to.
     span: Option<OpenSpan>,
-    /// Only one task uses the stopwatch, so this lock is never contended. The lock is needed because that task holds
-    /// shared references.
+    /// Only one task uses the stopwatch, so this lock is never contended. The lock is needed only because that task has
+    /// just `&self` access.
     state: Mutex<State>,
 }
 
@@ -46,7 +46,7 @@ impl Stopwatch {
     /// Begins to time a command.
     ///
     /// If the node exports spans, this opens the span of the command and stores its trace in the command's context.
-    /// Only then is the function `context` called.
+    /// Otherwise the closure `context` is not called.
     pub(crate) fn begin<'c>(
         observer: &Arc<CommandObserver>,
         origin: CommandOrigin,
@@ -124,7 +124,7 @@ impl Stopwatch {
             return (Vec::new(), None);
         }
 
-        // Entering the last stage adds the time of the current one.
+        // Enter the last stage, so that the clock adds the time spent in the current stage.
         state.clock.enter(Stage::Show, self.observer.tracer.host().now());
         let mut stages = state.clock.stages;
         if let Some(peer) = &state.peer {
@@ -150,15 +150,15 @@ impl Stopwatch {
         id: MessageId,
     ) -> Option<PeerStages> {
         if matches!(result, CommandResult::Done | CommandResult::Rejected(_)) {
-            // A peer repeats its request if a command is slow. The repeated request gets the answer without running
-            // the handler, and is not reported, because the first request reports the command.
+            // Do not report a command that got its answer without running the handler. That happens when a peer repeats
+            // its request for a slow command, and the first request already reports the command.
             let mut state = self.state.lock();
             state.is_reported |= !state.has_run;
         }
         self.report(result, Some(id))
     }
 
-    /// Passes the command to the observer, and returns its stages. Returns none if it was already reported.
+    /// Passes the command to the observer, and returns its stages. Returns `None` if it was already reported.
     fn report(&self, result: CommandResult<'_>, id: Option<MessageId>) -> Option<PeerStages> {
         let mut state = self.state.lock();
         if std::mem::replace(&mut state.is_reported, true) {

@@ -1,7 +1,7 @@
-//! Repeats the request of one call until it has a final answer, or its time is over.
+//! Repeats the request of one call until it gets a final answer or times out.
 //!
-//! Several attempts may run at once, since a request that has no response may be lost. [`Attempts`] remembers whether any
-//! of them may have run the command, so that the call does not report "not executed" wrongly.
+//! Several attempts may be in flight at once, since a request without a response may have been lost. [`Attempts`]
+//! remembers whether any of them may have run the command, so that the call never wrongly reports "not executed".
 
 use std::future::poll_fn;
 use std::task::{Poll, ready};
@@ -25,13 +25,13 @@ use crate::calls::request;
 /// The pauses after attempts that have failed.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
 
-/// The most by which the callee's deadline precedes the caller's, so that its fault arrives in time.
+/// The callee gets a deadline up to this much earlier than the caller's, so that its timeout fault arrives in time.
 const RETURN_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// What the attempts of one call have shown.
 #[derive(Default)]
 pub(super) struct Attempts {
-    /// True if an attempt that has ended may have run.
+    /// True if the callee may have run an attempt that has failed or was dropped.
     pub(super) is_in_doubt: bool,
     pub(super) has_response: bool,
     /// How many attempts have failed, for the backoff.
@@ -43,7 +43,8 @@ pub(super) struct Attempts {
 enum Next {
     /// The call ends with this answer.
     Answer(CallAnswer),
-    /// The call makes no further attempt, and waits for those that run. The callee's handler may be running already.
+    /// The call makes no further attempt, and waits for those in flight: one of them may be running the handler
+    /// already.
     Stop,
     /// The callee was too busy for this attempt. The call waits for its other attempts, which may have been admitted.
     Wait(Fault),
@@ -68,7 +69,8 @@ impl Attempts {
         let is_command = repeat == Repeat::Command;
         let mut probing = None;
         let answer = loop {
-            // Only a few jobs keep trying a callee that seems down. Each other job ends here, and is postponed.
+            // Only a few jobs get a permit to keep trying a callee that seems down. Any other job ends its call here,
+            // and is postponed.
             let seems_down = || self.failures > NODES_TRIED || link.is_down();
             if kind == CallKind::Job && probing.is_none() && running.is_empty() && seems_down() {
                 let Ok(permit) = link.probing.try_acquire() else { break None };
@@ -91,7 +93,7 @@ impl Attempts {
                 pace.note_begun(now, is_alone, left);
             }
 
-            // Waits for the end of an attempt, or for the time of the next one.
+            // Wait until an attempt ends, or until the next one is due.
             let ended = poll_fn(|cx| {
                 ready!(running.poll_next_unpin(cx)).map_or(Poll::Pending, Poll::Ready)
             });
@@ -115,8 +117,8 @@ impl Attempts {
                 Next::Wait(fault) => self.note(fault),
                 Next::Retry(fault) => {
                     self.note(fault);
-                    // The callee may have refused a repetition in favour of an earlier attempt. Now that no attempt can
-                    // have arrived, the command may be sent again.
+                    // Undo any `Next::Stop`, which assumed that an earlier attempt was running at the callee. All
+                    // attempts have now ended and none of them has run, so the command may be sent again.
                     if is_command && !self.is_in_doubt && running.is_empty() {
                         pace.resume();
                     }
@@ -148,8 +150,9 @@ impl Attempts {
         has_time: impl Fn() -> bool,
     ) -> Next {
         match answer {
-            // Only the node that has begun a job without a `Tx` may run it again. If that node was killed and has
-            // restarted, another attempt may reach it.
+            // `NotRepeated` means that the callee refuses to run the call again, since the handler takes no `Tx`. Only
+            // the node that began a job may run it again, for example after that node was killed and has restarted. So
+            // try a job a few more times: the next attempt may reach that node.
             Ok(CallAnswer { said: Said::NotRepeated, .. })
                 if kind == CallKind::Job && was_last && self.failures < NODES_TRIED =>
             {
@@ -167,7 +170,8 @@ impl Attempts {
                 is_external: false,
                 ..
             }) if is_of_one_node(&fault) => Next::Retry(fault),
-            // The callee has refused the call before any handler got it, so a direct call may try again.
+            // The callee was overloaded, and refused the call before any handler ran. A direct call may safely try
+            // again.
             Ok(CallAnswer {
                 said: Said::Fault(fault), recorded_at: None, postponed: None, ..
             }) if fault.code() == FaultCode::Overloaded
@@ -192,14 +196,15 @@ fn callee_at_work() -> Fault {
     Fault::new(FaultCode::InDoubt, AT_WORK).with_reason(FaultReason::CalleeAtWork)
 }
 
-/// Tells the callee a deadline a little before the time `left` ends. Returns `left`, cut to the longest useful time.
+/// Sets the deadline header to a little less than the time that is `left`. Returns `left`, capped at twice the longest
+/// deadline that a callee grants.
 fn set_deadline(request: &mut CallRequest, left: Duration) -> Duration {
     let left = left.min(request::DEADLINE_MAX * 2);
     request.headers.set(header::DEADLINE, (left - RETURN_TIME_MAX.min(left / 10)).as_millis());
     left
 }
 
-/// True if another node, or the same one after an election, would not fail in this way.
+/// True if `fault` is specific to one node, so that another node, or the same one after an election, may succeed.
 fn is_of_one_node(fault: &Fault) -> bool {
     use FaultCode::{
         HistoryDamaged, InDoubt, LogUnavailable, NotLeader, PositionNotReached, ShuttingDown,

@@ -1,7 +1,8 @@
-//! Relates the first calls of a link to the copy of the callee's events.
+//! Checks that are needed before the callee's events are first copied into this journal.
 //!
-//! A copy must not repeat events that this journal has from before the import. And a job must not run before a copy
-//! `.from_now()` has begun, or the copy would miss the events of that job.
+//! Copying must not duplicate events that this journal recorded itself before it had the import. And if the import
+//! copies events `.from_now()`, no job may be sent before the starting point is recorded, or the events that the job
+//! causes would be missed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +15,8 @@ use crate::base::context::{NodeContext, last_event};
 use crate::base::race::yield_now;
 
 impl Link {
-    /// Fails if a copy from the callee's first event would repeat events of this journal. That happens if a module has
-    /// moved without `imports hand-over`.
+    /// Fails if copying the callee's events from the beginning would duplicate events of this journal. That happens if
+    /// a module has moved to the callee without `imports hand-over`.
     pub(crate) async fn check_first_copy(&self, journal: &dyn Journal) -> Result<(), Fault> {
         let Some(name) = self.first_own_event(journal).await? else { return Ok(()) };
         let message = format!(
@@ -25,18 +26,19 @@ impl Link {
         Err(Fault::new(FaultCode::DependencyUnavailable, message))
     }
 
-    /// The name of an event in this journal that a copy from the callee's first event would repeat.
+    /// The name of an event in this journal that would be duplicated by copying the callee's events from the beginning.
     pub(crate) async fn first_own_event(
         &self,
         journal: &dyn Journal,
     ) -> Result<Option<Arc<str>>, Fault> {
-        // Events of the copied types may be copies from another shard.
+        // Skip the check once any shard has answered: this journal's events of these types may be copies from that
+        // shard.
         if let Some(shard) = &self.shard
             && shard.has_any_answered(journal).await?
         {
             return Ok(None);
         }
-        // A copy `.from_now()` repeats nothing.
+        // An import `.from_now()` copies no past events, so it duplicates nothing.
         if self.first_read.is_some() {
             return Ok(None);
         }
@@ -56,8 +58,8 @@ impl Link {
         Ok(None)
     }
 
-    /// Waits until a copy `.from_now()` has recorded where it begins. Otherwise a saga could miss the event that its own
-    /// step has caused at the callee.
+    /// If the import copies events `.from_now()`, waits until its starting point is recorded. Otherwise a saga could
+    /// miss the event that its own step causes at the callee.
     pub(crate) async fn wait_for_first_read(
         &self,
         node: &NodeContext,

@@ -1,7 +1,7 @@
 //! Decides when the next attempt of one call begins.
 //!
-//! After a failure, the next attempt follows a backoff. If an attempt stays without a response for [`PATIENCE`], a hedged
-//! attempt begins beside it, provided that the link's [`Budget`] allows one.
+//! After a failure, the next attempt follows a backoff. If an attempt has no response for [`PATIENCE`], a *hedged*
+//! attempt is sent in parallel, provided that the link's [`Budget`] allows one.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::{Link, PATIENCE, Repeat};
 use crate::calls::hedging::Budget;
 use crate::calls::permits::CallKind;
 
-/// The pause of a call that must wait for the [`Budget`] of further attempts.
+/// If the [`Budget`] allows no hedged attempt, the call asks again after this pause.
 const HEDGE_PAUSE: Duration = Duration::from_millis(250);
 
 /// The plan for the further attempts of one call.
@@ -17,21 +17,21 @@ pub(super) struct Pace<'a> {
     link: &'a Link,
     kind: CallKind,
     repeat: Repeat,
-    /// None if no further attempt is planned.
+    /// When the next attempt is due; `None` if no further attempt is planned.
     pub(super) next_at: Option<Duration>,
     may_repeat: bool,
     /// How long the latest attempt may stay without a response before the next one begins.
     patience: Duration,
     /// The ticket of the latest attempt.
     last: Ticket,
-    /// No hedged attempt begins before this time, while the transport would [report a loss](Self::is_watched).
+    /// As long as the transport [reports lost requests](Self::is_watched), no hedged attempt begins before this time.
     watched_until: Option<Duration>,
 }
 
-/// Identifies one attempt to the link's [hedging](crate::calls::hedging), for the case that it gets a response.
+/// Identifies an attempt, so that its response can be reported to the link's [hedging](crate::calls::hedging).
 #[derive(Clone, Copy, Default)]
 pub(super) struct Ticket {
-    /// How many attempts up to this one were paid from the budget.
+    /// How many of this call's attempts, up to and including this one, were charged to the budget.
     hedges: u32,
     number: u64,
 }
@@ -50,7 +50,8 @@ impl<'a> Pace<'a> {
         }
     }
 
-    /// Returns a ticket if an attempt with a body of `bytes` may begin now. `is_alone` is true if no other attempt runs.
+    /// Returns a ticket if an attempt with a body of `bytes` may begin now. `is_alone` is true if no other attempt
+    /// runs.
     pub(super) fn admit(&mut self, now: Duration, is_alone: bool, bytes: usize) -> Option<Ticket> {
         if self.next_at? > now {
             return None;
@@ -70,7 +71,8 @@ impl<'a> Pace<'a> {
         Some(self.last)
     }
 
-    /// Notes that an attempt has begun `now`, with the time `left`, and plans the hedged attempt after it.
+    /// Notes that an attempt has begun `now`, and plans the hedged attempt after it. `left` is the call's remaining
+    /// time.
     pub(super) fn note_begun(&mut self, now: Duration, is_alone: bool, left: Duration) {
         if !is_alone {
             self.patience *= 2;
@@ -102,8 +104,9 @@ impl<'a> Pace<'a> {
         self.repeat == Repeat::Command
     }
 
-    /// True for a direct query on a transport that reports lost requests. A query without a response is then only slow,
-    /// so it is hedged just once, shortly before its deadline, in case the transport has missed a loss.
+    /// True for a query that the program awaits, if the transport reports lost requests. If such a query has no
+    /// response, it is most likely just slow. It is hedged only once, shortly before its deadline, in case the
+    /// transport has missed a loss.
     fn is_watched(&self) -> bool {
         self.kind == CallKind::Direct
             && self.repeat == Repeat::Query

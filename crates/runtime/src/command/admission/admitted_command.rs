@@ -35,15 +35,16 @@ pub(crate) struct AdmittedCommand<'c> {
     pub(crate) forwarded: Option<Box<ForwardedState>>,
     /// Set if a send or a saga runs the command. The writes of that job then commit together with the command's effect.
     pub(crate) joined: Option<&'c JoinedJob<'c>>,
-    /// Set while the handler runs on a follower of a balanced cluster. It names the leader that orders the effect.
+    /// Set while the handler runs on a balanced follower, which runs commands itself instead of forwarding them. It
+    /// names the leader to which the effect is sent for appending to the log.
     pub(crate) orderer: Option<Box<Orderer>>,
     /// Measures the stages of the command. It is `None` without telemetry.
     pub(crate) stopwatch: Option<&'c Stopwatch>,
     /// The term in which this node led when the handler began. If set, the effect is valid only in that term.
     pub(crate) term: Option<u64>,
-    /// True if an overloaded peer may reject the command early.
+    /// True if an overloaded peer may reject the command at once when it is forwarded there.
     pub(crate) is_rejectable: bool,
-    /// Holds `id` in the session, and knows whether the outcome of an attempt is unknown.
+    /// Keeps `id` marked as in flight in the node's session, and notes whether the outcome of an attempt is unknown.
     pub(in crate::command) session_guard: SessionGuard<'c>,
     pub(super) _permit: SemaphorePermit<'c>,
     pub(super) _backlog: BacklogEntry<'c>,
@@ -52,7 +53,8 @@ pub(crate) struct AdmittedCommand<'c> {
 /// What the receiving node keeps for a command that a peer has forwarded.
 #[derive(Debug, Default)]
 pub(crate) struct ForwardedState {
-    /// The ids that the peer will never retry. The effect passes them on to the engine.
+    /// The message ids that the peer will never retry. The effect carries them to the engine, which can then forget
+    /// them.
     pub(crate) acks: SessionAcks,
     /// The answer that the last attempt has proposed. The peer gets these bytes.
     pub(crate) proposed: RecordedAnswer,
@@ -111,7 +113,8 @@ impl<'c> AdmittedCommand<'c> {
         }
     }
 
-    /// The acknowledgements that an effect of the command carries. They come from the session that has issued its id.
+    /// The message ids that the engine may forget. Every effect of the command carries them. They come from the node
+    /// that has issued the command's id: this node, or the peer that has forwarded the command.
     pub(crate) fn acks(&self) -> SessionAcks {
         match &self.forwarded {
             Some(forwarded) => forwarded.acks.clone(),
@@ -130,7 +133,8 @@ impl<'c> AdmittedCommand<'c> {
     /// Notes whether the outcome of a proposed effect is unknown. If the command ends in that state, the session keeps
     /// its id for a retry.
     pub(crate) fn set_in_doubt(&mut self, in_doubt: bool) {
-        // A send or a saga never retries under the same id. The conditions of the job reject a duplicate effect.
+        // Never keep the id if a send or a saga runs the command. Such a job retries under a new id, and relies on its
+        // own conditions to reject a second effect.
         self.session_guard.in_doubt = in_doubt && self.joined.is_none();
     }
 }

@@ -38,11 +38,11 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// The commands of this node, from their arrival to their end.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    /// While the backlog has at most this many commands, it causes no early rejection.
+    /// Up to this many commands, the backlog never causes a new command to be rejected.
     free_backlog: usize,
     /// The number of commands that wait or run.
     commands: AtomicUsize,
-    /// How many of the `commands` wait for a permit.
+    /// How many of the `commands` wait for a permit. Permits limit how many commands run at once.
     waiting: AtomicUsize,
     /// The number of calls that wait or run for each id or key, so that a retry is not counted as a further command.
     /// Only calls that arrived while the node was saturated are tracked.
@@ -53,8 +53,8 @@ pub(super) struct Backlog {
     late: AtomicU64,
     /// See [`CommandCounts::rejected`].
     rejected: AtomicU64,
-    /// The time to the deadline of the last command that arrived while the node was saturated. It serves as a typical
-    /// deadline of the backlog.
+    /// How much time the most recent command had until its deadline, taken as typical for the whole backlog. Updated
+    /// only while the node is saturated.
     last_remaining_us: AtomicU64,
     /// When the meters are updated next, on the host's clock.
     next_sample_us: AtomicU64,
@@ -73,7 +73,7 @@ struct Meters {
     overload: OverloadDetector,
 }
 
-/// The estimate by which a new command would wait too long.
+/// The numbers behind a prediction that a new command would wait too long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Overload {
     /// The number of commands in the backlog.
@@ -107,8 +107,8 @@ impl Backlog {
         Self { free_backlog, ..Self::default() }
     }
 
-    /// True if the backlog exceeds half of `free_backlog`. Early rejections may hold the backlog at `free_backlog`, and
-    /// the node must still count as saturated then.
+    /// True if the backlog exceeds half of `free_backlog`. The threshold is below `free_backlog` because rejections can
+    /// keep the backlog from growing past that size, and the node must still count as saturated then.
     fn is_saturated(&self) -> bool {
         self.commands.load(Relaxed) > self.free_backlog / 2
     }
@@ -204,8 +204,9 @@ impl Backlog {
         (throughput > 0.0).then_some(throughput)
     }
 
-    /// Counts an early rejection, unless the deadline of the rejected command is far shorter than the deadlines in the
-    /// backlog. Such commands are always rejected, so counting them would keep the node overloaded forever.
+    /// Counts a rejection for the [`OverloadDetector`], unless the rejected command had less than half the typical time
+    /// until its deadline. Such commands may be rejected even under a load that the node can handle, so counting them
+    /// could keep it in the overloaded state forever.
     pub(super) fn count_rejection(&self, overload: Overload) {
         if micros(overload.remaining) >= self.last_remaining_us.load(Relaxed) / 2 {
             self.rejected.fetch_add(1, Relaxed);

@@ -47,10 +47,11 @@ pub(super) fn owner_and_command(key: &IdempotencyKey) -> (&str, &str) {
     key.scope.rsplit_once('\n').unwrap_or_default()
 }
 
-/// The tenant of a call, if the call has a key whose scope does not include that tenant.
+/// The call's tenant, if the call has an idempotency key that is not scoped to that tenant; otherwise `None`.
 ///
-/// That is the case if the key belongs to the program itself, or to a principal that the program has named. Two tenants
-/// can then use the same key by mistake, which [`check_tenant`] detects.
+/// The scope includes the tenant if a server has authenticated the caller. It does not if the key belongs to the
+/// program itself, or to a principal that the program has set in the context. Two tenants can then use the same key by
+/// mistake, which [`check_tenant`] detects.
 pub(crate) fn tenant_outside_key_scope(context: &Context) -> Option<&str> {
     let tenant = context.tenant.as_deref()?;
     let is_scope_without_tenant =
@@ -75,8 +76,9 @@ pub(crate) fn check_tenant(
         return Ok(());
     }
 
-    // A key without an owner is the program's own, so only the program can correct it. The fault may reach no one but
-    // the program's caller, so a warning is raised too. A call that is not refused always gets the warning.
+    // Warn in two cases. If the key was recorded without a tenant, the call is not refused, so only the warning shows
+    // the mistake. If the key has no owner, the program itself chose it and needs a fix. The fault below may reach only
+    // the program's client, so the developer needs the warning.
     if recorded_tenant.is_none() || context.owner_of_key().is_none() {
         let what = match recorded_tenant {
             Some(_) => "by two tenants, so the second was refused",

@@ -28,8 +28,8 @@ impl CommandIdentity {
     }
 }
 
-/// The value to which the watermark of a command advances when the command ends. The watermark serves only as a
-/// one-time signal, so this is not an offset of the journal.
+/// Signals that a command has ended. Each running command has a `Watermark` (a counter that tasks can wait on), which
+/// advances to this value once. Despite its type, this is not a journal offset.
 pub(crate) const FINISHED: Offset = Offset(1);
 
 /// The commands that run on this node, by id or key.

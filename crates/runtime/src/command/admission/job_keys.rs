@@ -1,9 +1,10 @@
 //! Defines the idempotency keys under which this application records the jobs of other applications. Such a job is a
 //! send or a saga step of the calling application, whose command runs here.
 //!
-//! The engine commits only the first effect with a given key. For example, a job and its withdrawal use the same key,
-//! so only one of them commits. An effect that does not come from a handler records a [`JobMark`] in place of its
-//! payload hash, so the engine needs no special rule for such effects.
+//! The engine commits only the first effect with a given key. For example, when the caller withdraws (cancels) a job,
+//! the withdrawal is recorded under the job's key, so either the job or its withdrawal commits, but never both. To tell
+//! them apart, an effect that does not come from a handler records a [`JobMark`] in place of its payload hash. The
+//! engine therefore needs no special rule for such effects.
 
 use catga_core::Context;
 use catga_engine::IdempotencyKey;
@@ -11,8 +12,8 @@ use catga_engine::IdempotencyKey;
 use super::PayloadHashes;
 use super::call_context::scoped_key;
 
-/// The owner in the scope of every job key. The text is stored, so it must not change. It cannot collide with the id of
-/// a user, since those ids have no blanks.
+/// Keys are scoped to an owner, normally the calling user. This is the owner of all job keys. The text is stored, so it
+/// must not change. It cannot collide with the id of a user, since those ids have no blanks.
 pub(crate) const OWNER: &str = "remote job";
 
 /// The suffix that the key of a job gets if the caller does not wait for the job's saga to end.
@@ -29,13 +30,14 @@ pub(crate) enum JobMark {
     HandlerBegun = 3,
     /// The job has failed with a fault that no retry can change. The recorded answer is the code of that fault.
     Failed = 4,
-    /// The effect holds an answer that running the command did not record, such as the answer of an edge layer.
+    /// The effect holds an answer that the command itself did not record, such as one from an edge layer (middleware
+    /// around the whole call).
     Answered = 5,
 }
 
 impl JobMark {
-    /// The reserved hashes that an effect with this mark records. The payload of a real command has the hash of a mark
-    /// with a chance of only 3 in 10^19.
+    /// The reserved hashes that an effect with this mark records. The chance that a real payload hashes to one of the
+    /// marks is only 3 in 10^19.
     pub(crate) fn hashes(self) -> PayloadHashes {
         PayloadHashes { exact: 0x6361_7467_612e_6a00 + self as u64, digest: 0 }
     }

@@ -8,8 +8,8 @@ use catga_engine::KEYS_IN_STATE;
 
 use crate::base::context::{Feature, NodeContext};
 
-/// The longest retention that a caller may request. It equals the age at which a compaction removes a recorded answer,
-/// unless the key of that answer is still remembered.
+/// The longest retention that a caller may request. Compaction removes a recorded answer once it has this age and its
+/// key has expired.
 const RETENTION_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// Checks that `time` is a valid key retention.
@@ -38,8 +38,8 @@ pub(super) async fn admit_key_retention(
 ) -> Result<(), Fault> {
     check_key_retention(retention).map_err(|why| Fault::invalid(format!("`{name}`: {why}")))?;
 
-    // A cluster activates a new engine version within a second after its last member is upgraded, so a short wait may
-    // save the command from failing.
+    // Wait briefly for the required engine version instead of failing at once: a cluster activates it within a second
+    // after its last member is upgraded.
     if node.journal.engine().active < KEYS_IN_STATE {
         let until = node.host.now().saturating_add(remaining);
         node.wait_for(Feature::Forgetting, until).await;

@@ -29,7 +29,7 @@ impl Admission {
     ///
     /// # Errors
     /// When the id or key belongs to a different command, the id has expired, or the earlier attempt outlasts the
-    /// deadline. Also when a new key has already begun a saga or exceeds `limits.keys`, or a read fails.
+    /// deadline. Also when the key has already begun a saga, a new key would exceed `limits.keys`, or a read fails.
     pub(crate) async fn look_up(
         &self,
         call: &AdmittedCommand<'_>,
@@ -117,7 +117,7 @@ impl Admission {
                 let ordered_digests = form.orders.map(|order| with_order(hashes.digest, order));
                 has_same_bytes
                     || ordered_digests.contains(&recorded_digest)
-                    // The earliest builds have recorded the digest without any order hash.
+                    // The earliest builds recorded the digest alone, without mixing in a hash of the element order.
                     || hashes.digest == recorded_digest
             })
         };
@@ -127,8 +127,8 @@ impl Admission {
         if is_recorded(&as_sent) || shape.password_forms.iter().any(is_recorded) {
             Ok(offset)
         } else if recorded_digest == 0 && shape.has_unordered_data {
-            // The effect was recorded without a digest. So this may be a different command, or the same one with its
-            // sets and maps in another order.
+            // The effect was recorded without a digest (a hash that ignores the order of elements). There is no way to
+            // tell a different command from the same one with its sets and maps in another order.
             Err(ambiguous_payload(call.id, key))
         } else {
             Err(mismatch(call.id, key))

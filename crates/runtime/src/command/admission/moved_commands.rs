@@ -30,7 +30,8 @@ impl Admission {
             return Ok(None);
         }
 
-        // The key may have begun a saga here, whose answer this lookup cannot return.
+        // Fail if the key has begun a saga here: the command has then run, but this lookup cannot return a saga's
+        // answer.
         if let Some(key) = &key
             && self.saga_keys.may_have(key)
         {

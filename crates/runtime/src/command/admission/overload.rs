@@ -1,5 +1,9 @@
-//! Sheds load: rejects a new command at once if it would miss its deadline in the backlog, or if a table is too far
-//! behind the journal. The caller gets the fault `overloaded`, with the time after which to try again.
+//! Sheds load: rejects a new command at once if it would miss its deadline in the backlog, or if a table (a view in a
+//! database) is too far behind the journal. The caller gets the fault `overloaded`, with the time after which to try
+//! again.
+//!
+//! A command that passes these checks can still get the same fault. `wait_for_permit`, in `permits.rs`, returns it if
+//! the command waits too long for room under `limits.in_flight`.
 
 use std::time::Duration;
 
@@ -18,7 +22,8 @@ const LOG_TARGET: &str = "catga_runtime::command::admission::overload";
 pub(crate) enum ShedReason<'a> {
     /// The command would wait too long behind the commands in the backlog.
     Backlog(Overload),
-    /// The table with this gate is too far behind the journal.
+    /// A table is too far behind the journal. The [`TableGate`] is the limit that this table sets on the journal's
+    /// growth.
     Table(&'a TableGate),
 }
 
@@ -123,8 +128,8 @@ impl Admission {
         let id = context.message_id;
         let Some(identity) = CommandIdentity::of(key.as_ref(), id) else { return false };
 
-        // The earlier attempt may advance during these checks. They follow the order in which a command passes through
-        // the three states, so that the attempt is found in at least one.
+        // Check in the order in which a command moves: waiting, running, recorded. An earlier attempt that moves on
+        // between two checks is then still found by the later one.
         self.backlog.contains(&identity)
             || self.in_flight.contains(&identity)
             || self.node.journal.lookup(id.unwrap_or_default(), key.as_ref(), hashes.exact)
@@ -134,8 +139,8 @@ impl Admission {
 
 /// True if the command that the current task sends may be rejected early.
 ///
-/// The commands of deliveries, sends and saga steps may not. Their number is already bounded, and they would starve
-/// for as long as other callers keep the node overloaded.
+/// False inside a subscriber's delivery, a send or a saga step. The number of their commands is already bounded, and
+/// they would starve for as long as other callers keep the node overloaded.
 pub(super) fn is_call_rejectable() -> bool {
     CallSite::current() != CallSite::Attempt
 }

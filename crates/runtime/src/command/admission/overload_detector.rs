@@ -6,13 +6,13 @@
 //!
 //! | state | window | condition | next state |
 //! |---|---|---|---|
-//! | normal | up to 1 s | the node is saturated, and many are late | overloaded |
+//! | normal | up to 1 s | the node has a large backlog and a leader, and many are late | overloaded |
 //! | normal | up to 1 s | otherwise | normal |
 //! | overloaded | 10 s | many are late, or more commands were rejected than finished | overloaded |
 //! | overloaded | 10 s | otherwise | normal |
 //!
-//! The detector is updated only when a command arrives, so an idle time can stretch a window. The counts of a window
-//! that is far too long are stale, and lead to the normal state.
+//! The detector is updated only when a command arrives, so an idle time can stretch a window. If a window has lasted
+//! far too long (10 s when normal, 20 s when overloaded), its counts are ignored and the next state is normal.
 
 use std::time::Duration;
 
@@ -30,9 +30,9 @@ const LATE_MIN: u64 = 16;
 pub(super) struct CommandCounts {
     /// Commands that finished before their deadlines.
     pub(super) finished: u64,
-    /// Commands that missed their deadlines, or got no permit.
+    /// Commands that missed their deadlines, or waited too long for a permit to run.
     pub(super) late: u64,
-    /// Commands that were rejected early.
+    /// Commands that were rejected on arrival, because they were expected to miss their deadlines.
     pub(super) rejected: u64,
 }
 
@@ -61,8 +61,9 @@ impl OverloadDetector {
             self.is_overloaded = is_saturated && many_are_late && !is_stale;
             self.is_overloaded || !is_saturated || length >= NORMAL_WINDOW
         } else if length >= OVERLOADED_WINDOW {
-            // The backlog estimates waits with a margin of two, so it may reject up to half of the commands even if all
-            // could finish in time. Rejections prove that the overload lasts only if they exceed that half.
+            // An overloaded node rejects a command whose estimated wait exceeds half the time to its deadline. With
+            // that safety margin, it may reject up to half of the commands even if all could finish in time. So
+            // rejections keep the node overloaded only if they outnumber the finished commands.
             let rejected = counts.rejected.saturating_sub(self.counts_at_start.rejected);
             let most_are_rejected = rejected > finished;
             let is_stale = length >= 2 * OVERLOADED_WINDOW;

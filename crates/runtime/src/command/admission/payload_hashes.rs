@@ -1,8 +1,9 @@
 //! Hashes the payload of a command, to tell a retry from a different command with the same id or key.
 //!
 //! A hash of the bytes is not enough, since a command with a `HashSet` may be encoded in another order each time. So an
-//! effect also records a *digest*, which ignores the order of elements. An *order hash* of the decoded command is mixed
-//! into the digest, so that the order still matters in lists and tuples.
+//! effect also records a *digest*, which ignores the order of elements. But `["ann", "bob"]` and `["bob", "ann"]` must
+//! still differ in a list or a tuple. So an *order hash*, which covers the order within the decoded command's lists and
+//! tuples, is mixed into the digest.
 
 use catga_core::{Format, HashKey, payload_hash};
 use prost::Message;
@@ -13,8 +14,8 @@ pub(crate) struct PayloadHashes {
     /// The hash of the payload's bytes.
     #[prost(fixed64, tag = "1")]
     pub(crate) exact: u64,
-    /// A hash that is equal for payloads that differ only in the order of their elements. Zero means that there is no
-    /// digest, so the digest of a command is never zero.
+    /// A hash that is equal for payloads that differ only in the order of their elements. Zero is reserved for "no
+    /// digest"; a computed digest is always at least 1.
     #[prost(fixed64, tag = "2")]
     pub(crate) digest: u64,
 }

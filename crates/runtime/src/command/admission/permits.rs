@@ -41,7 +41,7 @@ impl Admission {
         let acquired = timeout(&*self.node.host, wait, self.permits.acquire_many(needed)).await;
         match acquired {
             Ok(Ok(permit)) => Ok(permit),
-            // The semaphore closes when the node has drained.
+            // `close` has run: the node is shutting down, and its last commands have ended.
             Ok(Err(_closed)) => Err(shutting_down()),
             Err(_elapsed) => {
                 entry.count_permit_timeout();

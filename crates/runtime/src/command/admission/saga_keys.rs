@@ -2,12 +2,13 @@
 //! `Saga`, or back.
 //!
 //! The two kinds of handler store their keys in different places. The engine remembers the key of a transaction, while
-//! the key of a saga is part of the name of the saga's stream. So a new saga checks the engine, and a new transaction
-//! checks for the stream.
+//! the key of a saga is part of the name of the saga's stream. So a new saga asks the engine whether it knows the key,
+//! and a new transaction checks whether the saga's stream exists. If both run at the same moment, each check may miss
+//! the other. The node then warns.
 //!
-//! Most commands never begin a saga, and should not pay for that read. The first saga of a command that has a key
-//! therefore writes an empty *marker record*, `catga.agenda/keyed/COMMAND`. A transaction checks for the stream only if
-//! the marker exists.
+//! Most commands never begin a saga, and should not pay for reading that stream. So the first time that a command
+//! begins a saga with an idempotency key, it writes an empty *marker record*, `catga.agenda/keyed/COMMAND`. A
+//! transaction checks for the stream only if the marker exists.
 
 use std::sync::Arc;
 
@@ -46,7 +47,7 @@ impl SagaKeys {
             return false;
         }
 
-        // A watch reports each write only once, so the entry must not stay.
+        // Remove the entry: its watch reports a write only once, so the next call would take the command for unmarked.
         unmarked.remove(command);
         true
     }
@@ -83,10 +84,10 @@ impl SagaKeys {
     }
 }
 
-/// Refuses a saga whose key a transaction has recorded.
+/// Refuses to begin a saga if a `Tx` handler has already recorded its idempotency key.
 ///
-/// Returns the writes to add to the first effect of the saga. If the command has no marker record yet, they create the
-/// marker and the record that the command was [`handled`] in this journal.
+/// Returns the writes to add to the first effect of the saga. If the command has no marker record yet, they create it,
+/// along with the [`handled`] record, which says that the command has had an effect in this journal.
 pub(crate) async fn admit_saga(
     journal: &dyn Journal,
     key: &IdempotencyKey,
@@ -103,8 +104,8 @@ pub(crate) async fn admit_saga(
     Ok(writes)
 }
 
-/// Refuses a follower's `effect` if it begins a saga whose key a transaction has recorded. The follower has checked
-/// this in [`admit_saga`], but it may lag, so the leader checks again.
+/// Refuses a follower's `effect` if it begins a saga with a key that a `Tx` handler has already recorded. The follower
+/// has checked this in [`admit_saga`], but it may lag, so the leader checks again.
 pub(crate) fn admit_forwarded(journal: &dyn Journal, effect: &Effect) -> Result<(), Fault> {
     for condition in &effect.conditions {
         // An effect that begins a saga requires the stream of that saga to be absent.
@@ -117,7 +118,7 @@ pub(crate) fn admit_forwarded(journal: &dyn Journal, effect: &Effect) -> Result<
     Ok(())
 }
 
-/// Warns if a transaction has recorded `key`, although a saga has begun with that key. This happens if the transaction
+/// Warns if `key`, with which a saga has begun, was also recorded by a `Tx` handler. This happens if the transaction
 /// was being committed at the moment when the saga began, so that neither check saw the other.
 pub(crate) fn report_overlap(node: &NodeContext, key: &IdempotencyKey) {
     let has_tx =
@@ -147,10 +148,10 @@ fn marker_of(command: &str) -> StreamName {
     StreamName::from_stored(["catga.agenda/keyed/", command].concat())
 }
 
-/// The streams that a saga with `key` can have.
+/// The possible stream names of a saga that began with `key`.
 ///
-/// A key without an owner has two. The name of a saga's stream distinguishes an empty principal from no principal,
-/// while the scope of a key does not.
+/// There is one name if the key has an owner (the caller to which it is scoped), and there are two otherwise. That is
+/// because a stream name distinguishes an empty principal from no principal, while a key's scope does not.
 fn saga_streams_of(key: &IdempotencyKey) -> impl Iterator<Item = StreamName> {
     let (owner, command) = owner_and_command(key);
     let key = key.key.as_str();

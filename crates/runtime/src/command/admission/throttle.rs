@@ -24,7 +24,8 @@ use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;
 
-/// A table counts as slow once it has throttled commands for this long. A break of this length ends the period.
+/// A table counts as slow once it has throttled commands for this long. A pause of the same length, with no command
+/// throttled, restarts the count.
 const LONG_PERIOD: Duration = Duration::from_secs(10);
 
 /// The gates of all tables of a node.
@@ -84,8 +85,8 @@ impl Throttle {
         self.gates().iter().any(|gate| gate.excess(node) > 0)
     }
 
-    /// The gate of a table whose lag is more than twice the allowed lag, if there is one. Waiting has not slowed the
-    /// callers enough then, so new commands are rejected.
+    /// Finds a closed gate whose allowed offset the journal has passed by more than the gate's margin. Making commands
+    /// wait has not slowed the callers enough in that case, so new commands are rejected.
     pub(super) fn overrun_gate(&self, node: &NodeContext) -> Option<&TableGate> {
         let mut gates = self.gates().iter().map(Arc::as_ref);
         gates.find(|gate| {
@@ -121,8 +122,9 @@ impl Throttle {
         }
     }
 
-    /// Like [`wait`](Self::wait), for events that the node records without a command. Without this wait, a copy or a
-    /// replay of many events would leave a table so far behind that all callers are rejected.
+    /// Like [`wait`](Self::wait), for events that the node records without a command. Without this wait, copying many
+    /// events from another application, or replaying them, would leave a table so far behind that all callers are
+    /// rejected.
     pub(crate) async fn wait_in_background(&self, node: &NodeContext) {
         if self.is_needed(node) {
             Box::pin(self.wait(node, Duration::MAX)).await;

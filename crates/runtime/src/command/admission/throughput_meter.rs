@@ -1,8 +1,9 @@
 //! Measures how many commands a second this node can finish.
 //!
-//! The meter divides time into windows of about a second, and reports the best throughput of the last minute. The
-//! throughput of a quiet node reflects only its load. So the meter reports nothing unless one of these windows shows
-//! the node's capacity: the node was saturated throughout that window, under one leader.
+//! The meter divides time into windows of about a second, and reports the best throughput of the last minute. A quiet
+//! node's throughput shows only how many commands arrived, and not how many it could finish. So the meter reports
+//! nothing unless the node was *saturated* (it had a large backlog of commands) throughout at least one window, with no
+//! change of the leader.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,7 +14,8 @@ const WINDOW: Duration = Duration::from_secs(1);
 /// How long a closed window is remembered.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 
-/// A saturated window is used before it is closed, once it has this length and [`EARLY_FINISHED_MIN`] commands.
+/// A saturated window that is still open already counts once it is this long and [`EARLY_FINISHED_MIN`] commands have
+/// finished in it.
 const EARLY_LENGTH_MIN: Duration = Duration::from_millis(100);
 
 /// How many commands must have finished in a saturated window before it is used early.
@@ -24,7 +26,8 @@ const EARLY_FINISHED_MIN: u64 = 1024;
 pub(super) struct Sample {
     /// The time on the host's clock.
     pub(super) at: Duration,
-    /// The number of commands that have finished in time since the node started.
+    /// The number of commands that have finished since the node started, without those counted as late for their
+    /// deadline.
     pub(super) finished: u64,
     /// The term of the leader, if the node is saturated and knows a leader.
     pub(super) saturated_in_term: Option<u64>,
@@ -37,7 +40,7 @@ pub(super) struct ThroughputMeter {
     window_start: Sample,
     /// The closed windows, oldest first. There are at most 60.
     closed: VecDeque<Window>,
-    /// The open window, if it can already be used.
+    /// The open window, if it is saturated and has reached `EARLY_LENGTH_MIN` and `EARLY_FINISHED_MIN`.
     open: Option<Window>,
 }
 
@@ -45,7 +48,7 @@ pub(super) struct ThroughputMeter {
 #[derive(Clone, Copy, Debug)]
 struct Window {
     end: Duration,
-    /// The finished commands a second.
+    /// Commands finished per second.
     throughput: f64,
     /// True if the node was saturated under one leader throughout the window, and finished at least one command.
     shows_capacity: bool,

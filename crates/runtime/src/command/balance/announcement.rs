@@ -1,4 +1,5 @@
-//! The message in which a balanced node tells its peers which commands, schedules and subscribers it can run.
+//! The message in which a balanced node tells its peers which commands, schedules and subscribers it can run. A node is
+//! *balanced* if it runs handlers even as a follower.
 
 use catga_core::sorted::sort;
 use prost::Message;
@@ -34,8 +35,9 @@ pub(crate) struct Announcement {
 impl Announcement {
     /// Records the crates and the build of a node that has nothing but subscribers. Does nothing for any other node.
     ///
-    /// Peers recognize another release of their own program by the names that they have in common. If a node has only
-    /// subscribers, and the new release renames them, then only the crates are left in common.
+    /// A node recognizes a peer as another release of its own program if they share the name of a command, a schedule
+    /// or a subscriber. If the program has only subscribers and the new release renames them, no such name is shared,
+    /// and only the crate names show that it is the same program.
     pub(crate) fn set_origin(&mut self, crates: &[&str], build: Option<u64>) {
         let has_other_work = self.commands().next().is_some() || !self.schedules.is_empty();
         if has_other_work || crates.is_empty() {
@@ -49,8 +51,9 @@ impl Announcement {
 
     /// True if the two nodes may run releases of the same program.
     ///
-    /// They may if they share the name of a command, a schedule or a subscriber, or if they are different builds of one
-    /// crate. Two nodes of the same build with different subscribers are two roles of one executable, not two releases.
+    /// They may if they share the name of a command, a schedule or a subscriber, or if they are different builds whose
+    /// subscribers come from the same crate. A shared crate does not count within one build: there, different
+    /// subscribers mean two roles of one executable, not two releases.
     pub(super) fn may_be_release_of(&self, other: &Self) -> bool {
         let is_same_build = self.build.is_some() && self.build == other.build;
         self.commands().any(|name| other.has_command(name))

@@ -1,7 +1,8 @@
-//! Stores the announcements of this node and of its reachable balanced peers.
+//! Stores the announcements of this node and of its reachable balanced peers. An announcement lists the commands,
+//! schedules and subscribers that a node can run.
 //!
-//! The directory answers which peer can run a command or a subscriber, and which workloads this node owns. `polling.rs`
-//! keeps it current.
+//! The directory answers which peer can run a command or a subscriber, and which workloads this node owns, that is,
+//! which subscribers and jobs it runs for the whole cluster. `polling.rs` keeps the directory current.
 
 use std::future::pending;
 
@@ -53,7 +54,7 @@ impl Directory {
         Self { state, ownership_changes: Watermark::default(), losses: Watermark::default() }
     }
 
-    /// The announcement to send to peers. None while this node starts or cannot use its journal, and after it has
+    /// The announcement to send to peers. `None` while this node starts or cannot use its journal, and after it has
     /// withdrawn the announcement or stopped.
     pub(crate) fn own(&self) -> Option<Announcement> {
         let state = self.state.lock();
@@ -114,7 +115,7 @@ impl Directory {
         let mut state = self.state.lock();
         state.round_robin = state.round_robin.wrapping_add(1);
         let mut handlers = state.peers.iter().filter(|(_, peer)| contains(&peer.durable, command));
-        // The remainder is none if no peer has the handler.
+        // `checked_rem` returns `None` if no peer has the handler.
         let index = state.round_robin.checked_rem(handlers.clone().count())?;
         handlers.nth(index).map(|(name, _)| name.clone())
     }
@@ -136,8 +137,8 @@ impl Directory {
         self.state.lock().peers.values().any(|peer| contains(&peer.subscribers, name))
     }
 
-    /// True if the subscriber `name` belongs to another program: at least one reachable peer has the subscriber, and
-    /// none of those peers may be a release of the program on this node.
+    /// True if the subscriber `name` belongs to another program. That is, at least one reachable peer has the
+    /// subscriber, and no such peer could be running a release of this node's program.
     pub(crate) fn is_of_another_program(&self, name: &str) -> bool {
         let state = self.state.lock();
         let mut peers = state.peers.values().filter(|peer| contains(&peer.subscribers, name));
@@ -172,7 +173,7 @@ impl Directory {
         let ownership = if state.is_announced && state.has_journal {
             Ownership::of(node, &state.own, &state.peers, &journal.leadership())
         } else {
-            // The peers get no announcement from this node, and take its workloads over.
+            // Own nothing: this node sends no announcement now, so its peers take over its workloads.
             Ownership::default()
         };
         if ownership != state.ownership {
@@ -181,7 +182,7 @@ impl Directory {
         }
     }
 
-    /// Finds a peer that has no saga in common with this node, although both have sagas. One node runs all sagas of a
+    /// If this node has sagas, finds a peer that also has sagas but none of the same ones. One node runs all sagas of a
     /// cluster, so such a pair is a mistake in the deployment.
     pub(crate) fn peer_with_other_sagas(&self) -> Option<NodeName> {
         let state = self.state.lock();

@@ -1,8 +1,8 @@
 //! Reports the leader's head to balanced followers, and keeps the latest report on each follower.
 //!
-//! The *head* is the leader's term, applied offset and journal time. A follower's own journal may be behind or ahead of
-//! the leader's. So the follower uses the reported head to estimate the journal time, and to check that the leader has
-//! applied an effect.
+//! The *head* is the leader's term, applied offset and journal time (the clock by which timers become due). A
+//! follower's own journal may be behind or ahead of the leader's. So the follower uses the reported head to estimate
+//! the journal time, and to check that the leader has applied an effect.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -30,7 +30,7 @@ struct ReportedHead {
 }
 
 impl Balancer {
-    /// The head to report to a follower; none unless this node leads. `has_handler` says whether this node has the
+    /// The head to report to a follower; `None` unless this node leads. `has_handler` says whether this node has the
     /// handler that the follower has asked about.
     pub(crate) fn own_head(&self, has_handler: bool) -> Option<LeaderHead> {
         let leadership = self.node.journal.leadership();
@@ -43,7 +43,8 @@ impl Balancer {
         })
     }
 
-    /// Stores a `head` that the leader has reported in response to a request from the time `asked_at`.
+    /// Stores a `head` that the leader has reported, and adopts the leader's count of sends from it. `asked_at` is when
+    /// this node sent the request.
     pub(crate) fn note_head(&self, head: &LeaderHead, asked_at: Duration) {
         let Some(balance) = &self.balance else { return };
         if self.node.leads() {
@@ -65,8 +66,8 @@ impl Balancer {
         *self.journal_times_ms().start()
     }
 
-    /// The range in which the current journal time lies. So that no timer fires early, the start of the range decides
-    /// what is due, and a new duration counts from the end of the range.
+    /// The range in which the current journal time lies. Use the start of the range to decide whether a timer is due,
+    /// and the end to set a new timer. That way no timer fires early.
     ///
     /// A follower's own journal time lags by the replication delay, which is unbounded. So a balanced follower takes
     /// the time in the leader's last head, and adds the time that has passed since. On any other node, the range has a
@@ -94,8 +95,9 @@ impl Balancer {
     /// Waits up to `limits.visible_wait` until the leader has applied `offset`. A balanced node calls this before it
     /// answers a command from its own journal.
     ///
-    /// If all nodes read the log from an external server, a follower may apply an entry before the leader does. The
-    /// caller's next command starts from the leader's head, and would then miss the effect that was just acknowledged.
+    /// If all nodes read the log from an external server, a follower may apply an entry before the leader does. Without
+    /// this wait, the caller's next command could miss the effect that was just acknowledged, since a command catches
+    /// up only to the leader's applied offset.
     pub(crate) async fn wait_for_leader(&self, offset: Offset) {
         let Some(balance) = &self.balance else { return };
         let has_applied =
@@ -121,8 +123,8 @@ impl Balancer {
                 let response = balance.heads.send(&leader, request, until).await;
                 match response.map(ForwardResponse::decode) {
                     Ok(Ok(ForwardResponse::Head(head))) => self.note_head(&head, asked_at),
-                    // The leader's release has no balanced execution. Such a release uses a Raft log, with which the
-                    // wait is unnecessary.
+                    // Stop waiting: the leader's release has no balanced execution. Such a release always uses Raft,
+                    // and the wait is needed only with a log on an external server.
                     Ok(Ok(ForwardResponse::Failed { retry: false, .. })) => break,
                     // No response, or the leader has changed: ask again.
                     _ => {}

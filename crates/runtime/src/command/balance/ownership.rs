@@ -1,8 +1,10 @@
-//! Decides which node runs each workload that must run only once in a cluster, such as a subscriber or a schedule.
+//! Decides which node runs, or *owns*, each workload. A *workload* is work that must run on only one node of a cluster,
+//! such as a subscriber or a schedule.
 //!
-//! Each node computes its own workloads from the announcements that it knows. While the nodes know different
-//! announcements, two of them may claim the same workload. That is safe: each effect of a workload has the condition
-//! that its cursor or record is unchanged, so only one of two competing effects counts.
+//! A node is *balanced* if it runs handlers even as a follower. Each such node computes its own workloads from the
+//! announcements in which its peers list what they can run. Until all nodes have the same announcements, two of them
+//! may claim the same workload. That is safe: each effect of a workload has the condition that its cursor or record is
+//! unchanged, so only one of two competing effects counts.
 
 use std::cmp::Reverse;
 
@@ -30,14 +32,14 @@ pub(crate) enum Workload<'a> {
 /// The workloads that one balanced node owns. The default owns nothing.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Ownership {
-    /// The term in which this node leads; none on a follower.
+    /// The term in which this node leads; `None` on a follower.
     leads_in: Option<u64>,
     subscribers: Vec<String>,
     schedules: Vec<String>,
     /// On a follower: the commands whose sends this node runs.
     ///
-    /// On the leader the set is inverted: it has the commands whose sends are left to peers. So the leader also runs
-    /// the sends that no node has a handler for, and they fail visibly.
+    /// On the leader the set is inverted: it has the commands whose sends are left to peers. The leader runs all other
+    /// sends. That includes those for which no node has a handler, so that they fail visibly.
     commands: VecSet<String>,
     has_sagas: bool,
 }
@@ -66,8 +68,8 @@ impl Ownership {
             };
         }
 
-        // A follower owns nothing without a leader that has announced itself. A leader that announces nothing is taken
-        // to be not balanced, and such a leader runs everything itself.
+        // A follower owns nothing unless it has the leader's announcement. If the leader announces nothing, it is
+        // assumed not to be balanced, and such a leader runs everything itself.
         let Some(leader) = leadership.leader.as_ref().filter(|leader| peers.contains_key(*leader))
         else {
             return Self::default();
@@ -78,7 +80,8 @@ impl Ownership {
         let is_unclaimed = |can_run: &dyn Fn(&Announcement) -> bool| {
             !preceding.clone().any(|(_, peer)| can_run(peer))
         };
-        // The names in one list of this node's announcement that no preceding peer has in the same list.
+        // Takes one list of this node's announcement, such as `subscribers`, and keeps the names that no preceding peer
+        // announces in that list.
         let unclaimed_in = |list: fn(&Announcement) -> &Vec<String>| {
             let names = list(own).iter();
             names.filter(|name| is_unclaimed(&|peer| contains(list(peer), name))).cloned().collect()
@@ -115,8 +118,8 @@ impl Ownership {
     }
 }
 
-/// The node that runs all sagas, which is the one that announces the most. Ties go to the leader, then to the first
-/// node by name. None if no node has a saga.
+/// Chooses the node that runs all sagas: the node that announces the most sagas. Ties go to the leader, then to the
+/// first node by name. `None` if no node has a saga.
 pub(super) fn saga_owner<'a>(
     nodes: impl Iterator<Item = (&'a NodeName, &'a Announcement)>,
     leader: &NodeName,
@@ -148,7 +151,7 @@ impl Balancer {
     }
 
     /// A number that stays the same while this node keeps the same workloads, so that the scheduler can notice a
-    /// change. None if this node owns no sends, schedules or sagas.
+    /// change. `None` if this node owns no sends, schedules or sagas.
     pub(crate) fn scheduler_epoch(&self) -> Option<u64> {
         match &self.balance {
             Some(balance) => {

@@ -1,7 +1,8 @@
-//! Keeps the directory current: twice a second, each balanced node exchanges announcements with every other member.
+//! Keeps the directory current: twice a second, each balanced node exchanges announcements with every other member. An
+//! announcement lists what a node can run, and the [`Directory`] stores those of all reachable peers.
 //!
-//! The exchange also detects failures. A peer that does not respond is removed from the directory, and its workloads go
-//! to other nodes.
+//! The exchange also detects failures. A peer that does not respond is removed from the directory, and its workloads
+//! (the subscribers and jobs that it runs for the cluster) go to other nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,11 +34,13 @@ impl Balancer {
         let names = peers.members().into_iter().map(|member| member.name);
         let members: Vec<_> = names.filter(|name| *name != self.node.name).collect();
 
-        // A node that has left the cluster is not asked any more, so no failed exchange would remove it.
+        // Remove the nodes that have left the cluster. They are not asked any more, so no failed exchange would remove
+        // them.
         for former in directory.peers().iter().filter(|peer| !members.contains(peer)) {
             self.note_announcement(former, None);
         }
-        // Needed even if there are no other members, since the availability of the journal may have changed.
+        // Recompute this node's workloads even if there are no other members. A node owns none while its journal is
+        // unavailable, and that may have changed.
         directory.update_ownership(&self.node.name, &*self.node.journal);
 
         let request = announce_request(directory.own(), TIMEOUT);
@@ -89,8 +92,8 @@ impl Balancer {
         balance.directory.set_announced(!is_outdated);
         balance.directory.update_ownership(&self.node.name, &*self.node.journal);
 
-        // Wait for less than the full timeout. At the start of a node, an unreachable member has already delayed the
-        // first round by that timeout.
+        // Tell the peers at once, but wait only for `INTERVAL`. A starting node has run one round before this call, in
+        // which an unreachable member has already cost it a full `TIMEOUT`.
         let until = self.node.host.now() + INTERVAL;
         let _ = self.node.deadlines.by(until, self.exchange_announcements()).await;
     }
@@ -110,7 +113,8 @@ impl Balancer {
         let directory = &balance.directory;
         let _withdrawn = WithdrawOnDrop(directory);
 
-        // Ownership depends on which node leads, so a new leader takes effect at once, and not with the next round.
+        // Recompute this node's workloads as soon as the leader changes, without waiting for the next round: who owns a
+        // workload depends on which node leads.
         let follow_leadership = async {
             let changes = self.node.journal.leadership_changes();
             loop {

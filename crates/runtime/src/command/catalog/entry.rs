@@ -17,12 +17,12 @@ use crate::command::schemas::CommandSchemas;
 use crate::command::sends::CurrentJob;
 use crate::command::views::Views;
 
-/// Makes one attempt with a handler that takes no `Tx`. The arguments are the encoded command, its context, the offset
-/// that the views of the service must reach first, and the job that runs the command.
+/// Runs a handler that takes no `Tx`, once. The arguments are the encoded command, its context, the offset that the
+/// views of the service must reach first, and the job that runs the command.
 type RunPlain =
     dyn Fn(Bytes, Context, Offset, CurrentJob) -> BoxFuture<'static, AttemptResult> + Send + Sync;
 
-/// Creates the driver of one saga from its encoded command.
+/// Creates the `Driver`, which runs a saga's function, from the encoded command that starts the saga.
 pub(super) type StartSaga = dyn Fn(Bytes, SagaInfo) -> Driver + Send + Sync;
 
 /// How a job runs a command.
@@ -40,8 +40,8 @@ pub(crate) enum Handler {
 /// Encodes the reply of a command from JSON that an operator has entered.
 pub(super) type ReplyFromJson = fn(&str) -> Result<Bytes, Fault>;
 
-/// Returns the application of the shard that runs a command; none if that shard is this application. The argument is
-/// the encoded command, or none if this build cannot read the command.
+/// Chooses the shard that runs a command, and returns that shard's application name; `None` if it is this application.
+/// The argument is the encoded command, or `None` if this build cannot read the command.
 pub(super) type ShardOfPayload = dyn Fn(Option<&[u8]>) -> Option<String> + Send + Sync;
 
 /// A command that another application handles.
@@ -78,8 +78,8 @@ pub(crate) struct CatalogEntry {
     /// The name of the format of the command and its answers.
     pub(super) format: &'static str,
     pub(crate) schemas: CommandSchemas,
-    /// The first version with the current schema of the reply. It is computed lazily and once, since that iterates over
-    /// all past versions.
+    /// The first version with the current schema of the reply. It is computed lazily, since finding it means trying all
+    /// past versions.
     pub(crate) reply_since: LazyLock<u32>,
     /// Checks that a payload of the current schema can be decoded.
     pub(super) check: fn(&[u8]) -> Result<(), String>,
@@ -90,7 +90,7 @@ pub(crate) struct CatalogEntry {
     pub(crate) reread_rejection: Reader,
     /// The text of an encoded rejection, or the reason why it cannot be decoded.
     pub(crate) rejection: fn(&EncodedRejection) -> String,
-    /// The code of an encoded rejection; none if it cannot be decoded.
+    /// The code of an encoded rejection; `None` if it cannot be decoded.
     pub(crate) rejection_code: fn(&EncodedRejection) -> Option<&'static str>,
     /// True if an encoded rejection is of the kind `Forbidden`.
     pub(crate) is_forbidden: fn(&EncodedRejection) -> bool,
@@ -105,8 +105,8 @@ impl CatalogEntry {
 
     /// Raises a finding if `command` has the name of this entry, but seems to be an unrelated Rust type.
     ///
-    /// Two cases are accepted: a type of the same name in another module, which counts as a copy, and another version
-    /// of the command.
+    /// Two cases raise no finding: the types differ only in their module, as `a::Charge` and `b::Charge` do, or
+    /// `command` has another version than this entry.
     pub(crate) fn check_type(&self, node: &NodeContext, command: &EncodedCommand) {
         let name = &*command.name;
         let sent = command.rust_name;

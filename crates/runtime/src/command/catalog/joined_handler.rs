@@ -14,8 +14,8 @@ use crate::command::commit::JoinedJob;
 
 /// Runs a handler that takes a `Tx` for a job, and commits the writes of the job in the same effect.
 pub(crate) trait JoinedHandler: Send + Sync + 'static {
-    /// Runs the command in `payload`, and returns the offset of its effect. `key` gives the command an idempotency key,
-    /// such as that of an inbox's message, with the hashes that identify a retry.
+    /// Runs the command in `payload`, and returns the offset of its effect. `key` is the command's idempotency key,
+    /// such as that of an inbox's message. The hashes in it tell a retry from a different command with the same key.
     ///
     /// # Errors
     /// When no effect is known to be recorded. The effect may still be recorded afterwards.

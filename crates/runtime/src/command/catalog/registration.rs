@@ -53,7 +53,8 @@ impl Catalog {
                     None => slot.as_mut().poll(cx).expect("a pending call is in its slot"),
                 });
 
-                // The calls that the handler makes inherit the cause of the job and the context of the command.
+                // The calls that the handler makes inherit the command's context, and the job's cause (the event or
+                // command that has led to the job).
                 let answer = job.handle().scope(answer);
                 let attempt =
                     StepResult::attempt_with_fault::<M::Format, _, _>(current.scope(answer));

@@ -106,7 +106,8 @@ impl Committer {
                         Ok(Some(answer)) => break Ok(answer.offset.unwrap_or_default()),
                         // The request must be sent again.
                         Ok(None) => call.set_in_doubt(leader_call.is_in_doubt()),
-                        // Without an answer, this node has applied the effect or the call has failed.
+                        // No answer has arrived, but the call is over: this node has applied the effect, or the call
+                        // has failed.
                         Err(resolution) => break resolution.into_result(),
                     }
                 }

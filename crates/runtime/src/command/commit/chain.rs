@@ -1,4 +1,5 @@
-//! Commits a series of internal effects in order, without waiting for one verdict before proposing the next effect.
+//! Commits a series of internal effects (those without a caller) in order, without waiting for one verdict before
+//! proposing the next effect.
 //!
 //! Imports of history and copies from other applications use this, so that many effects share the syncs of the log.
 //! A condition chains each effect to its predecessor. So if one effect does not count, no later effect counts either.
@@ -13,8 +14,8 @@ use crate::command::faults::{in_doubt, invalid_effect};
 impl Committer {
     /// Commits `effects` in order, on the leader. Returns false if one of them has conflicted.
     ///
-    /// Each effect must have events. An effect counts only if the last event of its predecessor is still the last event
-    /// of that event's stream.
+    /// Each effect must have events. If the last event of one effect goes to stream S, the next effect counts only if
+    /// that event is still the newest in S.
     pub(crate) async fn commit_chain(
         &self,
         effects: Vec<InternalEffect<'_>>,

@@ -24,16 +24,16 @@ pub(crate) struct InternalEffect<'a> {
     pub(crate) records: Vec<RecordWrite>,
     pub(crate) conditions: Vec<Condition>,
     pub(crate) directive: Option<Directive>,
-    /// The cause that the effect passes on to the subscribers of its events.
+    /// The event or command that has led to this effect. It is passed on to the subscribers of the effect's events.
     pub(crate) cause: Option<Cause>,
 }
 
 impl Committer {
-    /// Commits `writes` for the node that runs a job. Returns the offset of the effect; none if a condition does not
-    /// hold.
+    /// Commits the `writes` of a job, or of other background work. Returns the offset of the effect; `None` if a
+    /// condition does not hold.
     ///
-    /// A node with an outdated release commits nothing, not even the record of a failed attempt, since its job may have
-    /// missed an event.
+    /// A node whose release is too old to read all events commits nothing, not even the record of a failed attempt,
+    /// since its job may have missed an event.
     pub(crate) async fn commit_writes(
         &self,
         writes: Writes,
@@ -64,8 +64,8 @@ impl Committer {
 
     /// Commits `internal` under a new id, within the default deadline of a command. Returns that id and the verdict.
     ///
-    /// The effect needs no permit of the admission, since each subscriber and each running job has at most one effect
-    /// in flight. After a fault the effect may still be recorded, unless the fault says `NotExecuted`.
+    /// The effect does not count against `limits.in_flight`, since each subscriber and each running job has at most one
+    /// effect in flight. After a fault the effect may still be recorded, unless the fault says `NotExecuted`.
     pub(crate) async fn commit_internal(
         &self,
         internal: InternalEffect<'_>,
@@ -74,8 +74,8 @@ impl Committer {
             return (MessageId::default(), Err(fault));
         }
 
-        // The id is never marked as in doubt. It is never retried, so it must not displace the ids in doubt that
-        // callers may retry.
+        // Take a new id. Unlike a command's id, it is not kept for a retry if the outcome stays unknown. This effect is
+        // never retried under that id, and the session's limited room for kept ids is needed for commands.
         let session_guard = self.ids.take(None);
         let id = session_guard.id;
         let effect = self.internal_effect(internal, &session_guard);
@@ -92,7 +92,7 @@ impl Committer {
                 }
             };
 
-        // The journal has closed this node's session, so the node needs a new one.
+        // `Expired` means that the journal has closed this node's session. The node then needs a new one.
         if matches!(verdict, Ok(Verdict::Invalid(InvalidEffect::Expired))) {
             self.ids.note_unknown(id);
         }

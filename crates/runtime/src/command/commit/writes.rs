@@ -57,9 +57,9 @@ impl Writes {
 /// A job that runs a command, and whose own writes join the effect of that command. Examples are a send and the step
 /// of a saga.
 pub(crate) struct JoinedJob<'a> {
-    /// The seed for the ids of the command's sends.
+    /// A text that names the job. The ids of the command's sends derive from it.
     pub(crate) origin: &'a str,
-    /// The cause of the command's sends; none if the command itself is their cause.
+    /// The event or command that the command's sends name as their cause; `None` if that is this command itself.
     pub(crate) cause: Option<&'a Cause>,
     /// Makes the job's writes from the answer of the handler. It is called once for each attempt.
     pub(crate) writes: &'a (dyn Fn(StepResult) -> Result<Writes, Fault> + Sync),

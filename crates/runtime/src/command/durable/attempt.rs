@@ -2,7 +2,7 @@
 //!
 //! [`effect::from_tx`] applies the rules that commands share with subscribers. The children add the rest:
 //!
-//! - [`author`] does what only a command does between those rules, such as encoding the answer.
+//! - [`author`] has the command-specific steps that `from_tx` calls, such as encoding the answer.
 //! - [`proposal`] completes the effect, and proposes it.
 
 mod author;
@@ -35,16 +35,18 @@ use crate::command::views::{Decider, Guard, GuardedViews};
 pub(super) struct CommandAttempt<'r, 'a> {
     run: &'r mut Run<'a>,
     reader: Arc<StreamReader>,
-    /// The hash of the order of the lists in the message. It is mixed into the digest that the effect records.
+    /// A hash of the element order in the message's lists. A retry is recognized by the effect's *digest*, a hash of
+    /// the payload that ignores all order. That suits sets but not lists, so this hash is mixed into the digest.
     order: u64,
-    /// How far the views were when the attempt began.
+    /// The offset that the views had reached when the attempt began.
     guard: Guard,
     /// What the handler has read and called while it ran.
     scope: HandlerScope,
-    /// The stream or tag of each condition of the transaction, by the index of the condition in the effect. The
-    /// conditions of a joined job or of an idempotency key come later in the effect, and have no subject.
+    /// The stream or tag of each condition of the transaction, by the index of the condition in the effect. Conditions
+    /// that are added afterwards, for the job that runs the command or for its idempotency key, have no entry.
     subjects: SmallVec<[Subject; 1]>,
-    /// True if the required tags must never have been used, since the handler has read an incomplete view.
+    /// True if the handler has read a view that lacks forgotten events. The effect then counts only if no event has
+    /// ever had one of the tags passed to `tx.require`.
     distrusts_views: bool,
 }
 
@@ -180,7 +182,7 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         Ok(Execution::Completed(result?, None))
     }
 
-    /// Tells the commands that have started from this attempt's effect whether that effect has counted.
+    /// Passes the verdict on to the commands that did not wait for it, and already run on the state after this effect.
     fn announce(&self, decision: EffectDecision, verdict: Option<&Verdict>) {
         let commands = &*self.run.path.commands;
         // Cache only applied states: a follower may get the verdict before it applies the effect.

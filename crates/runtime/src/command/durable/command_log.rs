@@ -2,6 +2,8 @@
 //!
 //! A dispatcher creates an [`ObservedCall`] when the call begins, and passes the answer to it at the end. Slow and
 //! failed calls also go into the list of slow commands that operators can read.
+//!
+//! `layer_panicked` builds the answer of a call whose edge layer has panicked.
 
 use std::time::Duration;
 
@@ -22,11 +24,12 @@ const LOG_TARGET: &str = "catga_runtime::command::durable::command_log";
 /// The measurements of a call that has begun. Besides commands with a `Tx`, it is used for calls that start a saga, and
 /// for commands whose handler is on another node or in another application.
 pub(crate) struct ObservedCall {
-    /// Measures the stages of the call; none without telemetry.
+    /// Measures the stages of the call; `None` without telemetry.
     pub(crate) stopwatch: Option<Box<Stopwatch>>,
     /// When the call began, on the host's clock.
     started: Duration,
-    /// Needed to encrypt the text of a fault for the list of slow commands.
+    /// The point in the journal at which the call began. The list of slow commands hides the text of the call's fault
+    /// if a person is erased after this point.
     watch: ErrorWatch,
 }
 
@@ -51,7 +54,7 @@ impl ObservedCall {
         Self { stopwatch, started: node.host.now(), watch: node.error_texts.watch() }
     }
 
-    /// Counts and logs the call, and passes `report` to a caller that has asked for it. `report` is none if the call
+    /// Counts and logs the call, and passes `report` to a caller that has asked for it. `report` is `None` if the call
     /// was never admitted.
     #[inline]
     pub(crate) fn finish<M: Request>(
@@ -111,8 +114,8 @@ impl ObservedCall {
     }
 }
 
-/// The answer of a call whose edge layer has panicked. The outcome is unknown if the command was admitted, since its
-/// effect may have been recorded.
+/// The answer of a call if an edge layer (middleware around the whole call) has panicked. The outcome is unknown if the
+/// command was admitted, since its effect may have been recorded.
 #[cold]
 pub(crate) fn layer_panicked<M: Request>(
     panic: &str,

@@ -1,4 +1,5 @@
 //! Describes the conflict of an attempt: which effect came first, and in which queues the command waits for its rerun.
+//! Also counts conflicts, and warns if a rerun would repeat a call that the handler has made.
 //!
 //! For example, two commands load the same account and both append to it. The condition of the second effect fails, so
 //! the second command waits in the queue of the account's stream, and then runs its handler again.
@@ -9,17 +10,21 @@ use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::telemetry::{Contended, HotStreams};
 
-/// An attempt that was not recorded, because another effect came first.
+/// Why an attempt must be repeated. Usually another effect came first and broke one of its conditions. A `Conflict` is
+/// also made when nothing has failed, and the command merely has to queue behind others for a tag.
 pub(super) struct Conflict {
-    /// The offset of the effect that came first; zero if the attempt has conflicted before it proposed anything.
+    /// The offset of the effect that came first. Zero if the attempt was stopped before its effect reached the log.
     pub(super) at: Offset,
     /// The stream in whose queue the command waits before it runs again.
     pub(super) stream: Option<StreamName>,
-    /// The tag whose condition has failed. The command waits in the queue of this tag first, and then for `stream`.
+    /// The tag whose condition has failed, or for which the command has to queue. It waits in this tag's queue first,
+    /// and then for `stream`.
     pub(super) tag: Option<Tag>,
-    /// True if the attempt started from an effect that had no verdict yet, or would have overtaken the queue of a tag.
+    /// True if the handler saw the state after an effect that had no verdict yet, or if the attempt would have
+    /// overtaken the commands that queue for a tag.
     pub(super) ran_ahead: bool,
-    /// True if the failed condition is on a tag or on a record, such as that of a person, and not on a stream.
+    /// True if the condition is not on a stream. Despite the name, it may be on a tag or on a record, such as a
+    /// person's.
     pub(super) is_on_tag: bool,
     /// True if the handler has sent a command or published an event outside of its `Tx`, which a rerun would repeat.
     pub(super) has_called: bool,
@@ -47,8 +52,8 @@ impl Subject {
 }
 
 impl Conflict {
-    /// The conflict of an attempt that has proposed no effect. Its handler started from the state after an undecided
-    /// effect, and that effect has not committed.
+    /// The conflict of an attempt that records nothing, as with a transient rejection. Its handler saw the state after
+    /// an effect that had no verdict yet. That effect then did not commit, so the result cannot be trusted.
     pub(super) const RAN_AHEAD: Self = Self {
         at: Offset::ZERO,
         stream: None,
@@ -58,12 +63,12 @@ impl Conflict {
         has_called: false,
     };
 
-    /// The conflict of an attempt whose condition at `index` has failed. `subjects` has the subject of each condition.
+    /// A conflict on the effect's condition number `index`. `subjects` says what each of the conditions is about.
     pub(super) fn on(subjects: &[Subject], index: usize, at: Offset, ran_ahead: bool) -> Self {
         let failed = &subjects[index];
         let tag = if let Subject::Tag(tag) = failed { Some(tag.clone()) } else { None };
-        // If a tag has failed, the command still queues for the first stream among its conditions, since the commands
-        // that change the tag may share that stream.
+        // If the condition is not on a stream, queue for the first stream among the other conditions anyway: the
+        // commands that compete for a tag may also share that stream.
         let stream = failed.stream().or_else(|| subjects.iter().find_map(Subject::stream)).cloned();
         let is_on_tag = failed.stream().is_none();
         Self { at, stream, tag, ran_ahead, is_on_tag, has_called: false }

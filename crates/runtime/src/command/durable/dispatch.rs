@@ -1,7 +1,8 @@
 //! Starts a command that the program calls on this node, such as by `node.send(…)`.
 //!
 //! [`DurableDispatch`] runs the edge layers, which wrap the whole call with all its attempts. Inside them, [`EdgeCall`]
-//! passes the call on to the [`CommandPath`]. A program compiles this file for each command, so it does little else.
+//! passes the call on to the [`CommandPath`]. This code is generic, and is compiled again for each type of command, so
+//! it is kept small.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -18,7 +19,7 @@ use super::command_log::{ObservedCall, layer_panicked};
 use super::typed_call::{CallOf, LayeredService};
 use crate::base::telemetry::Stopwatch;
 
-/// The entry of a handler that takes a `Tx`, for the callers on this node.
+/// The entry point through which callers on this node reach a handler that takes a `Tx`.
 ///
 /// `S` is the service, `E` the edge layers, and `H` the layers around each attempt.
 pub(crate) struct DurableDispatch<S, E, H> {
@@ -65,7 +66,7 @@ where
 
             let node = &*path.commands.node;
             observed.finish::<M>(&path.metrics, node, &answer, report, envelope.as_deref());
-            // The fault `expired` may mean that the journal has closed this node's session.
+            // The fault `expired` may mean that the journal has closed this node's session; if so, request a new one.
             if let Err(Failure::Fault(fault)) = &answer
                 && let Some(report) = &report
             {
@@ -81,7 +82,7 @@ fn context_of(envelope: Option<&Envelope>) -> &Context {
     envelope.map_or(&NO_CONTEXT, |envelope| &envelope.context)
 }
 
-/// The context, such as the command's span, that is inherited by any call that a layer or the handler makes.
+/// The context that nested calls inherit, such as the command's span. A layer or the handler may make such calls.
 #[inline]
 fn current_call(stopwatch: Option<&Stopwatch>, context: &Context) -> CurrentCall {
     stopwatch.map_or(CurrentCall::NONE, |stopwatch| stopwatch.current_call(context))

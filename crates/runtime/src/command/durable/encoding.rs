@@ -1,4 +1,5 @@
-//! Encodes a command, and computes the hashes by which a retry of the command is recognized.
+//! Encodes a command, and computes the hashes by which a retry of the command is recognized. Also warns if a different
+//! command may have been mistaken for a retry.
 //!
 //! Passwords need care here. The handler must get them, possibly on another node, but no stored hash may depend on
 //! them. So a command with a `Password` is encoded twice: with blank passwords for the hashes, and in full for the
@@ -21,7 +22,7 @@ pub(crate) struct Payload {
     pub(crate) bytes: Bytes,
     /// The hashes of the command without its passwords.
     pub(crate) hashes: PayloadHashes,
-    /// True if the command has `Private` fields, so that its hashes must be keyed before they are recorded.
+    /// True if the command has `Private` fields, so its hashes must be keyed with a secret before they are recorded.
     pub(crate) has_private: bool,
 }
 
@@ -52,7 +53,7 @@ pub(crate) fn payload<M: Request>(
     Ok(Payload { bytes, hashes, has_private: fields.has_private })
 }
 
-/// Raises a finding if a call got a recorded answer, although its payload does not decode to the same command.
+/// Checks a call that was answered as a retry, and raises a finding if encoding and decoding changes its command.
 ///
 /// Two different commands can then have one payload, as with `Some(None)` and `None`, and the answer may belong to the
 /// other command. A node with peers needs no check, since [`payload`] has rejected such a command.
@@ -94,7 +95,8 @@ fn shape(
 
     let mut password_forms = Vec::new();
     if fields.has_password {
-        // A release in which the field was a plain `String` has hashed the password too, so both forms are compared.
+        // A release in which the field was a plain `String` hashed the password too. So offer the hashes both without
+        // and with the password for the comparison.
         password_forms.extend(blank);
         password_forms.extend(with_passwords(form));
     }

@@ -36,7 +36,8 @@ pub(super) fn unreadable_outcome(
 #[cold]
 pub(super) fn undecodable(name: &str, call: &AdmittedCommand<'_>, error: DecodeError) -> Fault {
     if call.forwarded.is_none() {
-        // This is a rerun on a node without peers. With peers, the command would have been rejected before it ran.
+        // A local call is decoded here only for a rerun. It can fail only on a node without peers, since a node with
+        // peers test-decodes each command before its first attempt.
         let error = ReadBackError::Unreadable(error);
         return error.fault(format_args!("command `{name}` has to run again, and"));
     }
@@ -82,8 +83,8 @@ pub(super) fn not_repeatable(command: &str) -> Fault {
     Fault::new(FaultCode::Unreadable, message)
 }
 
-/// The fault for a command whose wait for the offset `wanted` has timed out. The node has applied up to `applied`. If
-/// that is far enough, a view lags.
+/// The fault for a command whose wait for the offset `wanted` has timed out. The node has applied the journal up to
+/// `applied`. If that is at least `wanted`, it was a view that lagged.
 #[cold]
 pub(super) fn position_not_reached(wanted: Offset, applied: Offset) -> Fault {
     let message = if applied < wanted {

@@ -2,7 +2,7 @@
 //!
 //! The job *joins* its own writes to the effect of the command, so that both commit together or not at all. For
 //! example, the effect of a sent command also removes the record of the send, which therefore cannot run twice. The
-//! handler always runs on this node, and no edge layers run.
+//! handler always runs on this node, and the edge layers (the middleware around a direct call) are skipped.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -58,7 +58,8 @@ impl JoinedHandler for UntypedDispatch {
             let watch = commands.node.error_texts.watch();
             let mut current = CurrentCall::of(context);
             let executed = {
-                // No lookup is needed: the command has a new id, and the job's conditions reject a second effect.
+                // Do not search the journal for a recorded answer. The command has a new id, and the job's conditions
+                // reject a second effect.
                 let may_be_retry = false;
                 let mut running = pin!(run.locally(may_be_retry));
                 poll_fn(|cx| current.enter(|| running.as_mut().poll(cx))).await
@@ -97,7 +98,7 @@ impl JoinedHandler for UntypedDispatch {
                 SlowCommands::note(&commands.node, &command);
             }
             if let Some(stopwatch) = &stopwatch {
-                // This runs inside the current call, so that the log line of a slow command gets the correlation id.
+                // Enter the call's context first, so that the log line of a slow command gets the correlation id.
                 current.enter(|| stopwatch.finish(result, Some(id)));
             }
 
@@ -110,7 +111,7 @@ impl JoinedHandler for UntypedDispatch {
 }
 
 /// Turns an answer that was not recorded into the error of the job. The job stores the text of this error, so the text
-/// is encrypted if the node has root keys.
+/// is encrypted if the node has root keys for personal data.
 fn error_for_job(
     answer: UntypedAnswer,
     typed: &dyn TypedCall,

@@ -1,20 +1,23 @@
 //! Chooses the node that runs a command in a cluster, and tries again after a failover.
 //!
-//! Normally a follower forwards the command to the leader. A balanced follower runs the handler itself, and the leader
-//! only orders the effect. Each pass through [`Router::try_next`] finds the leader, and then takes one of these steps:
+//! Normally a follower forwards the command to the leader. A *balanced* follower runs the handler itself, and the
+//! leader only *orders* the effect: it appends the effect to the log and returns the verdict. Such a follower first
+//! catches up to the leader's *head*, which tells the leader's term and applied offset.
+//!
+//! Each pass through [`Router::try_next`] finds the leader, and then takes one of these steps:
 //!
 //! | situation | step |
 //! |---|---|
 //! | this node leads | run the handler here |
-//! | this node is not balanced, or its release is outdated | forward the command to the leader |
-//! | the last pass has chosen a receiver, which is still valid | forward the command to that receiver |
+//! | this node is not balanced, or is too old to read all events | forward the command to the leader |
+//! | the last pass has chosen a receiver that is still available | forward the command to that receiver |
 //! | otherwise | ask the leader for its head, and run the handler here |
 //!
 //! A pass chooses a receiver for the next pass in these cases:
 //!
 //! | case | receiver |
 //! |---|---|
-//! | the effect has conflicted, and the stream's queue is on another node | the node with the queue |
+//! | a conflict, and the commands on that stream queue on another node | that node |
 //! | an older release cannot read the events | a node of that release that has the handler |
 //! | this node lags, and the leader has the handler | the leader |
 //! | the leader's release has no balanced execution | the leader |
@@ -41,24 +44,25 @@ pub(super) enum Routed {
 pub(super) struct Route {
     /// True if the command may be recorded already, so that it is looked up before the handler runs.
     pub(super) may_be_retry: bool,
-    /// The fault of an attempt that this node has made as the leader, before the routing began.
+    /// Set if this node already tried the command as the leader before the routing began: the fault of that attempt.
     pub(super) local_fault: Option<Fault>,
-    /// True if the command waits for its streams on this node after a conflict. It may then be forwarded only to the
-    /// leader, and to no other peer.
+    /// After a conflict, a command may move to the node on which the commands of its stream queue. If this is true, it
+    /// may move only to the leader. Set if a peer has forwarded the command to queue here, or if the chosen peer has
+    /// turned out to be unavailable.
     pub(super) is_queued_here: bool,
 }
 
 /// Chooses the node for each attempt at a command.
 ///
-/// The steps return a [`Resolution`] as their error, which ends the routing: either this node has applied the effect of
-/// the command, or the command has failed.
+/// The methods return a [`Resolution`] as their error, so that `?` ends the routing. It is not always a failure: either
+/// this node has applied the effect of the command, or the command has failed.
 pub(super) struct Router<'r, 'a> {
     run: &'r mut Run<'a>,
     command: CommandParts<'a>,
     route: Route,
-    /// Tracks the leader and the backoff, and whether an attempt is in doubt.
+    /// Tracks the leader and the backoff, and whether an unanswered attempt may have committed.
     leader_call: LeaderCall<'a>,
-    /// Where the next pass forwards the command. If none, a balanced node runs the handler itself.
+    /// Where the next pass forwards the command. If `None`, a balanced node runs the handler itself.
     pass_to: Option<Receiver>,
 }
 
@@ -108,7 +112,7 @@ impl<'r, 'a> Router<'r, 'a> {
         Self { run, command, route, leader_call, pass_to: None }
     }
 
-    /// Makes one pass: tries the command on one node. Returns none if another pass is needed.
+    /// Makes one pass: tries the command on one node. Returns `None` if another pass is needed.
     async fn try_next(&mut self) -> Result<Option<Routed>, Resolution> {
         self.run.call.enter(Stage::Forward);
         let target = self.leader_call.next_target().await?;
@@ -131,7 +135,7 @@ impl<'r, 'a> Router<'r, 'a> {
         }
     }
 
-    /// The peer to which this pass forwards the command; none if the handler is to run on this node.
+    /// The peer to which this pass forwards the command; `None` if the handler is to run on this node.
     fn receiver(&mut self, leader: &NodeName) -> Option<Receiver> {
         let commands = &*self.run.path.commands;
         let pass_to = self.pass_to.take();
@@ -149,13 +153,13 @@ impl<'r, 'a> Router<'r, 'a> {
         } else if balance.directory.knows(&chosen.node) {
             Some(chosen)
         } else {
-            // The chosen peer is not announced, so the command stays on this node.
+            // The chosen peer is unreachable or has not announced itself as balanced, so the command stays here.
             self.route.is_queued_here = true;
             None
         }
     }
 
-    /// Sends the command to the peer `to`. Returns none if no answer has arrived, and another pass is needed.
+    /// Sends the command to the peer `to`. Returns `None` if no answer has arrived and another pass is needed.
     async fn forward(
         &mut self,
         to: NodeName,
@@ -166,7 +170,7 @@ impl<'r, 'a> Router<'r, 'a> {
         let call = &mut self.run.call;
         match forwarder.forward(&mut self.leader_call, call, self.command, &to, placement).await? {
             Some(answer) => return Ok(Some(Routed::Elsewhere(answer))),
-            // The leader is asked again, and so is a peer that is still running the command.
+            // Send to the same node again if it is the leader, or if it is still running the command.
             None if to == *leader || self.leader_call.is_running() => {
                 self.pass_to = Some(Receiver { node: to, placement });
             }
@@ -177,8 +181,8 @@ impl<'r, 'a> Router<'r, 'a> {
         Ok(None)
     }
 
-    /// Asks `leader` for its head. If the head arrives, `leader` becomes the orderer of the command, and the handler
-    /// can run on this node.
+    /// Asks `leader` for its head. If the head arrives, this sets the command's `orderer`, which lets the handler run
+    /// on this node and have its effect ordered by `leader`.
     async fn ask_for_head(&mut self, leader: NodeName) -> Result<(), Resolution> {
         let path = self.run.path;
         match self.leader_call.head(&path.commands.balancer, &leader, path.name).await? {
@@ -209,7 +213,7 @@ impl<'r, 'a> Router<'r, 'a> {
         self.route.may_be_retry = true;
 
         match call.orderer.take() {
-            // This node ran the command as the leader, and has lost the leadership or the verdict.
+            // This node ran the command as the leader, and has lost the leadership or has not learned the verdict.
             None if is_retried_at_leader(&fault) => leader_call.failed_locally(&fault),
             // The leader that was to order the effect has changed, or has not confirmed the effect.
             Some(_) if is_retried_at_leader(&fault) => leader_call.failed_remotely(&fault),
@@ -226,8 +230,8 @@ impl<'r, 'a> Router<'r, 'a> {
                 if fault.code() == FaultCode::UpgradePending
                     && let Some(older) = commands.gate.older_handler(name, &orderer) =>
             {
-                // Until the older node has announced itself, the next pass runs the handler here again. The backoff
-                // keeps that from being a busy loop.
+                // If the older node has not announced itself as balanced yet, the next pass cannot forward to it and
+                // runs the handler here again. Back off, so that this does not become a busy loop.
                 if older.placement != Placement::Leader
                     && !commands.balancer.takes_commands(&older.node)
                 {
@@ -250,8 +254,8 @@ impl<'r, 'a> Router<'r, 'a> {
         Ok(())
     }
 
-    /// Ends the routing with an answer. An unrecorded fault of this node gets the outcome `Unknown` if an earlier
-    /// attempt may have committed.
+    /// Ends the routing with an answer. If that is a fault from this node, and an earlier attempt may have committed,
+    /// the fault gets the outcome `Unknown`.
     fn answered(&mut self, routed: Routed) -> Routed {
         let is_recorded = match &routed {
             Routed::Here(Execution::Completed(_, offset)) => offset.is_some(),
@@ -269,10 +273,10 @@ impl<'r, 'a> Router<'r, 'a> {
         }
     }
 
-    /// Starts the last stage of the stopwatch, and notes whether the command ends in doubt.
+    /// Starts the last stage of the stopwatch, and notes whether the command's outcome remains unknown.
     fn finish(&mut self, is_recorded: bool) {
         self.run.call.enter(Stage::Show);
-        // Only a recorded answer ends the doubt. After any other, an earlier attempt may still commit.
+        // Only a recorded answer makes the outcome known. After an unrecorded one, an earlier attempt may still commit.
         self.run.call.set_in_doubt(!is_recorded && self.leader_call.is_in_doubt());
     }
 }

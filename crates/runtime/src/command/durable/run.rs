@@ -7,11 +7,11 @@
 //! | looking up | the command is new, or cannot be a retry | catching up |
 //! | catching up | the journal and the views are current | attempting |
 //! | attempting | the effect commits, or the answer is not to be recorded | answered |
-//! | attempting | the first unrecorded rejection on a node with peers | catching up, once the leader is confirmed |
+//! | attempting | in a cluster, the first rejection that is not recorded | catching up, once a quorum confirms the leader |
 //! | attempting | a conflict | queued |
 //! | attempting | the same conflict again, or a conflict after `limits.reruns` reruns | failed |
 //! | attempting | a conflict, and the stream's queue is on another node | failed; the router forwards the command |
-//! | queued | the command has its turn at the tag and the stream of the conflict | catching up |
+//! | queued | the command is first in the queues of the conflict's tag and stream | catching up |
 //! | any | a fault | failed |
 
 use std::sync::Arc;
@@ -47,10 +47,10 @@ pub(super) struct Run<'a> {
 
 /// The answer of a command on this node.
 pub(super) enum Execution {
-    /// The handler has run. The offset is that of the effect; none if the answer is not recorded, as for a fault.
+    /// The handler has run. The offset is that of the effect; `None` if the answer is not recorded, as for a fault.
     Completed(UntypedAnswer, Option<Offset>),
-    /// An earlier call or attempt has recorded this answer at this offset. The answer is boxed, since every result on
-    /// the path of a command is as large as this enum.
+    /// An earlier call or attempt has recorded this answer at this offset. The answer is boxed to keep this enum small,
+    /// since every command returns it through several calls.
     Recorded(Offset, Box<RecordedOutcome>),
 }
 
@@ -60,7 +60,8 @@ impl Run<'_> {
         let commands = &*self.path.commands;
         self.call.enter(Stage::CatchUp);
 
-        // The command of a job bypasses the router, so on a follower it still needs a leader to order its effect.
+        // On a follower that runs handlers itself, find the leader that will append the effect to the log. The router
+        // normally does that, but the command of a job bypasses the router.
         if self.call.joined.is_some() && commands.balancer.is_balanced_follower() {
             Box::pin(commands.forwarder.find_orderer(&mut self.call)).await?;
         }
@@ -78,8 +79,9 @@ impl Run<'_> {
             match commands.admission.look_up(&self.call, &inspect).await {
                 Ok(CommandLookup::Recorded(offset, outcome)) => {
                     if self.call.orderer.is_some() {
-                        // This follower may have applied the effect before the leader. The caller's next command starts
-                        // from the leader's head, and must not miss the effect.
+                        // Answer only once the leader has applied the effect too; this follower may be ahead of it. The
+                        // caller's next command catches up only to what the leader has applied, and must not miss the
+                        // effect.
                         Box::pin(commands.balancer.wait_for_leader(offset)).await;
                     }
                     return self.for_caller(offset, outcome);
@@ -135,8 +137,8 @@ impl Run<'_> {
             // next wait.
             let attempted = CommandAttempt::begin(self, reader).execute().await;
             let conflict = match attempted {
-                // An unrecorded rejection bypasses the log, so a deposed leader could reject from stale state. The
-                // leader is therefore confirmed by a quorum, and the handler runs once more.
+                // This rejection is not recorded, so the log cannot reveal that it came from a deposed leader's stale
+                // state. Have a quorum confirm the leader, and then run the handler once more.
                 Ok(Execution::Completed(Err(Failure::Domain(_)), None)) if !is_leader_confirmed => {
                     commands.forwarder.confirm_leadership(&self.call).await?;
                     is_leader_confirmed = true;
@@ -155,8 +157,9 @@ impl Run<'_> {
                 break;
             }
 
-            // A handler that loads the stream would have seen the effect of the last conflict. If it conflicts with
-            // that effect again, it appends without a load to a stream that exists or has ended, and no rerun can help.
+            // Give up after two conflicts with the same effect. A handler that loads the stream would have seen that
+            // effect in its rerun. So this handler writes without loading, to a stream that already exists or has
+            // ended, and no rerun can help.
             let is_same_conflict = !conflict.is_on_tag
                 && last_conflict.is_some_and(|last| !last.ran_ahead && last.at == conflict.at);
             if is_same_conflict {
@@ -175,9 +178,10 @@ impl Run<'_> {
     /// Waits until the journal and the service's views have everything that the command may depend on. Otherwise a
     /// lagging view could reject a command that builds on an acknowledged one.
     ///
-    /// The wait is for the highest of these offsets: what this node has applied, what the leader had applied if this
-    /// node follows, the position that the caller has seen, and the effect of the last `conflict`. After a conflict on
-    /// a tag, the wait includes all views that the condition on the tag covers.
+    /// The wait is for the highest of these offsets: what this node has applied, what the leader had applied (on a
+    /// follower), the position that the caller has seen, and the effect of the last `conflict`. After a conflict on a
+    /// tag, this also waits for all other views that the handler may read, such as those of the services that it can
+    /// query.
     async fn catch_up(&self, conflict: Option<&Conflict>) -> Result<(), Fault> {
         let commands = &*self.path.commands;
         let views = &self.path.views;
@@ -237,8 +241,9 @@ impl Run<'_> {
     /// Compares the command with the recorded one on this node, if a peer has answered `payload-mismatch`. Any other
     /// `fault` is returned as it is.
     ///
-    /// The peer can be wrong, because the order of lists is hashed from the decoded command. If the release of the peer
-    /// has added a field, it gets another hash, and misses the retry of a command that this release has recorded.
+    /// The peer can be wrong. One of the compared hashes, that of the order of lists, is computed from the decoded
+    /// command. If the peer's release has added a field, the peer gets another hash than this release has recorded. It
+    /// then mistakes a retry for a different command.
     pub(super) async fn recheck_peer_mismatch(&self, fault: Fault) -> Result<Execution, Fault> {
         if fault.code() == FaultCode::PayloadMismatch
             && let Ok(offset) = self.same_command().await
@@ -248,7 +253,8 @@ impl Run<'_> {
         Err(fault)
     }
 
-    /// Replaces the fault `payload-mismatch` if the recorded command may have had another version.
+    /// Turns the fault `payload-mismatch` into `unreadable` if the recorded command may have had another version, since
+    /// the two payloads cannot be compared then.
     pub(super) async fn check_mismatch(&self, fault: Fault) -> Fault {
         self.path.versions.check_mismatch(&self.path.commands, &self.call, fault).await
     }

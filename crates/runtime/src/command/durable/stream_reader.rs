@@ -1,8 +1,12 @@
 //! Loads streams for one attempt at a command, and keeps the attempt's place in the queues of those streams.
 //!
-//! The commands on one stream take turns by a permit (see [`queues`](crate::command::streams::queues)). A first attempt
-//! may *run ahead*: it starts from the state after the previous command's effect, although that effect has no verdict
-//! yet. For example, ten deposits to one account then need not wait for ten syncs of the log, one after the other.
+//! The commands on one stream take turns: only one at a time holds the stream's *permit* (see
+//! [`queues`](crate::command::streams::queues)). A first attempt may *run ahead*: it starts from the state after the
+//! previous command's effect, although that effect has no verdict yet. For example, ten deposits to one account then
+//! need not wait for ten syncs of the log, one after the other.
+//!
+//! Commands also take turns at a *tag*: a label on events, which a handler passes to `tx.require`. A tag gets a queue
+//! only after a conflict on it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +36,8 @@ pub(super) struct StreamReader {
     until: Duration,
     /// True if the attempt may start from the state after an effect that has no verdict yet.
     may_run_ahead: bool,
-    /// False on a balanced follower whose commands queue at the leader. The attempt then takes no permits.
+    /// True if the attempt takes permits on this node. It takes none on a follower that would pass the command to the
+    /// leader's queue after a conflict.
     queues_up: bool,
     used: Mutex<UsedStreams>,
 }
@@ -42,7 +47,7 @@ pub(super) struct StreamReader {
 struct UsedStreams {
     /// The permits of the loaded streams, in the order in which they were taken.
     permits: Vec<StreamPermit>,
-    /// The undecided effects from whose states the attempt started.
+    /// The effects that had no verdict yet ("undecided") when the attempt loaded the state after them.
     started_from: Vec<UndecidedEffect>,
     /// The attempt's turn at the tag on which the previous attempt has conflicted.
     tag: Option<Box<TagTurn>>,
@@ -55,16 +60,16 @@ impl StreamReader {
         Self {
             streams,
             until: call.until,
-            // A follower cannot run ahead. That needs a condition on the attempt id of the previous effect, and the
-            // leader gives each effect of a follower a new attempt id.
+            // A follower cannot run ahead. Running ahead adds a condition that names the previous effect by its attempt
+            // id, but the leader replaces the attempt id of every effect that a follower sends.
             may_run_ahead: on_conflict.is_none(),
             queues_up: on_conflict != Some(OnConflict::ToLeader),
             used: Mutex::default(),
         }
     }
 
-    /// Waits until it is the turn of the command at the tag and the stream of `conflict`, and returns the reader for
-    /// the rerun. A rerun starts only from committed effects.
+    /// Waits for the command's turn in the queues of the `conflict`'s tag and stream, and returns the reader for the
+    /// rerun. A rerun starts only from committed effects.
     pub(super) async fn after_conflict(
         streams: Arc<Streams>,
         until: Duration,
@@ -79,9 +84,9 @@ impl StreamReader {
         Self { streams, until, may_run_ahead: false, queues_up: true, used: Mutex::new(used) }
     }
 
-    /// Checks whether a first attempt would overtake the commands that take turns at a tag. Returns the index of the
-    /// condition on that tag in `staged`. The attempt must then join the queue, or the waiting commands would conflict
-    /// again.
+    /// Checks whether a first attempt would overtake the commands that take turns at a tag. If so, returns the index of
+    /// the condition on that tag in `staged`. The attempt must then join the queue, or the waiting commands would
+    /// conflict again.
     ///
     /// A rerun gives up its turn here if `staged` has no event with the tag.
     pub(super) fn must_queue(&self, staged: &Staged) -> Option<usize> {
@@ -126,10 +131,10 @@ impl StreamReader {
         streams.filter(|stream| staged.changes(stream)).cloned().collect()
     }
 
-    /// Lets the next commands run, once the effect of `attempt` is proposed. The effect appends to the streams
-    /// `changed`, and leaves them in `states`.
+    /// Releases the permits, so that the next commands can run. Called once the effect of `attempt` is proposed. The
+    /// effect appends to the streams `changed`, and leaves them in `states`.
     ///
-    /// Returns the handle by which the next commands are told the verdict; none if `changed` is empty.
+    /// Returns the handle by which the next commands are told the verdict; `None` if `changed` is empty.
     pub(super) fn pass_on(
         &self,
         attempt: AttemptId,
@@ -143,7 +148,7 @@ impl StreamReader {
         let permits = std::mem::take(&mut used.permits);
         drop(used);
 
-        // The effect is announced before the permits are dropped, so that the next command finds it.
+        // Put the effect into the streams' queues before dropping the permits, so that the next command finds it.
         let decision = (!changed.is_empty())
             .then(|| EffectDecision::announce(&self.streams.queues, attempt, changed, states));
         drop(permits);
@@ -152,7 +157,7 @@ impl StreamReader {
 
     /// Tries to take the permit of `stream`, and waits for it only if the attempt holds no other permit.
     ///
-    /// Returns the last effect on the stream if that effect has no verdict yet. Without the permit, returns none.
+    /// Returns the last effect on the stream if that effect has no verdict yet. Without the permit, returns `None`.
     async fn take_permit(&self, stream: &StreamName) -> Option<UndecidedEffect> {
         if !self.queues_up {
             return None;
@@ -252,8 +257,8 @@ impl Source for StreamReader {
                 return Ok(());
             }
 
-            // The journal does not have the stream. If the state came from an undecided effect, that effect may be
-            // about to begin the stream, and the tenant is known only after its verdict.
+            // The journal does not have the stream. If the attempt ran ahead, the undecided effect may be about to
+            // begin the stream. Wait for its verdict, since the stream's tenant is known only then.
             let effect = self.used().started_from.last().cloned();
             if let Some(effect) = effect {
                 self.streams.wait_for_decision(&effect, stream, self.until).await;

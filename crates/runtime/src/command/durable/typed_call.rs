@@ -1,8 +1,8 @@
 //! Hides the Rust types of a command behind the trait [`TypedCall`].
 //!
 //! Only the handler, its layers and the codec need the types of the message and of the answer. [`CallOf`] keeps the
-//! typed values, and the rest of the path works with the trait object. So a program compiles the path once, and not for
-//! each of its commands.
+//! typed values, and all other code that runs a command works with the trait object. So that code is compiled once, and
+//! not for each command type.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ pub(super) trait TypedCall: Send + Sync {
     /// command.
     fn is_lossy(&self, payload: &Bytes) -> bool;
 
-    /// The [`list_order`] of the message.
+    /// A hash of the element order in the message's lists; see [`list_order`].
     fn order(&self) -> u64;
 
     /// Decodes `payload`, to compare it with a recorded command whose bytes differ.
@@ -91,7 +91,8 @@ pub(crate) struct LayeredService<S, H> {
 /// The [`TypedCall`] of the command `M`, which the service `S` handles inside the layers `H`.
 pub(super) struct CallOf<M: Request, S, H> {
     service: Arc<LayeredService<S, H>>,
-    /// None once the handler has taken the message, and before a command that has arrived encoded is decoded.
+    /// `None` once the handler has taken the message. For a command that arrives encoded, also `None` until it is
+    /// decoded.
     message: Option<M>,
     /// The last reply or rejection. A fault is not kept here, since the [`UntypedAnswer`] contains it.
     answer: Option<Result<M::Reply, M::Error>>,
@@ -114,7 +115,7 @@ impl<M: Request, S, H> CallOf<M, S, H> {
         self.answer.take().expect("a call keeps its last answer").map_err(Failure::Domain)
     }
 
-    /// Stores the reply or the rejection of `answer` in the call, and returns what the path needs to know about it.
+    /// Stores the reply or the rejection of `answer` in the call, and returns its untyped summary.
     fn keep(&mut self, answer: Answer<M::Reply, M::Error>) -> UntypedAnswer {
         match answer {
             Ok(reply) => {
@@ -160,7 +161,7 @@ where
     }
 
     fn is_lossy(&self, payload: &Bytes) -> bool {
-        // The search for an empty `Some` comes first, since it spares nearly all commands the decoding.
+        // Look for a `Some(None)` first: nearly no command has one, so the decoding is rarely needed.
         self.message.as_ref().is_some_and(has_empty_some) && self.read_back(payload).is_err()
     }
 

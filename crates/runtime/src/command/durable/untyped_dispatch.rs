@@ -1,7 +1,8 @@
 //! Runs a command that a peer has forwarded to this node, and builds the response for the peer.
 //!
-//! The command arrives encoded, and its edge layers have already run on the node that was called. [`UntypedDispatch`]
-//! also runs the encoded commands of jobs; that part is in [`joined`](super::joined).
+//! The command arrives encoded, and its edge layers (the middleware around the whole call) have already run on the node
+//! that was called. [`UntypedDispatch`] also runs the encoded commands of jobs; that part is in
+//! [`joined`](super::joined).
 
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ use crate::command::forward::{
 };
 use crate::command::sends::CurrentJob;
 
-/// The entry of a handler that takes a `Tx`, for the commands that arrive encoded: from peers, sends, sagas and
+/// The entry point to a handler that takes a `Tx`, for the commands that arrive encoded: from peers, sends, sagas and
 /// inboxes.
 #[derive(Clone)]
 pub(crate) struct UntypedDispatch {
@@ -39,7 +40,8 @@ type NewCall = dyn Fn() -> Box<dyn TypedCall> + Send + Sync;
 
 impl RemoteHandler for UntypedDispatch {
     fn run(&self, mut command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse> {
-        // A job on the peer has called the command, so the sends of the command inherit the cause of that job.
+        // If a job on the peer has called the command, the command's sends inherit that job's cause (the event or
+        // command that has led to the job).
         if let Some(cause) = command.cause.take() {
             let journal = &*self.path.commands.node.journal;
             command.context.job = CurrentJob::of_cause(journal, *cause).handle();
@@ -100,7 +102,7 @@ impl UntypedDispatch {
         };
 
         let remaining = context.deadline.unwrap_or(commands.node.limits.deadline);
-        // An older build sends no hashes. They are then computed from the payload as it was sent, not as upcast.
+        // An older build sends no hashes. They are then computed from the payload as it was sent, before upcasting.
         let hashes = command.hashes.unwrap_or_else(|| (versions.hashes)(&command.payload));
         let call = match commands.admission.admit_forwarded(command, hashes, remaining).await {
             Ok(call) => call,
@@ -111,7 +113,7 @@ impl UntypedDispatch {
             Run { path: &self.path, typed: &mut *typed, payload: &payload, context, call };
         run.call.stopwatch = stopwatch;
 
-        // Another build may have sent a field that this build would silently ignore.
+        // If the command comes from another build, report any field that this build would silently ignore.
         if !versions.is_own_build(&commands.node, command.build) {
             (versions.check_peer_command)(&commands.node, &payload);
         }
@@ -119,8 +121,8 @@ impl UntypedDispatch {
 
         // The peer may have sent the command before, to this leader or to an earlier one.
         let may_be_retry = true;
-        // If the sender did not address this node as the leader, a balanced node routes the command like one of its
-        // own.
+        // A balanced node (one that runs handlers even as a follower) routes the command like one of its own, unless
+        // the sender has addressed it as the leader.
         let is_routed =
             command.placement != Placement::Leader && commands.balancer.balance.is_some();
         let routed = if is_routed {
@@ -199,7 +201,7 @@ fn encode_for_peer(
     let CommandPath { name, commands, versions, .. } = run.path;
     let forwarded = run.call.forwarded.as_mut();
     let proposed = forwarded.map(|forwarded| std::mem::take(&mut forwarded.proposed));
-    // Without an offset, the proposed answer belongs to an attempt that has not committed.
+    // Use the proposed answer only if there is an offset. Without one, the attempt that proposed it has not committed.
     let recorded = offset.and(proposed);
     let rejection = answer.as_ref().err().and_then(Failure::rejection);
     let code = rejection.map(|rejection| rejection.code.into());

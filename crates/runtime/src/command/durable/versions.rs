@@ -5,8 +5,9 @@
 //! sent, or that an earlier release has recorded in the journal.
 //!
 //! Earlier builds of Catga send and record no versions; version 0 stands for that case. Such a payload is read only if
-//! all schemas that decode it agree on its value. There is one shortcut: if no past schema can have written a command,
-//! then its sender and its handler had the current version. [`added_fields`] helps to prove that.
+//! all schemas that decode it agree on its value. There is one shortcut, for a command whose payload cannot have come
+//! from any past schema. Its sender and its handler must have had the current version, so its answer has that version
+//! too. [`added_fields`] helps to rule out past schemas.
 
 mod added_fields;
 
@@ -35,7 +36,7 @@ use crate::command::schemas::{CommandSchemas, PayloadSchemas};
 pub(crate) struct CommandVersions {
     pub(super) name: &'static str,
     schemas: CommandSchemas,
-    /// Computed at the first use, since that tries every lower version.
+    /// Computed lazily, since finding the past schemas means trying every lower version number.
     past: OnceLock<PastVersions>,
     /// Caches the result of `build_of`.
     build: OnceLock<u64>,
@@ -107,7 +108,8 @@ impl CommandVersions {
         }
 
         let caller = format!("the caller has version {version}");
-        // Converting the reply for the peer would not be enough, since the peer may read it from its own journal.
+        // Refuse the command if the reply's schema has changed since the peer's version. Converting the reply for the
+        // peer would not be enough, since the peer may also read the recorded reply from its own journal.
         if version < self.reply_since() {
             return Err(self.refused(&format!("{caller}, whose reply has another schema")));
         }
@@ -119,8 +121,8 @@ impl CommandVersions {
         })
     }
 
-    /// Notes in `call` that the caller has the current version, if the caller has sent no version and only the current
-    /// version can have written the payload `command`.
+    /// Fills in the caller's version in `call`, if the caller has sent none and the payload `command` can only be of
+    /// the current version.
     pub(super) fn infer_caller(&self, call: &mut AdmittedCommand<'_>, command: &[u8]) {
         if let Some(forwarded) = &mut call.forwarded
             && forwarded.version == 0
@@ -144,7 +146,7 @@ impl CommandVersions {
         read.map(drop).map_err(|why| self.refused(&format!("the caller's reply {why}")))
     }
 
-    /// The versions that are recorded or sent with this node's answer to `call`; none if the command has no past
+    /// The versions that are recorded or sent with this node's answer to `call`; `None` if the command has no past
     /// schemas.
     #[inline]
     pub(super) fn of_answer(&self, call: &AdmittedCommand<'_>) -> Option<AnswerVersion> {
@@ -155,7 +157,7 @@ impl CommandVersions {
         })
     }
 
-    /// Decodes `outcome`, the answer to the encoded `command`. `recorded_at` is the offset of the answer; none if the
+    /// Decodes `outcome`, the answer to the encoded `command`. `recorded_at` is the offset of the answer; `None` if the
     /// answer is not recorded.
     pub(crate) fn decode<M: Request>(
         &self,
@@ -194,7 +196,7 @@ impl CommandVersions {
     ) -> Result<Bytes, Fault> {
         let is_current = match outcome.version {
             Some(version) => version.handler == self.schemas.version,
-            // The answer has no version, but the command may prove that its handler had the current one.
+            // The answer names no version. If the command can only be of the current version, so is its answer.
             None => self.is_only_current(command),
         };
         let payload = if is_current {
@@ -233,8 +235,8 @@ impl CommandVersions {
         Ok(reply.clone())
     }
 
-    /// Replaces the fault `payload-mismatch` if the recorded command may have had another version. Returns any other
-    /// `fault` as it is.
+    /// Turns the fault `payload-mismatch` into `unreadable` if the recorded command may have had another version.
+    /// Returns any other `fault` as it is.
     ///
     /// The payloads of two versions differ even for the same command. `payload-mismatch` advises the caller to use a
     /// new key, which would execute the command twice if this call is in fact a retry.
@@ -257,7 +259,7 @@ impl CommandVersions {
         let recorded_version = commands.node.outcome(offset).await.map(|outcome| outcome.version);
         let is_comparable = match recorded_version {
             Ok(Some(recorded)) => recorded.caller == caller,
-            // No version is recorded. It does not matter without past schemas, and is otherwise taken to be 1.
+            // No version is recorded. Without past schemas, versions do not matter. With them, assume that it was 1.
             Ok(None) => !self.has_past() || caller == 1,
             Err(read_fault) => return read_fault,
         };
@@ -286,7 +288,8 @@ impl CommandVersions {
 
         let schemas = self.schemas.command;
         let cannot_have_written = |&version: &u32| {
-            // A version that differs only in its reply has the current schema of the command, so it is never ruled out.
+            // If only the reply has changed since `version`, that version writes the same command payloads as the
+            // current one, and cannot be ruled out.
             (schemas.has_past)(version)
                 && (!schemas.decodes(version, command)
                     || (self.has_added_field)(schemas, version, command))
@@ -314,7 +317,8 @@ impl CommandVersions {
         })
     }
 
-    /// The version of the command on the node that was called; zero if that node has sent no version.
+    /// The caller's version of the command. For a forwarded command, it is the version that the peer has sent, or zero
+    /// if it has sent none. Otherwise it is this node's version.
     fn caller_version(&self, call: &AdmittedCommand<'_>) -> u32 {
         call.forwarded.as_ref().map_or(self.schemas.version, |forwarded| forwarded.version)
     }

@@ -1,4 +1,5 @@
-//! Declares what differs between a command and a delivery while a transaction becomes an effect.
+//! Declares what differs between a command and a delivery (of an event to a subscriber) while a transaction becomes an
+//! effect.
 //!
 //! [`HandlerRun`] has the differences that are plain data, and [`Author`] those that are code.
 
@@ -16,19 +17,20 @@ pub(crate) struct HandlerRun<'a> {
     pub(crate) commands: &'a Commands,
     /// The context of the call, or that of the delivered event.
     pub(crate) context: &'a Context,
-    /// The name of the command; none for a delivery.
+    /// The name of the command; `None` for a delivery.
     pub(crate) command: Option<&'static str>,
-    /// The deadline of the command; none for a delivery.
+    /// The deadline of the command; `None` for a delivery.
     pub(crate) until: Option<Duration>,
-    /// False if a command's handler has returned a rejection or a fault. A subscriber that fails gets no effect.
+    /// False if a command's handler has returned a rejection or a fault. Always true for a delivery, since a subscriber
+    /// that fails gets no effect.
     pub(crate) has_succeeded: bool,
-    /// The views that the conditions of the handler's service cover.
+    /// The views that the handler's service may read, and that its `tx.require` conditions therefore take into account.
     pub(crate) views: &'a GuardedViews,
-    /// How far those views were when the run began.
+    /// The offset that those views had reached when the run began.
     pub(crate) guard: Guard,
     /// The views that the handler has read.
     pub(crate) read: ViewSet,
-    /// Identifies the run in the findings about its guards.
+    /// Identifies the run in findings about its use of `tx.require`.
     pub(crate) decider: Decider,
 }
 
@@ -36,29 +38,33 @@ pub(crate) struct HandlerRun<'a> {
 ///
 /// [`from_tx`](super::from_tx) calls the methods in the order in which they are declared.
 pub(crate) trait Author {
-    /// Why there is no effect. It is made by `From` if a rule fails after the last wait.
+    /// Why the transaction does not become an effect. `from_tx` converts a fault with `not_admitted` if the rule reads
+    /// the journal, and otherwise with `From`.
     type Error: From<Fault>;
 
     /// The error for a rule that fails while it reads the journal.
     fn not_admitted(fault: Fault) -> Self::Error;
 
-    /// Waits for the engine version that the sends and boundaries of `tx` need.
+    /// Waits until the engine version that `tx` needs is active. Sends need a minimum version, and so do events that
+    /// end a stream or begin it again.
     ///
-    /// A command waits briefly, and the rule that needs the version then refuses it. A delivery waits without a limit.
+    /// A command waits only briefly, and is refused later if the version is still not active. A delivery waits without
+    /// a limit.
     fn wait_for_upgrades(&self, tx: &Tx) -> impl Future<Output = Result<(), Self::Error>>;
 
-    /// True if the handler has started from an effect that has no verdict yet. A subscriber never does.
+    /// True if the handler has loaded the state after an effect that had no verdict yet. A subscriber never does.
     fn ran_ahead(&self) -> bool;
 
-    /// Reads what the sends of `tx` need from the journal, above all the cause that the effect passes on.
+    /// Reads what the sends of `tx` need from the journal, above all their cause: the event or command that has led to
+    /// them.
     fn prepare_sends(&mut self, tx: &Tx) -> impl Future<Output = Result<(), Self::Error>>;
 
     /// Encodes the answer, and returns its size in bytes. A delivery has no answer.
     fn encode_answer(&mut self) -> Result<usize, Self::Error>;
 
-    /// Handles a guard that relies on a view which lacks forgotten events.
+    /// Called if the handler has used `tx.require`, and has read a view that lacks forgotten events.
     ///
-    /// A command goes on, and fails only if one of its tags was ever used. A delivery fails at once.
+    /// A command goes on, and fails only if some event has ever had one of the required tags. A delivery fails at once.
     fn on_incomplete_view(&mut self) -> Result<(), Self::Error>;
 
     /// The error for an answer or an event of `bytes`, which exceeds `limit`.
@@ -66,7 +72,8 @@ pub(crate) trait Author {
 
     /// Makes the author's own last checks of `staged`, before any record is made.
     ///
-    /// The effect gets the conditions of `staged`, and then one for each of the `appended` streams.
+    /// The effect's conditions will have this order: first those of `staged`, then one for each `appended` stream,
+    /// which says that the stream has not ended.
     fn accept(
         &mut self,
         staged: &Staged,
@@ -74,6 +81,6 @@ pub(crate) trait Author {
         requires_tag: bool,
     ) -> Result<(), Self::Error>;
 
-    /// Says from what the ids and the causes of the sends derive. `replaced` is part of the result.
+    /// Returns the data from which the sends get their ids and causes. `replaced` is passed through into the result.
     fn send_origin<'a>(&'a self, replaced: Option<&'a Replaced>) -> SendOrigin<'a>;
 }

@@ -1,4 +1,5 @@
-//! The longer steps of [`from_tx`](super::from_tx), in the order in which it takes them.
+//! The longer steps of [`from_tx`](super::from_tx), which turns a handler's `Tx` into an effect. They are listed in the
+//! order in which they run.
 
 use catga_core::{Fault, Staged, StreamName, Tx};
 
@@ -8,7 +9,8 @@ use crate::command::faults::too_late;
 use crate::command::sends::names::{Replaced, check_replaced};
 use crate::command::streams::boundaries::check_begun;
 
-/// Fails unless all `streams` have events. The check may ask the leader, so it ends at the deadline of a command.
+/// Fails unless all `streams` have events. The check may ask the leader, so for a command it is limited by the
+/// deadline.
 pub(super) async fn check_begun_in_time(
     run: &HandlerRun<'_>,
     streams: &[StreamName],
@@ -21,14 +23,18 @@ pub(super) async fn check_begun_in_time(
     }
 }
 
-/// Finds the causes of the waiting sends that `tx` replaces, and reports the replacements that look like mistakes.
+/// For each waiting send that `tx` replaces, finds the event or command that caused it. Also reports the replacements
+/// that look like mistakes.
 pub(super) async fn find_replaced(run: &HandlerRun<'_>, tx: &Tx, ran_ahead: bool) -> Replaced {
     // A copy, since the lock of the transaction cannot be held across an await.
     let sends = tx.staged_sends();
     check_replaced(&run.commands.node, run.context, &sends, run.command, ran_ahead).await
 }
 
-/// Fits the conditions to the views that the handler has read. Returns true if one of the conditions is on a tag.
+/// Tightens the conditions from `tx.require` if needed. Returns true if one of the conditions is on a tag.
+///
+/// Such a condition assumes that the handler's views included all events up to the offset of `run.guard`. If a view
+/// may have lacked some, the effect counts only if no event has ever had one of the required tags.
 #[inline]
 pub(super) fn cover_views(run: &HandlerRun<'_>, staged: &mut Staged) -> Result<bool, Fault> {
     let requires_tag = run.views.finish(run.guard, run.read, &mut staged.conditions)?;
@@ -46,8 +52,8 @@ pub(super) fn discard_changes(staged: &mut Staged) {
     staged.indexes.clear();
 }
 
-/// Merges the writes of a rule into `writes`, as [`Writes::join`] does into an effect: the `added` records come first,
-/// and the conditions of `writes` keep their indexes.
+/// Merges `added` into `writes`, in the same order as [`Writes::join`]. The added records go first, so that `writes`
+/// wins if both have the same key. The added conditions go last, so that those of `writes` keep their indexes.
 pub(super) fn join(added: Writes, writes: &mut Writes) {
     writes.events.extend(added.events);
     writes.records.splice(0..0, added.records);

@@ -1,7 +1,10 @@
-//! Sends an admitted command to the node that is to run its handler.
+//! Sends a command that has passed admission to the node that is to run its handler.
 //!
-//! [`Forwarder::forward`] makes one attempt, at a node that the router of the command has chosen.
-//! [`Forwarder::pass_on`] is for a command that has no handler on this node: it chooses a peer, and retries by itself.
+//! [`Forwarder::forward`] makes one attempt, at a given node. [`Forwarder::pass_on`] is for a command that has no
+//! handler on this node: it chooses a peer, and retries by itself. Only a *balanced* node does that. Such nodes run
+//! handlers even as followers, and announce to each other which handlers they have.
+//!
+//! The forwarder also has a quorum confirm the leader, and fills the caller's `Report` from the answer of a peer.
 
 use std::sync::Arc;
 
@@ -48,7 +51,7 @@ impl Receiver {
 pub(crate) struct Forwarder {
     pub(super) node: Arc<NodeContext>,
     pub(crate) balancer: Arc<Balancer>,
-    /// Batches the forwarded requests; none on a node without peers.
+    /// Batches the forwarded requests; `None` on a node without peers.
     requests: Option<Arc<RequestBatcher>>,
 }
 
@@ -79,7 +82,7 @@ impl Forwarder {
         if is_balanced && !is_job { leader_call.behind_leader(&self.balancer) } else { leader_call }
     }
 
-    /// The handles that a [`LeaderCall`] needs; none on a node without peers.
+    /// The handles that a [`LeaderCall`] needs; `None` on a node without peers.
     pub(crate) fn forward_context(&self) -> Option<ForwardContext<'_>> {
         Some(ForwardContext {
             node: &self.node.name,
@@ -99,14 +102,15 @@ impl Forwarder {
     pub(crate) async fn confirm_leadership(&self, call: &AdmittedCommand<'_>) -> Result<(), Fault> {
         let head = self.node.journal.head(ReadLevel::Linearizable);
         match self.node.deadlines.by(call.until, head).await {
-            // A call with an orderer runs on a balanced follower, so this node need not lead.
+            // This node must still lead, unless it runs the handler as a balanced follower. In that case `call.orderer`
+            // names the leader that will commit the effect.
             Ok(Ok(_)) if self.node.leads() || call.orderer.is_some() => Ok(()),
             Ok(_) => Err(Fault::new(FaultCode::NotLeader, "the leader does not lead any more")),
             Err(_) => Err(too_late()),
         }
     }
 
-    /// Sends the command to the node `to` once. Returns the answer, or none if the command must be tried again.
+    /// Sends the command to the node `to` once. Returns the answer, or `None` if the command must be tried again.
     ///
     /// # Errors
     /// The [`Resolution`] that ends the call: this node has applied the effect, or the command has failed.
@@ -146,7 +150,8 @@ impl Forwarder {
         };
         let request = outgoing.encode(remaining);
 
-        // Set before the await, since the caller may drop this future while the request is in flight.
+        // Mark the call as in doubt (it may have been recorded) before the await, since the caller may drop this future
+        // while the request is in flight.
         call.set_in_doubt(true);
         let mut sent = match &self.balancer.balance {
             Some(balance) if placement != Placement::Leader => {
@@ -199,7 +204,7 @@ impl Forwarder {
                 (None, _) if directory.is_plain(name) => {
                     break Resolution::Failed(handler_without_tx(name));
                 }
-                // A leader that is not balanced announces nothing, but may well have the handler.
+                // Try a leader that has announced nothing: it may not be balanced, and may well have the handler.
                 (None, Target::Remote(leader)) if !directory.knows(&leader) => leader,
                 (None, _) => {
                     leader_call.postpone(format!("no running node has a handler for `{name}`"));
@@ -209,13 +214,14 @@ impl Forwarder {
 
             match self.forward(&mut leader_call, call, command, &to, Placement::Any).await {
                 Ok(Some(answer)) => {
-                    // Only a recorded answer settles the doubt about earlier attempts.
+                    // If this answer is not recorded, an earlier attempt might still get recorded, so the call stays in
+                    // doubt.
                     call.set_in_doubt(answer.offset.is_none() && leader_call.is_in_doubt());
                     return Ok(answer);
                 }
                 // A peer that is still running the command is asked again, since it will have the answer.
                 Ok(None) => preferred = leader_call.is_running().then_some(to),
-                // The peer has restarted with other services, or had not announced its services yet.
+                // Retry later: the peer has restarted with other services, or had not announced its services yet.
                 Err(Resolution::Failed(fault)) if fault.code() == FaultCode::NoHandler => {
                     leader_call.postpone(fault.message().to_owned());
                 }

@@ -1,6 +1,7 @@
 //! Retries one request at the leader, across failovers, until the outcome is known or the deadline passes.
 //!
-//! The owner of a [`LeaderCall`] drives the loop: it asks for the next target, makes an attempt there, and repeats.
+//! The code that uses a [`LeaderCall`] drives the loop: it asks for the next target, makes an attempt there, and
+//! repeats. For a command, that code is `Router::route` in `command/durable/routing.rs`.
 //!
 //! | state | event | next state |
 //! |---|---|---|
@@ -17,11 +18,11 @@
 //! "In doubt" means that an attempt may have been recorded, or may still be. A call that fails while in doubt reports
 //! the outcome `Unknown`. "Applied" and "failed" are the two cases of a [`Resolution`].
 //!
-//! This file holds the state of a call. The children add the steps:
+//! This file holds the state of a call. The submodules add the steps:
 //!
 //! 1. [`target`] chooses the node for the next attempt.
 //! 2. [`send`] makes one attempt at a peer, and interprets the response.
-//! 3. [`balanced`] has the requests that only balanced nodes send.
+//! 3. [`balanced`] has the extra requests of balanced nodes, which run handlers even as followers.
 
 mod balanced;
 mod send;
@@ -67,11 +68,12 @@ pub(crate) struct LeaderCall<'a> {
     context: ForwardContext<'a>,
     /// The deadline, on the host's clock.
     until: Duration,
-    /// Ready with the offset of the effect once this node has applied it. [`behind_leader`](Self::behind_leader)
-    /// replaces the journal's future (left) with one that also waits for the leader to apply the effect (right).
+    /// Resolves to the effect's offset once this node has applied the effect. `Left` is the journal's own future.
+    /// [`behind_leader`](Self::behind_leader) replaces it with `Right`, which also waits until the leader has applied
+    /// the effect.
     applied: Either<Counted, BoxFuture<'a, Offset>>,
-    /// Some after `behind_leader`. The cell gets the offset as soon as this node has applied the effect, while
-    /// `applied` still waits for the leader.
+    /// `None` unless `behind_leader` was called. The cell is filled with the offset as soon as this node has applied
+    /// the effect, even if `applied` is still waiting for the leader.
     applied_locally: Option<Arc<OnceLock<Offset>>>,
     /// True if an attempt may have been recorded, or may still be.
     in_doubt: bool,
@@ -79,14 +81,15 @@ pub(crate) struct LeaderCall<'a> {
     hint: Option<Leader>,
     /// The leader at the time of the last attempt.
     last_tried: Option<Leader>,
-    /// The number of failed attempts under `last_tried`, which determines the backoff.
+    /// How many attempts have failed since `last_tried` last changed. The backoff grows with this number.
     failures: u32,
     /// The end of the backoff, on the host's clock. It does not apply to a new leader.
     retry_at: Duration,
-    /// True once a peer has responded `Running`. Later requests are then sent outside a batch, because the receiver
-    /// waits only briefly for the commands of a batch.
+    /// True once a peer has responded `Running`, meaning that the command has not finished yet. Later requests are then
+    /// sent outside a batch, because the receiver waits only briefly for the commands of a batch.
     send_alone: bool,
-    /// True if the response to the last attempt was the first `Running` of this call.
+    /// True if the response to the last attempt was the first `Running` of this call. The same peer should then be
+    /// asked again.
     is_running: bool,
     /// Why the last attempt failed; quoted in the fault when the deadline passes.
     last_error: String,
@@ -101,7 +104,8 @@ struct Leader {
 
 /// How a [`LeaderCall`] ended without an answer from a peer.
 ///
-/// The steps of a call return a `Resolution` as their error, so that `?` leaves the loop of attempts in both cases.
+/// The steps of a call return a `Resolution` as their error, so that `?` leaves the retry loop on success as well as on
+/// failure.
 pub(crate) enum Resolution {
     /// This node has applied the effect at this offset, so the call has succeeded.
     Applied(Offset),
@@ -117,13 +121,14 @@ impl Resolution {
     }
 }
 
-/// True if a command whose commit on this node ended in `fault` is tried again at the next leader.
+/// True if the command should be retried at the next leader after its commit on this node failed with `fault`.
 pub(crate) fn is_retried_at_leader(fault: &Fault) -> bool {
     matches!(fault.code(), FaultCode::NotLeader | FaultCode::InDoubt)
 }
 
 impl<'a> LeaderCall<'a> {
-    /// Begins a call with the deadline `until`. `applied` is the [`Journal::counted`] of the call's message id.
+    /// Begins a call with the deadline `until`. `applied` is the future that [`Journal::counted`] returns for the
+    /// call's message id.
     pub(crate) fn new(context: ForwardContext<'a>, applied: Counted, until: Duration) -> Self {
         Self {
             context,

@@ -1,8 +1,11 @@
-//! Opens this node's session in the journal, which the node needs before it can give commands their message ids.
+//! Opens this node's session in the journal. A message id consists of a session id and a sequence number, so the node
+//! needs a session before it can give ids to commands.
 //!
 //! A session is opened by an effect, and the offset of that effect becomes the id of the session. A node without peers
 //! commits the effect directly. In a cluster, the node sends the effect to the leader, and then waits until it has
 //! applied the effect itself.
+//!
+//! If the journal is too full for a session, `catch_up` only waits until the node is up to date.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -22,10 +25,10 @@ const LOG_TARGET: &str = "catga_runtime::command::forward::open_session";
 /// The pause before another attempt, after a transient fault.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// The timeout of one attempt to reach a leader, and the interval between the warnings of a node that keeps waiting.
+/// The timeout of one attempt to reach a leader. A node that keeps waiting also logs a warning at this interval.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Opens a session for `node` in the journal. `context` is none on a node without peers.
+/// Opens a session for `node` in the journal. `context` is `None` on a node without peers.
 ///
 /// # Errors
 /// When the journal refuses the session, or does not open it within `start_wait`.
@@ -76,8 +79,8 @@ pub(crate) async fn catch_up(
     }
 }
 
-/// The effect that opens a session. The node has no session for its message id yet, so the id is a random number in
-/// session zero.
+/// The effect that opens a session. The effect needs a message id before the node has a session, so its id consists of
+/// session zero and a random sequence number.
 fn session_effect(host: &dyn Host, node: &NodeName) -> Effect {
     let nonce = host.random();
     let id = MessageId::new(SessionId::default(), nonce);
@@ -100,8 +103,8 @@ fn session_offset(verdict: Verdict) -> Result<u64, Fault> {
 
 /// Opens the session at the leader, and waits until this node has applied the effect. Returns the effect's offset.
 ///
-/// Like a read index, the wait proves that this node has caught up: the log has the effect after everything that was
-/// acknowledged earlier.
+/// The wait also proves that this node has caught up, like a read index in Raft: everything that was acknowledged
+/// earlier precedes the effect in the log.
 async fn open_and_catch_up(
     context: ForwardContext<'_>,
     effect: Effect,
@@ -209,7 +212,7 @@ async fn open_at_leader(
                         })?;
                         return Ok(offset.0);
                     }
-                    // The attempt has failed, and `next_target` waits for the next one.
+                    // The attempt has failed. Loop again: `next_target` waits out the backoff.
                     Ok(None) => {}
                     Err(resolution) => return offset_or_fault(resolution, waited),
                 }

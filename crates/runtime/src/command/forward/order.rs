@@ -1,6 +1,7 @@
 //! The request in which a balanced follower asks the leader to order an effect, and the leader's response.
 //!
-//! To *order* an effect is to give it a place in the log. The follower has already run the handler.
+//! To *order* an effect is to give it a place in the log. A *balanced* follower runs the handler itself, and needs the
+//! leader only for this step.
 
 use std::time::Duration;
 
@@ -27,7 +28,8 @@ pub(crate) struct Order {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct OrderVerdict {
     pub(crate) committed: Committed,
-    /// After a conflict: the node at which the command is to queue up. None if the sender is to run it again itself.
+    /// After a conflict: the node to which the sender must forward the command, so that it waits in the stream's queue
+    /// there. `None` if the sender should rerun the command itself.
     pub(crate) queue_at: Option<NodeName>,
 }
 

@@ -21,16 +21,17 @@ use crate::command::faults::in_doubt;
 #[derive(Debug)]
 pub(crate) struct Orderer {
     pub(crate) leader: NodeName,
-    /// The leader's head, to which this node catches up before the handler runs. The effect counts only in the term
-    /// of this head.
+    /// The leader's term, applied offset and journal time. This node catches up to that offset before the handler runs,
+    /// and the leader commits the effect only in that term.
     pub(crate) head: LeaderHead,
     pub(crate) on_conflict: OnConflict,
-    /// Set after a conflict, if the command is to queue up at another node.
+    /// After a conflict: the node to which the command must be forwarded, to wait in the stream's queue there.
     pub(crate) queue_at: Option<NodeName>,
 }
 
 impl Forwarder {
-    /// Asks the leader for its head, and sets the orderer of `call`. Sets none if this node has become the leader.
+    /// Asks the leader for its `LeaderHead`, and sets `call.orderer`. Leaves it unset if this node has become the
+    /// leader.
     ///
     /// This is for a call that must run on this node and has a new message id, such as the command of a job.
     pub(crate) async fn find_orderer(&self, call: &mut AdmittedCommand<'_>) -> Result<(), Fault> {
@@ -42,7 +43,8 @@ impl Forwarder {
                 return Ok(());
             };
 
-            // The name of the command is left empty: the call stays here, whether the leader has its handler or not.
+            // The last argument names a command, to ask whether the leader has its handler. Leave it empty, since the
+            // call stays here either way.
             let step = leader_call.head(&self.balancer, &leader, "").await;
             match step.map_err(fault_before_proposal)? {
                 NextStep::RunHere(head) => {
@@ -80,12 +82,13 @@ impl Forwarder {
         match committed.verdict {
             // The command moves to another node, so this node need not catch up.
             Verdict::Conflict { .. } if orderer.queue_at.is_some() => {}
-            // The wait is bounded and its result is ignored: the caller gets its answer even if this node lags.
+            // Wait a limited time for this node to apply the effect, and ignore the result: the caller gets its answer
+            // even if this node lags.
             Verdict::Counted { .. } if !is_job => {
                 self.node.wait_applied(committed.applied).await;
             }
-            // What follows reads the local journal: another run of the handler, the lookup of a recorded answer, or
-            // the job's next step.
+            // Catch up first, because the next step reads the local journal. That step is a rerun of the handler, the
+            // lookup of a recorded answer, or the job's next step.
             _ => self.catch_up_to_verdict(committed.applied, until).await?,
         }
         Ok(committed)
@@ -136,7 +139,7 @@ impl Forwarder {
     }
 }
 
-/// The fault of a call that ended before any effect was proposed. An applied effect would be a bug at that point.
+/// Converts the `resolution` of a call that has not proposed any effect yet. `Applied` would be a bug at that point.
 fn fault_before_proposal(resolution: Resolution) -> Fault {
     match resolution {
         Resolution::Applied(_) => Fault::internal("a new id is recorded already"),

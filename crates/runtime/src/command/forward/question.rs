@@ -1,6 +1,6 @@
 //! Sends a named question to one member, and reads the answer.
 //!
-//! To this protocol, a question and its answer are opaque bytes. So other parts of Catga, also outside the runtime, can
+//! To this protocol, a question and its answer are opaque bytes. So other parts of Catga, even outside the runtime, can
 //! query a member without a new kind of request. `node/questions.rs` finds the code that answers each name.
 
 use std::time::Duration;
@@ -104,8 +104,8 @@ pub(super) fn read_answer(response: Bytes, bytes_max: usize) -> Result<Bytes, Un
                 Ok(Refusal::Unreadable) | Err(_) => Unanswered::Unreadable,
             })
         }
-        // Two kinds of member send an ordinary `Failed` response instead. A node that has shut down allows a retry. An
-        // older build, which knows no questions at all, does not.
+        // Two kinds of member send an ordinary `Failed` response instead, and `retry` tells them apart: it is true from
+        // a node that has shut down, and false from an older build that knows no questions at all.
         _ => Err(match ForwardResponse::decode(response) {
             Ok(ForwardResponse::Failed { retry: true, .. }) => Unanswered::Stopping,
             Ok(ForwardResponse::Failed { .. }) => Unanswered::OlderBuild,

@@ -1,7 +1,9 @@
-//! Asks a member about its release: the event schemas, commands and subscribers of the program that it runs.
+//! Asks a member about its release: the event schemas, commands and subscribers of the program that it runs. This file
+//! also encodes the member's response.
 //!
-//! The response also says whether the member could lead, and how far it has folded its tables. For example, a leader
-//! whose table fails uses this request to find a member to which it can transfer the leadership.
+//! The response also says whether the member could lead, and how far it has folded the journal into its tables (its
+//! views in SQL). For example, a leader whose table fails uses this request to find a member to which it can transfer
+//! the leadership.
 
 use std::time::Duration;
 
@@ -22,9 +24,9 @@ const WAIT: Duration = Duration::from_secs(1);
 pub(crate) enum ReleaseAnswer {
     Announced {
         release: Release,
-        /// Why the member would give up the leadership at once; none if it can lead.
+        /// Why the member would give up the leadership at once; `None` if it can lead.
         reason_to_yield: Option<String>,
-        /// None from an older build.
+        /// `None` from an older build.
         tables: Option<TableReport>,
     },
     /// The member does not know the request: its build is too old for a rolling upgrade.
@@ -35,13 +37,14 @@ pub(crate) enum ReleaseAnswer {
     Silent,
 }
 
-/// The state of a member's tables. A node whose own table fails learns from it whether the member can serve instead.
+/// The state of a member's tables. If a node's own table fails, this report tells it whether the member can serve in
+/// its place.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct TableReport {
     /// The member's running tables; empty if one of them fails, or if the member is behind.
     #[prost(message, repeated, tag = "1")]
     pub(crate) working: Vec<TableProgress>,
-    /// True if the member is out of service because of a table.
+    /// True if the member is out of service because one of its tables fails, or is catching up after an outage.
     #[prost(bool, tag = "2")]
     pub(crate) stands_down: bool,
 }
@@ -51,7 +54,7 @@ pub(crate) struct TableReport {
 pub(crate) struct TableProgress {
     #[prost(string, tag = "1")]
     pub(crate) name: String,
-    /// The offset up to which the table has its rows.
+    /// The table reflects all events up to this offset.
     #[prost(uint64, tag = "2")]
     pub(crate) folded: u64,
 }
@@ -74,7 +77,7 @@ pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> Rele
     }
 }
 
-/// The names of the subscribers with `each = "cluster"` that `member` has; none if the member does not report them.
+/// The names of the subscribers with `each = "cluster"` that `member` has; `None` if the member does not report them.
 pub(crate) async fn subscribers_of(
     peers: &dyn PeerCalls,
     member: &NodeName,

@@ -7,7 +7,8 @@ use super::{ForwardResponse, ForwardedCommand};
 
 /// Runs the handler of one type of command for peers.
 ///
-/// The edge layers do not run here, since they have already run on the node that was called.
+/// The edge layers (middleware added with `Builder::edge`) do not run here, since they have already run on the node
+/// where the command was first called.
 pub(crate) trait RemoteHandler: Send + Sync + 'static {
     /// Runs `command`, and returns the response for its sender.
     fn run(&self, command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse>;

@@ -42,7 +42,7 @@ pub(crate) enum IncomingRequest {
     Batch(Vec<Bytes>),
     /// Asks for this node's wall clock.
     WallClock,
-    /// Asks what this node's release contains.
+    /// Asks which events, commands and subscribers this node's release has.
     Release,
     Question(PeerQuestion),
 }
@@ -62,11 +62,12 @@ pub(crate) enum RequestBody {
     Command(Box<ForwardedCommand>),
     /// Commit this effect, which needs no handler.
     Effect(Box<Effect>),
-    /// Report the leader's head, and whether this node has the handler of the named command.
+    /// Report this leader's head (term, applied offset and journal time), and whether this node has the handler of the
+    /// named command.
     Head(String),
     /// Commit this effect, whose handler ran on the sender.
     Order(Box<Order>),
-    /// Store the sender's announcement, and respond with this node's announcement.
+    /// Store the sender's announcement (the list of what it can run), and respond with this node's announcement.
     Announce(Option<Box<Announcement>>),
 }
 
@@ -107,7 +108,7 @@ impl IncomingRequest {
     /// Decodes a request with a payload of at most `payload_max` bytes, or a batch of such requests.
     pub(crate) fn decode(bytes: Bytes, payload_max: usize) -> Result<Self, ReadRequestError> {
         // The size limit depends on the kind of the request, which is known only after decoding. So the size is checked
-        // three times: against the limit of an order, of a batch, and of a single request.
+        // three times: against the limit of an `Order` (the largest), of a batch, and of a single request.
         let single_max = payload_max + FRAME_BYTES_MAX;
         let batch_max = single_max.max(ENCODED_BATCH_BYTES_MAX);
         let order_max = batch_max.max(ORDER_BYTES_MAX);
@@ -159,7 +160,7 @@ impl IncomingRequest {
 }
 
 impl PeerRequest {
-    /// Decodes one request of a batch. The kinds that a batch must not contain are malformed.
+    /// Decodes one request of a batch. Fails with `Malformed` for a kind of request that is not allowed in a batch.
     pub(crate) fn decode(bytes: Bytes, payload_max: usize) -> Result<Self, ReadRequestError> {
         match IncomingRequest::decode(bytes, payload_max)? {
             IncomingRequest::Single(request) => Ok(request),

@@ -1,7 +1,7 @@
 //! Joins the requests that are sent to one node at the same time into a single message, and splits the response.
 //!
-//! Commands come in bursts, since one log entry completes many of them at once. If each request were sent alone, each
-//! request and each response would wake two threads.
+//! Commands come in bursts: one log entry completes many commands at once, and their callers then send the next ones.
+//! Without batching, each request and each response would wake two threads.
 //!
 //! A batch waits for no timer. Its task yields to the other tasks that are ready to run, and sends the batch once they
 //! add no more requests. A full batch is sent at once.
@@ -43,7 +43,7 @@ struct OpenBatches {
 
 /// The requests to one node that are sent together.
 struct Batch {
-    /// Lets the task of this batch tell it from a later batch to the same node.
+    /// Identifies the batch, so that its task does not mistake a later batch to the same node for this one.
     number: u64,
     requests: Vec<BatchedRequest>,
     /// The total size of `requests`.
@@ -137,7 +137,8 @@ impl RequestBatcher {
                 // The batch became full, and another task sends it.
                 _ => return,
             };
-            // Either the burst is over, or there is none and a single request should not wait longer.
+            // Stop waiting if the batch has not grown since the last yield, since the burst is then over. Also stop if
+            // it has only one request, which should not be delayed when there is no burst.
             if len == previous_len || len == 1 {
                 break;
             }
@@ -148,7 +149,7 @@ impl RequestBatcher {
         }
     }
 
-    /// Takes the batch `number` out of the open batches; none if it became full and was taken already.
+    /// Takes the batch `number` out of the open batches; `None` if it became full and was taken already.
     fn close(&self, to: &NodeName, number: u64) -> Option<Batch> {
         let mut open = self.open.lock();
         let is_open = open.batches.get(to).is_some_and(|batch| batch.number == number);
@@ -158,7 +159,8 @@ impl RequestBatcher {
     /// Sends a closed batch, and hands each caller its response.
     async fn send_batch(self: Arc<Self>, to: NodeName, batch: Batch) {
         let Batch { mut requests, mut abandoned, callers, .. } = batch;
-        // From here on only the callers hold the sender, so `abandoned` is ready when the last of them gives up.
+        // Drop the batch's own clone. Only the callers hold one now, so `abandoned` is ready when the last of them
+        // gives up.
         drop(callers);
         // A request whose caller has already given up is not sent.
         requests.retain(|request| !request.response.is_closed());
@@ -166,7 +168,7 @@ impl RequestBatcher {
 
         let within = until.saturating_sub(self.host.now());
         let encoded = match requests.as_slice() {
-            // A single request needs no envelope, and the peer then waits for its end.
+            // Send a single request as it is, not as a batch. The peer then responds only when it has finished.
             [only] => only.request.clone(),
             all => batch_request(all.iter().map(|request| request.request.clone()), within),
         };

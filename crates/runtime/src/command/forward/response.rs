@@ -33,15 +33,16 @@ pub(crate) enum ForwardResponse {
         /// The leader of `term`, if the responding node knows one.
         leader: Option<NodeName>,
     },
-    /// The head that a balanced follower has asked for.
+    /// The leader's term, applied offset and journal time. A balanced follower, which runs handlers itself, asks for
+    /// these before it runs a handler.
     Head(LeaderHead),
     /// The verdict on the effect of a balanced follower.
     Ordered(OrderVerdict),
-    /// The responding node's half of an exchange of announcements.
+    /// The response to a peer's announcement (the list of what it can run): the responding node's own announcement.
     Announced {
-        /// None if the responding node is not balanced, or is not running.
+        /// `None` if the responding node is not balanced, or is not running.
         announcement: Option<Box<Announcement>>,
-        /// Some if the responding node leads.
+        /// `Some` if the responding node leads.
         head: Option<LeaderHead>,
     },
 }
@@ -50,9 +51,9 @@ pub(crate) enum ForwardResponse {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct EncodedAnswer {
     pub(crate) outcome: RecordedOutcome,
-    /// The offset at which the journal has recorded the answer; none for an answer that is not recorded.
+    /// The offset at which the journal has recorded the answer; `None` for an answer that is not recorded.
     pub(crate) offset: Option<Offset>,
-    /// How long each stage of the command took on the other node; none if that node has no telemetry.
+    /// How long each stage of the command took on the other node; `None` if that node has no telemetry.
     pub(crate) stages: Option<Box<PeerStages>>,
     /// Identifies the build that has written the answer; zero if unknown.
     pub(crate) build: u64,

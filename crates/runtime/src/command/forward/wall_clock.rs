@@ -1,4 +1,6 @@
-//! Asks a member for its wall clock, and the leader also for its journal time.
+//! Reads the clocks of peers: the wall clock of any member, and the journal time of the leader.
+//!
+//! Journal time is the number of milliseconds that the monotonic clocks of all leaders so far have counted.
 
 use std::time::Duration;
 
@@ -13,20 +15,21 @@ use crate::PeerCalls;
 /// How long each request waits for its response.
 const WAIT: Duration = Duration::from_secs(1);
 
-/// The wall clock of `member` in milliseconds; none if the member does not answer.
+/// The wall clock of `member` in milliseconds; `None` if the member does not answer.
 pub(crate) async fn wall_clock_of(peers: &dyn PeerCalls, member: &NodeName) -> Option<u64> {
     let request = encode(Body::WallClock(()), WAIT);
     let response = peers.call(member, request, WAIT).await.ok()?;
     WallClock::decode(response).ok()?.ms
 }
 
-/// The clocks of the leader. A clock that the leader does not report, as an older build may not, is zero.
+/// The clocks of the leader. A value is zero if the leader did not report it, for example because it runs an older
+/// build.
 pub(crate) struct LeaderClocks {
     pub(crate) journal_ms: u64,
     pub(crate) wall_ms: u64,
 }
 
-/// Asks `leader` for its clocks. None if the node does not answer, or does not lead.
+/// Asks `leader` for its clocks. `None` if the node does not answer, or does not lead.
 pub(crate) async fn clocks_of_leader(
     peers: &dyn PeerCalls,
     leader: &NodeName,
@@ -34,7 +37,7 @@ pub(crate) async fn clocks_of_leader(
     let response = peers.call(leader, head_request("", WAIT), WAIT).await.ok()?;
     let journal_ms = match ForwardResponse::decode(response).ok()? {
         ForwardResponse::Head(head) => head.time_ms,
-        // An older build does not know the request for the head.
+        // An older build does not know `head_request`, so its journal time is unknown.
         ForwardResponse::Failed { retry: false, .. } => 0,
         _ => return None,
     };

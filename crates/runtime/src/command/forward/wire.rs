@@ -3,12 +3,12 @@
 //! During an upgrade, nodes of different builds exchange these messages. A reader skips the fields that it does not
 //! know. So a field that must not be skipped needs a new protocol version, such as [`CHECKS_COMMAND_VERSIONS`].
 //!
-//! This file has the envelopes, [`Request`] and [`Response`]. The children have what goes inside:
+//! This file has the envelopes, [`Request`] and [`Response`]. The submodules have what goes inside:
 //!
 //! 1. [`command`]: a forwarded command.
 //! 2. [`answer`]: the responses to a forwarded command.
-//! 3. [`balanced`]: the heads, effects, verdicts and announcements of balanced nodes.
-//! 4. [`member`]: the release, the wall clock and the questions that any member answers.
+//! 3. [`balanced`]: the messages of balanced nodes, which run handlers even as followers.
+//! 4. [`member`]: the messages about a member's release, its wall clock, and named questions.
 //! 5. [`conversions`] converts small values, such as ids, to their messages and back.
 
 mod answer;
@@ -34,8 +34,8 @@ pub(super) use self::member::{
 /// The protocol version that a reader needs for all responses, and for nearly all requests.
 pub(super) const VERSION: u32 = 1;
 
-/// The protocol version of a request whose reader must not skip [`Command::version`]. It is the newest version that
-/// this build supports.
+/// The protocol version that a request demands if its reader must not skip [`Command::version`]. It is the newest
+/// protocol version that this build supports.
 pub(super) const CHECKS_COMMAND_VERSIONS: u32 = 2;
 
 /// The envelope of every request.
@@ -47,7 +47,7 @@ pub(super) struct Request {
     /// The time until the sender's deadline.
     #[prost(uint64, tag = "2")]
     pub(super) remaining_us: u64,
-    /// None if the sender's build has a kind of request that this build does not know.
+    /// `None` if the sender's build has a kind of request that this build does not know.
     #[prost(oneof = "Body", tags = "3, 4, 5, 6, 7, 8, 9, 12, 13")]
     pub(super) body: Option<Body>,
 }
@@ -71,13 +71,13 @@ pub(super) enum Body {
     /// Independent requests. A batch contains no batch.
     #[prost(message, tag = "5")]
     Batch(Batch),
-    /// Asks the leader for its head, and whether it has the handler of the command with this name.
+    /// Asks the leader for its [`LeaderHead`], and whether it has the handler of the command with this name.
     #[prost(string, tag = "7")]
     Head(String),
     /// Asks the leader to commit the effect of a balanced follower.
     #[prost(message, tag = "8")]
     Order(Order),
-    /// Asks any member for its announcement.
+    /// Asks any member for its announcement, the list of what it can run.
     #[prost(message, tag = "9")]
     Announce(Announced),
     /// Asks any member about its release, such as its event schemas.

@@ -1,8 +1,10 @@
-//! Generates the message ids of a session, and tracks which of them may still be retried.
+//! Generates the message ids of a session, and tracks which of them may still be retried. Also notices when the journal
+//! has closed the session.
 //!
 //! The engine remembers each recorded id to recognize retries, and must be told when it may forget one. So effects
 //! carry the *low-water mark* of their session: the engine may forget all ids below the mark, except the *kept* ids
-//! that the effect lists. The mark stays [`RETRYABLE_IDS`] below the lowest id in flight.
+//! that the effect lists. An id is kept if its command ended with an unknown outcome, so that the caller may still
+//! retry it. The mark trails the lowest id in flight by [`RETRYABLE_IDS`].
 //!
 //! | state of an id | event | next state |
 //! |---|---|---|
@@ -30,12 +32,15 @@ pub(crate) const KEPT_MAX: usize = 1024;
 /// the caller.
 const RETRYABLE_IDS: u64 = 65_536;
 
-/// While ids are kept, only one effect in this many raises the low-water mark. Such an effect must list the kept ids,
-/// which would make every effect large.
+/// While ids are kept, only one effect in this many raises the low-water mark. Raising the mark means listing the kept
+/// ids, and doing that every time would make all effects large.
 const RAISE_INTERVAL: u64 = 1024;
 
-/// By how many ids the engine's low-water mark may lag behind the session's mark because of a kept id. The lag costs
-/// memory, since the engine remembers every id above its mark, in 24 bytes each.
+/// How many ids the engine's low-water mark may lag behind the session's mark.
+///
+/// The engine has room for a limited number of kept ids, and its mark stops at the first that does not fit. The lag
+/// costs memory: the engine remembers every id above its mark, at 24 bytes each. Beyond this limit, the session gives
+/// up the kept id at which the mark has stopped.
 const HELD_BACK_MAX: u64 = 1 << 20;
 
 /// The session of this process in the journal. It generates message ids, and knows which of them may still be retried.
@@ -45,10 +50,10 @@ pub(crate) struct Session {
     /// the new id also sees the other fields of the new session.
     id: AtomicU64,
     ids: Mutex<Ids>,
-    /// A copy of [`Ids::lowest`], which is read without the lock.
+    /// A copy of [`Ids::lowest`] that can be read without the lock.
     lowest: AtomicU64,
-    /// The length of [`Ids::kept`], which is read without the lock. It is written before `lowest`, so a reader that
-    /// sees the low-water mark pass a kept id also sees that ids are kept.
+    /// The length of [`Ids::kept`], copied here so that it can be read without the lock. It is written before `lowest`,
+    /// so a reader that sees the low-water mark pass a kept id also sees that ids are kept.
     kept_count: AtomicUsize,
     /// The sequence of the last effect that raised the low-water mark while ids were kept.
     raised_by: AtomicU64,
@@ -165,8 +170,8 @@ impl Session {
             return SessionAcks { low_water: low_water(lowest), kept: Vec::new() };
         }
 
-        // Only one effect in each `RAISE_INTERVAL` raises the mark. If the command of that effect runs again after a
-        // conflict, it lists the kept ids again.
+        // Only one effect in each `RAISE_INTERVAL` raises the mark. If that effect conflicts, the rerun has the same id
+        // (`raised_by`), and gets to raise the mark again.
         let raised_by = self.raised_by.load(Ordering::Relaxed);
         let raises_mark = id.sequence == raised_by || id.sequence >= raised_by + RAISE_INTERVAL;
         if !raises_mark {
@@ -211,7 +216,7 @@ impl Session {
         self.mark_done(&mut ids, id.sequence);
     }
 
-    /// Ends the flight of `sequence`, and updates the copy of [`Ids::lowest`].
+    /// Marks `sequence` as no longer in flight, and updates the copy of [`Ids::lowest`].
     fn mark_done(&self, ids: &mut Ids, sequence: u64) {
         ids.mark_done(sequence);
         self.lowest.store(ids.lowest, Ordering::Release);

@@ -12,14 +12,16 @@ use serde::Serialize;
 use serde::ser::{self, Serializer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// One walk over a value, and its purpose. The `Find…` walks hash nothing, and end with [`Stop`] at their first match.
+/// The serializer. Each variant is one kind of walk over a value. The `Find…` walks hash nothing, and end with [`Stop`]
+/// at their first match.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Walk {
     /// Stops at the first tuple, array or list of bytes that has several elements.
     FindTuple,
     /// Like `FindTuple`, but also stops at any other list that has several elements.
     FindTupleOrList,
-    /// Stops at the first `Some` that contains `None` or a unit. In this walk, only those values yield [`NOTHING`].
+    /// Stops at the first `Some` that contains `None` or a unit. In this walk, `None` and units yield [`NOTHING`] and
+    /// no other value does, which is how `serialize_some` recognizes them.
     FindEmptySome,
     /// Hashes the value. The order matters within tuples, arrays and lists of bytes.
     HashTuples,
@@ -60,7 +62,7 @@ impl Walk {
         if self.is_search() { 0 } else { xxh3_64_with_seed(bytes, seed) }
     }
 
-    /// Combines two hashes, so that their order matters.
+    /// Combines two hashes in such a way that their order matters.
     #[inline]
     fn pair(self, left: u64, right: u64) -> u64 {
         self.hash(left, &right.to_le_bytes())
@@ -117,7 +119,7 @@ impl Compound {
 /// True for a *list*: a `Vec`, a slice or a `VecDeque`, which keep the order in which the program fills them.
 ///
 /// Serde presents a set as a sequence too, so only the name of the type tells a list from a set. Any other collection
-/// counts as a set, as it does for the digest.
+/// counts as a set. The payload's digest (`Format::digest`) ignores its order too.
 fn is_list<Collection>() -> bool {
     let name = type_name::<Collection>();
     name.starts_with("&alloc::vec::Vec<")
@@ -178,7 +180,7 @@ impl Serializer for Walk {
     }
 
     fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result<u64, Stop> {
-        // A search needs no text, so it saves the allocation.
+        // A search ignores the text, so skip formatting it, which would allocate.
         if self.is_search() { Ok(0) } else { self.serialize_str(&value.to_string()) }
     }
 

@@ -1,8 +1,10 @@
-//! Lets the leader assign a contended stream to one balanced follower, at which all commands on the stream queue up.
+//! Lets the leader reserve a contended stream for one balanced follower (a follower that runs handlers itself). All
+//! commands on the stream then queue up at that follower.
 //!
-//! This matters only for commands whose handler the leader lacks; the others queue up at the leader. If two followers
-//! kept running commands on one stream, the follower with the lower latency to the leader would win every conflict. So
-//! the first follower that loses a conflict gets the stream, and the other followers send their commands there.
+//! This matters only if the leader lacks the command's handler; otherwise the commands queue up at the leader. If two
+//! followers kept running commands on one stream, the follower with the lower latency to the leader would win every
+//! conflict. So the first follower that loses a conflict gets the stream, and the other followers send their commands
+//! there.
 
 use std::time::Duration;
 
@@ -29,7 +31,8 @@ struct Reservation {
 }
 
 impl Reservations {
-    /// Returns the node that has reserved `stream`, unless that node is `from`. A reservation of `from` is renewed.
+    /// Returns the node that has reserved `stream`, unless that is `from`, the sender of an effect. A reservation of
+    /// `from` is renewed instead.
     pub(crate) fn check(
         &self,
         stream: &StreamName,

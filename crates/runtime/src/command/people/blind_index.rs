@@ -1,7 +1,7 @@
 //! [`BlindIndex`]: keyed hashes by which a program finds a value that it has stored encrypted.
 //!
-//! For example, an event has a customer's email encrypted, and the hash of that email beside it. A view maps the hashes
-//! to customers. The key of an index is stored like the key of a person, under a reserved id.
+//! For example, an event contains a customer's encrypted email, and beside it the hash of that email. A view maps the
+//! hashes to customers. The key of an index is stored like the key of a person, under a reserved id.
 
 use std::sync::Arc;
 
@@ -114,7 +114,7 @@ impl BlindIndex {
 
     /// Hashes `value` with the `key` of this index, and cuts the hash to its digits.
     fn hash_with(self, key: &Person, value: &(impl StreamKey + ?Sized)) -> Result<String, Fault> {
-        // The value is written like the key of a stream, which gives different values different texts.
+        // Format the value as a stream key. That format never gives two different values the same text.
         let text = StreamName::new("", value);
         let hash = key.keyed_hash(text.as_str().as_bytes())?;
         let mut hash = format!("{hash:032x}");

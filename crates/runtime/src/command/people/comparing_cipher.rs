@@ -1,7 +1,8 @@
 //! Reports a field within a `Personal` value that a release may have renamed.
 //!
-//! The check of stored events sees only the ciphertext of such a value. So the program's cipher is wrapped, and the
-//! wrapper compares decrypted values with their types.
+//! The runtime looks for renamed fields in stored events, but that check sees only the ciphertext of a `Personal`
+//! value. So the program's cipher is wrapped, and the wrapper checks whether a decrypted value has a field or a variant
+//! that its Rust type ignores.
 
 use std::sync::{Arc, Weak};
 
@@ -15,13 +16,15 @@ use crate::base::context::NodeContext;
 use crate::command::releases::field_probe::{Reader, renamed_field};
 use crate::command::releases::renamed_fields::is_sampled;
 
-/// Wraps the program's cipher for one node. It passes all work on, and adds only the comparison of decrypted values.
+/// Wraps the program's cipher for one node. It delegates all work to that cipher, and adds only the check for renamed
+/// fields.
 #[derive(Debug)]
 pub(crate) struct ComparingCipher {
     cipher: Arc<dyn PersonCipher>,
     /// The node that gets the findings.
     node: Weak<NodeContext>,
-    /// How many values of each type were decrypted. After the first ones, only a sample is compared.
+    /// How many values of each type were decrypted. The first values of a type are all checked, and after that only a
+    /// sample.
     counts: Mutex<VecMap<&'static str, u64>>,
 }
 

@@ -1,9 +1,9 @@
-//! Reports a person's id that two tenants use.
+//! Warns if two tenants use the same person id.
 //!
 //! If the tenants `acme` and `globex` both call `tx.person("17")`, they get one person with one key. An erasure by
 //! either tenant then destroys the data of both.
 //!
-//! The event that has added a person names the first tenant, so the check works across nodes and restarts.
+//! The first tenant is read from the event that added the person, so the check works across nodes and restarts.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use uuid::fmt::{Hyphenated, Simple};
 use crate::FindingCode;
 use crate::base::context::NodeContext;
 
-/// The most people whose tenant is cached. A full cache is emptied.
+/// The cache holds at most this many people. A full cache is emptied.
 const PEOPLE_MAX: usize = 4096;
 
 /// A cache that maps a person's id to the first tenant that has used it.
@@ -24,10 +24,11 @@ const PEOPLE_MAX: usize = 4096;
 pub(crate) struct IdTenants(Mutex<HashMap<Arc<str>, Arc<str>>>);
 
 impl IdTenants {
-    /// Raises a finding if the current call uses the recorded person `id`, and another tenant has used that id first.
+    /// Notes that the current call uses the existing person `id`. Raises a finding if another tenant has used that id
+    /// first.
     pub(super) async fn note(&self, node: &NodeContext, id: &Arc<str>) {
         let Some(tenant) = Context::current().tenant else { return };
-        // Two tenants do not arrive at the same UUID by accident, so they mean the same person.
+        // Do not report a UUID. Two tenants never pick the same one by accident, so they do mean the same person.
         if has_uuid(id) {
             return;
         }
@@ -45,10 +46,11 @@ impl IdTenants {
         }
     }
 
-    /// The tenant that has added the person `id`. If no tenant is recorded, the first `current` tenant that this node
-    /// sees for the person counts as the first.
+    /// The tenant that has added the person `id`. `current` is the caller's tenant. If the person was added without a
+    /// tenant, the first caller that this node sees counts instead.
     ///
-    /// None if the history cannot be read. This check must not fail the call.
+    /// Returns `None` instead of an error if the person's events cannot be read, since this check must not fail the
+    /// call.
     async fn first_tenant(
         &self,
         node: &NodeContext,

@@ -1,4 +1,4 @@
-//! Reports two types of ids that name a person with the same number.
+//! Warns if ids of two Rust types have the same number, and so name the same person.
 //!
 //! `CustomerId(17)` and `EmployeeId(17)` both become the id `17`, so they are one person with one key. Erasing either
 //! then destroys the data of both.
@@ -13,7 +13,8 @@ use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::message_type::without_path;
 
-/// The most numbers that are remembered. The lowest are kept, since that is where two sequences of ids overlap.
+/// At most this many numbers are remembered. The lowest are kept, since two id sequences that both count up from 1
+/// overlap there.
 const NUMBERS_MAX: usize = 4096;
 
 /// For each number, the name of the Rust type in which this process has first seen it.
@@ -24,9 +25,10 @@ impl IdTypes {
     /// Notes that the Rust type `rust_name` was used for the person `id`. Raises a finding if another type has had the
     /// same number.
     pub(crate) fn note(&self, node: &NodeContext, id: &str, rust_name: &'static str) {
-        // The name of a primitive type has no path.
+        // Only the program's own id types count. `String` is excluded by name, and a primitive such as `u64` has no
+        // `::` in its name.
         let is_own_type = rust_name.contains("::") && !rust_name.ends_with("::String");
-        // `017` and `+17` parse as 17, but they are other people than `17`.
+        // Also skip `017` and `+17`: they parse as 17, but are not the same person as `17`.
         if !is_own_type || id.starts_with(['0', '+']) {
             return;
         }

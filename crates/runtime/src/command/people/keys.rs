@@ -31,7 +31,7 @@ pub(crate) const ADDED: &str = "catga.person.added";
 /// The event that records the erasure of a person.
 const ERASED: &str = catga_journal::ErasedPeople::EVENT;
 
-/// The event that records the erasure of the key of a failed message.
+/// The event that records that a failed inbox message's key was erased. See [`FAILED_MESSAGE_PREFIX`].
 const MESSAGE_ERASED: &str = catga_journal::ErasedPeople::MESSAGE_EVENT;
 
 /// An inbox encrypts each failed message with its own key, which is stored like the key of a person. The id of such a
@@ -64,13 +64,14 @@ pub(crate) enum RecordedPerson {
 #[derive(Debug)]
 pub(crate) struct PersonKeys {
     pub(crate) node: Arc<NodeContext>,
-    /// None if the program has no root keys.
+    /// `None` if the program has no root keys.
     pub(crate) cipher: Option<Arc<dyn PersonCipher>>,
-    /// The way to the people of the other shards. It is set only on a shard, before any handler runs.
+    /// Asks the other shards about a person. It is set only if this node belongs to a shard, before any handler runs.
     pub(crate) shards: OnceLock<Box<dyn AllShards>>,
-    /// Reports two types of ids that have the same number.
+    /// Warns if `CustomerId(17)` and `EmployeeId(17)` would share one key.
     pub(crate) id_types: IdTypes,
-    /// Reports an id that two tenants use. None if the program declares that an id is one person in all tenants.
+    /// Warns if two tenants use the same person id. `None` if the program declares that an id means the same person in
+    /// all tenants.
     pub(crate) id_tenants: Option<IdTenants>,
 }
 
@@ -99,7 +100,8 @@ impl PersonKeys {
         let cipher = self.person_cipher()?;
         let (key, recorded) = match self.recorded_person(id).await? {
             RecordedPerson::Known { key, recorded } => {
-                // All tenants share the key of a blind index, so that is not reported.
+                // Warn if another tenant has used this id first. Skip the key of a blind index, which is stored like a
+                // person's key but is meant to be shared by all tenants.
                 if let Some(tenants) = &self.id_tenants
                     && !is_of_blind_index(id)
                 {
@@ -140,7 +142,7 @@ impl PersonKeys {
     }
 }
 
-/// The events and the key records that add those of `people` who have no record yet.
+/// Builds an [`ADDED`] event and a key record for each new person in `people`.
 pub(crate) fn people_added(people: &[StagedPerson]) -> (Vec<NewEvent>, Vec<RecordWrite>) {
     let new_people = people.iter().filter(|staged| staged.recorded.is_none());
     let additions = new_people.map(|StagedPerson { person, .. }| {
@@ -153,8 +155,9 @@ pub(crate) fn people_added(people: &[StagedPerson]) -> (Vec<NewEvent>, Vec<Recor
 
 /// The event and the records that erase the person `id`.
 ///
-/// The record of the person is emptied and not deleted, so that the person gets no new key. The record of
-/// [`ANY_PERSON`] is written too. That erases all error texts stored so far, since any of them may quote the person.
+/// The record of the person is emptied and not deleted, so that the person gets no new key. The record of the
+/// pseudo-person [`ANY_PERSON`], to whom all error texts belong, is written too. That erases all error texts stored so
+/// far, since any of them may quote the person.
 pub(crate) fn person_erased(id: &str, reason: &str) -> (NewEvent, Vec<RecordWrite>) {
     let payload =
         serde_json::json!({ "person": person_record(id).key(), "reason": reason }).to_string();
@@ -181,7 +184,7 @@ pub(crate) fn is_of_person(record: &RecordWrite) -> bool {
     record.key.category() == person_record("").category()
 }
 
-/// The id of the person in whose stream `event` is; none if it is in another kind of stream.
+/// If `event` belongs to a person's stream, returns that person's id.
 pub(crate) fn person_of(event: &catga_core::RecordedEvent) -> Option<&str> {
     let prefix = person_record("");
     event.meta.stream.as_str().strip_prefix(prefix.as_str())

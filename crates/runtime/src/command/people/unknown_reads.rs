@@ -1,9 +1,9 @@
-//! Counts the `Personal` values that the program deserializes itself, outside of any call, such as from a WebSocket.
-//! A caller could send the encrypted data of any person that way, so the HTTP server raises a finding when the
+//! Counts *unknown reads*: the `Personal` values that the program deserializes outside of any call, such as from a
+//! WebSocket. A client could pass in any person's encrypted data that way, so the HTTP server raises a finding when the
 //! count grows.
 //!
-//! The code that deserializes such a value belongs to no node. So a read counts for all nodes in the tokio runtime on
-//! which it happens, which keeps parallel tests apart. A read on any other thread counts for all nodes of the process.
+//! Such a read cannot be traced to one node. So it counts for all nodes that were started in the current tokio runtime,
+//! which keeps parallel tests apart. A read outside of such a runtime counts for all nodes of the process.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -32,7 +32,8 @@ fn count_read() {
     *reads.entry(runtime).or_default() += 1;
 }
 
-/// The reads that count for the nodes of the current runtime. Outside of a runtime with a node, all reads count.
+/// The reads that count for the nodes of the current runtime. If no node has started in the current runtime, or there
+/// is no runtime, returns all reads of the process.
 fn reads_so_far() -> u64 {
     let reads = READS.lock();
     match current_runtime().and_then(|id| reads.get(&Some(id))) {

@@ -2,7 +2,7 @@
 //!
 //! Suppose that this release tags `seat.booked` with its `show`, and a handler guards that tag with `tx.require`. The
 //! guard would miss a booking from an older node. If this node leads, it adds the tag before it proposes the event. If
-//! it is a follower, it can only report the event.
+//! this node is a follower, it can only report the event.
 
 use catga_core::{EventMeta, EventShape, NewEvent, Offset, RecordedEvent, Tag, Timestamp};
 
@@ -19,7 +19,7 @@ pub(super) fn add_missing(node: &NodeContext, types: &NameCollisions, events: &m
             if has_all_tags(shape, &event.tags) {
                 continue;
             }
-            // A shape computes the tags only of a recorded event, so this one gets a made-up position and time.
+            // `EventShape` can compute tags only for a `RecordedEvent`, so build one with a made-up position and time.
             let position = node.position(Offset::ZERO);
             let recorded = RecordedEvent {
                 name: (*event.name).into(),
@@ -50,7 +50,8 @@ pub(super) fn note_missing(node: &NodeContext, types: &NameCollisions, events: &
     }
 }
 
-/// True if `tags` has a tag of each name that `shape` declares. This check decodes no payload, so it comes first.
+/// True if `tags` has a tag of each name that the event type `shape` declares. Callers try this before
+/// [`missing_tags`], which must decode the payload.
 fn has_all_tags(shape: &EventShape, tags: &[Tag]) -> bool {
     shape.tags.iter().all(|name| has_tag_named(tags, name))
 }
@@ -59,7 +60,8 @@ fn has_tag_named(tags: &[Tag], name: &str) -> bool {
     tags.iter().any(|tag| tag_name(tag) == name)
 }
 
-/// The tags that `shape` would give `event`, without those of a name that the event already has.
+/// The tags that `shape` would give `event`, except where the event already has a tag of that name. For example,
+/// `show/7` is not missing from an event with `show/9`.
 fn missing_tags(shape: &EventShape, event: &RecordedEvent) -> Vec<Tag> {
     if !event.is_in(shape.categories) {
         return Vec::new();

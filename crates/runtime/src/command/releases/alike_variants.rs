@@ -1,7 +1,7 @@
 //! Reports a recorded type with an `untagged` enum that would read one of its variants back as another.
 //!
-//! For example, if `Paid { amount }` and `Refunded { amount }` have no tag, every refund is read back as a payment.
-//! This is a finding and not an error, since such values may already be in the journal.
+//! For example, in an `untagged` enum with `Paid { amount }` and `Refunded { amount }`, every refund is read back as a
+//! payment. This is a finding and not an error, since such values may already be in the journal.
 
 use catga_core::sorted::VecMap;
 use catga_core::{AlikeVariants, Request};

@@ -1,8 +1,11 @@
 //! Decides from the members' releases which schemas a node holds back, and which members may lead in its place.
 //!
-//! Suppose that this node writes `order.placed` version 3, and the voter `b` reads only version 2. If `b` handles a
-//! command of this node, `b` is a *stand-in*, and this node holds version 3 back. Without a stand-in nothing is held
-//! back, since no node could do the work in place of this one.
+//! Suppose that this node writes `order.placed` version 3, and the voter `b` reads only version 2. If `b` handles at
+//! least one of this node's commands, `b` is a *stand-in*, and this node *holds version 3 back*: it records no such
+//! events. Without a stand-in nothing is held back, since no node could do the work in place of this one.
+//!
+//! A schema is *registered* once the journal has a record that its events may exist. A node that cannot read a
+//! registered schema is *outdated*.
 
 use std::time::Duration;
 
@@ -10,7 +13,7 @@ use catga_core::NodeName;
 
 use super::schema::{Release, Schema};
 
-/// A member that has answered the survey.
+/// A member that has reported its release.
 #[derive(Debug)]
 pub(super) struct SurveyedPeer {
     pub(super) name: NodeName,
@@ -26,7 +29,8 @@ pub(super) struct Assessment {
     pub(super) held: Vec<HeldSchema>,
     /// The members that may lead and run commands in place of this node. If there is none, this node can go on leading.
     pub(super) stand_ins: Vec<SurveyedPeer>,
-    /// Why the leadership could not be transferred. Set once the transfer has timed out for every stand-in.
+    /// Why the leadership could not be transferred. Set once the transfers to every stand-in have been failing for some
+    /// time.
     pub(super) failed_transfer: Option<String>,
     /// When the members were asked.
     pub(super) asked_at: Duration,
@@ -50,7 +54,7 @@ impl Assessment {
         let mut held = unreadable_schemas(own, registered, &peers);
 
         // A release is ahead if it has an unregistered schema that a peer or this node cannot read. A node with such a
-        // release is no stand-in, or two nodes could pass the leadership back and forth.
+        // release must not be a stand-in: otherwise two nodes could pass the leadership back and forth.
         let is_ahead = |release: &Release| {
             let is_unreadable_here =
                 |schema: &Schema| !schema.is_among(registered) && own.misses(schema).is_some();
@@ -75,14 +79,14 @@ impl Assessment {
         Self { held, stand_ins, failed_transfer: None, asked_at: Duration::ZERO }
     }
 
-    /// Says why `schema` is held back; none if this node may write it.
+    /// Says why `schema` is held back; `None` if this node may write it.
     pub(super) fn held(&self, schema: &Schema) -> Option<&HeldSchema> {
         self.held.iter().find(|held| held.schema == *schema)
     }
 }
 
 impl HeldSchema {
-    /// Names the first of `peers` that cannot read `schema`; none if there is no such peer.
+    /// Names the first of `peers` that cannot read `schema`; `None` if there is no such peer.
     fn of(schema: &Schema, peers: &[SurveyedPeer]) -> Option<Self> {
         let peer = peers.iter().find(|peer| peer.release.misses(schema).is_some())?;
         Some(Self { schema: schema.clone(), unreadable_by: peer.name.clone() })
@@ -94,7 +98,8 @@ fn is_outdated(release: &Release, registered: &[Schema]) -> bool {
     registered.iter().any(|schema| release.misses(schema).is_some())
 }
 
-/// The changed schemas of `release` that have no registration, and that one of `peers` cannot read.
+/// The schemas of `release` that have no registration, and that one of `peers` cannot read. Only changed schemas count:
+/// those with a version above 1 or a past schema.
 fn unreadable_schemas(
     release: &Release,
     registered: &[Schema],

@@ -4,8 +4,11 @@
 //! The sample has the oldest events of these types. The later history is divided into *stretches*, and the sample also
 //! has the newest events of each stretch.
 //!
-//! The readers that could miss an event take the sample themselves, so already the first loads of an aggregate raise
-//! the finding. A complete pass over a long history would report the same change much later.
+//! A stream name such as `order/17` consists of a *category* (`order`) and a *key* (`17`). Either may have changed.
+//!
+//! After such a change, a reader may miss events: the load of an aggregate, for example, looks in the wrong stream.
+//! These readers build the sample as they go, without a background task. So the finding appears with the first loads,
+//! much sooner than after a complete pass over a long history.
 
 use std::collections::{BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,13 +24,13 @@ use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
 use crate::command::streams::boundaries::ended_key;
 
-/// The number of events in one read, and in the sample of one stretch.
+/// How many events one read returns at most. A stretch is sampled until it has given this many events.
 pub(super) const PAGE: usize = 256;
 
-/// The most stretches into which the history after the oldest events is divided.
+/// The history after the oldest events is divided into at most this many stretches.
 const STRETCHES_MAX: u64 = 16;
 
-/// The most reads in each of those stretches.
+/// At most this many pages are read from each of those stretches.
 const READS_MAX: usize = 32;
 
 /// How long one reader works on the sample. The next reader continues where this one has stopped.
@@ -48,13 +51,14 @@ pub(super) struct EventSample {
 /// How the sampled events differ from what this build would record.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Differences {
-    /// The other categories in which such events were found, or which the types declare as past ones. They are escaped
-    /// as in the name of a stream.
+    /// The categories other than the current one: those of sampled events, and those that the types declare as past.
+    /// They are escaped as in the name of a stream.
     pub(super) categories: BTreeSet<String>,
-    /// The events that this build would record under another key. Each stream that this build would choose is mapped
-    /// to the newest such event, without its payload.
+    /// The events that this build would record under another key. Maps the stream that this build would choose to the
+    /// newest such event, without its payload.
     pub(super) rekeyed: HashMap<StreamName, RecordedEvent>,
-    /// One event that loads miss because it is under a former key. Its stream had not ended when the event was found.
+    /// One *stranded* event: an event that loads miss because it was recorded under a former key. Its stream had not
+    /// ended when the event was found.
     pub(super) stranded: Option<RecordedEvent>,
     pub(super) missing_tags: Vec<MissingTag>,
 }
@@ -141,7 +145,8 @@ impl EventSample {
     /// Creates the sample of the event types `shapes`. Nothing is read before the first [`search`](Self::search).
     pub(super) fn new(shapes: Vec<EventShape>) -> Self {
         let mut first = Stretch::default();
-        // A filter takes one static list of names, which only a single type has.
+        // Filter by name only if there is a single type. `Filter::Names` takes one static list, so the names of several
+        // types cannot be combined.
         if let [shape] = &shapes[..] {
             first.scan.filter = Filter::Names(shape.names);
         }
@@ -174,7 +179,8 @@ impl EventSample {
             && !stretches.is_empty()
         {
             let end = end.min(node.journal.applied().get());
-            // A damaged part of the history must not hide what has been found. The next reader tries again.
+            // Ignore a failed read, so that a damaged part of the history does not hide what has been found. The next
+            // reader tries again.
             _ = self.read_stretches(node, &mut stretches, end).await;
         }
         Arc::clone(&self.differences.lock())
@@ -215,8 +221,8 @@ impl EventSample {
             if self.seeks_stranded() {
                 self.find_stranded(node, events).await?;
             }
-            // Let other tasks run between the reads. The read that ends the first stretch is the exception: in a short
-            // history, no other read follows it.
+            // Let other tasks run between the reads. Do not yield after the read that ends the first stretch, since in
+            // a short history that is the last read.
             if !stretch.is_exhausted(end) || stretch.scan.is_back {
                 yield_now().await;
             }
@@ -228,7 +234,8 @@ impl EventSample {
         Ok(())
     }
 
-    /// True if keys have changed, but no event has been found yet that loads miss because of that.
+    /// True while the search for a stranded event goes on: keys have changed, but no event that loads miss has been
+    /// found yet.
     ///
     /// Loads miss nothing in a stream that has ended, nor if the program also loads the former keys.
     fn seeks_stranded(&self) -> bool {
@@ -238,7 +245,7 @@ impl EventSample {
             && !self.shapes.iter().all(loads_former_keys)
     }
 
-    /// Stores the first of `events` that is under a former key, in a stream that has not ended.
+    /// Stores the first of `events` that is stranded: it was recorded under a former key, and its stream has not ended.
     async fn find_stranded(
         &self,
         node: &NodeContext,
@@ -272,8 +279,8 @@ impl EventSample {
                 if recorded.category() != expected.category() {
                     differences.categories.insert(recorded.category().to_owned());
                 }
-                // In an undeclared category this may be another event with the same name, so its key and its tags
-                // prove nothing.
+                // Compare no key or tags if the type does not declare the event's category. The event may then be of
+                // another type with the same name.
                 if !event.is_in(shape.categories) {
                     continue;
                 }
@@ -302,7 +309,7 @@ fn loads_former_keys(shape: &EventShape) -> bool {
     shape.categories.split_first().is_some_and(|(current, past)| past.contains(current))
 }
 
-/// The stream and the tags that the type `shape` would give `event`; none if the type cannot decode the event.
+/// The stream and the tags that the type `shape` would give `event`; `None` if the type cannot decode the event.
 pub(super) fn placement_of(
     shape: &EventShape,
     event: &RecordedEvent,

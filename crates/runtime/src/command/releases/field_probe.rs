@@ -1,10 +1,10 @@
-//! Finds a field that was probably renamed: a stored struct has a value that its type ignores, and also lacks a field
-//! that its type has. For example, the payload has `note`, and the type has only an optional `comment`.
+//! Finds a field that was probably renamed: a stored struct has a field that its Rust type ignores, and also lacks a
+//! field that the type has. For example, the payload has `note`, and the type has only an optional `comment`.
 //!
 //! The payload is first *reread*: decoded as its type, and encoded again. A field that disappears on the way is a
 //! suspect, but the type may have read it under an alias. A *probe* settles that: it decodes a copy of the payload in
 //! which the field occurs twice. Serde refuses a known field that occurs twice, and skips an unknown one. This also
-//! holds within `flatten` and `tag`.
+//! holds with `#[serde(flatten)]` and `#[serde(tag = …)]`.
 
 use std::ops::Range;
 use std::panic::catch_unwind;
@@ -16,11 +16,11 @@ use rmpv::Value;
 use super::payload_tree::{Location, Path, PayloadTree};
 use super::variant_probe::lost_variant;
 
-/// The most edited copies of one payload that a search decodes.
+/// A search makes at most this many probes of one payload.
 pub(super) const PROBES_MAX: usize = 256;
 
-/// The most locations at which one suspect is probed. Without this limit, the values of a large map could use up all
-/// probes, and leave none for the other structs.
+/// One suspect is probed in at most this many places of a payload. Without this limit, the values of a large map could
+/// use up all probes, and leave none for the other structs.
 pub(super) const LOCATIONS_MAX: usize = 8;
 
 /// Decodes a payload as one type, and encodes the value again: [`Reread::of`] for that type.
@@ -29,14 +29,15 @@ pub(crate) type Reader = fn(&[u8]) -> Result<Reread, String>;
 /// A field of a payload whose value the type ignores.
 pub(super) struct IgnoredField {
     pub(super) name: String,
-    /// A field of the type that the same struct lacks. If there is one, the ignored field may have been renamed to it.
+    /// A field that the type has, but that the stored struct with the ignored field lacks. If there is one, the ignored
+    /// field may have been renamed to it.
     pub(super) missing: Option<String>,
 }
 
 /// Describes a renamed field or a [lost variant](super::variant_probe) in `payload`, and what to do about it. The text
 /// continues a sentence whose subject is the payload: "has the field …".
 ///
-/// None if nothing was found, and for formats other than MessagePack and JSON.
+/// `None` if nothing was found, and for formats other than MessagePack and JSON.
 pub(crate) fn renamed_field(reader: Reader, payload: &[u8]) -> Option<String> {
     // An error or a panic of the decoder is ignored here, since the code that uses the payload reports it.
     let Loss { problem, stored_name: name } =
@@ -121,11 +122,11 @@ struct GaveUp;
 struct FieldSearch<'a> {
     reader: Reader,
     stored: &'a PayloadTree,
-    /// Each probe takes one number from this range.
+    /// The remaining budget of probes. The range serves as a counter: each probe calls `next` on it.
     probes_left: Range<usize>,
-    /// For each suspect, a range from which each probed location takes one number.
+    /// For each suspect, the remaining budget of places to probe, counted in the same way.
     locations_left: VecMap<Field<'a>, Range<usize>>,
-    /// The first ignored field that is not blank. It is set even if its struct lacks no field.
+    /// The first ignored field that is not blank, whether or not its struct also lacks a field.
     first_ignored: Option<String>,
 }
 
@@ -208,11 +209,13 @@ impl<'a> FieldSearch<'a> {
             if stored_names.contains(name) {
                 continue;
             }
-            // The candidate may belong to another struct or variant. Then the type accepts it even twice.
+            // Skip a candidate that belongs to another struct or variant. The type does not know such a field here, so
+            // the copy decodes even with the field added twice.
             if self.error_with(stored, &[name, name])?.is_none() {
                 continue;
             }
-            // If adding it once already makes a duplicate, the payload has the field under an alias.
+            // Now add the field only once. If that is already a duplicate, the payload has the field under an alias, so
+            // it is not missing.
             let error = self.error_with(stored, &[name])?;
             if !error.is_some_and(|error| error.contains("duplicate field")) {
                 return Ok(Some(name));
@@ -221,8 +224,8 @@ impl<'a> FieldSearch<'a> {
         Ok(None)
     }
 
-    /// Makes one probe: decodes a copy of the payload in which the struct `stored` also has the `added` fields.
-    /// Returns the error of the decoder; none if the copy decodes.
+    /// Makes one probe: decodes a copy of the payload in which the struct `stored` also has the `added` fields. Returns
+    /// the error of the decoder; `None` if the copy decodes.
     fn error_with(
         &mut self,
         stored: &Struct<'_>,
@@ -272,7 +275,8 @@ impl Content {
     }
 }
 
-/// The structs in `tree`, sorted by path and fields. Of the structs that are equal in both, only one is returned.
+/// The structs in `tree`, sorted by path and fields. If several structs have the same path and the same fields, only
+/// one of them is returned.
 fn structs(tree: &PayloadTree) -> Vec<Struct<'_>> {
     let locations = tree.parts(Value::is_map).into_iter().map(|part| {
         let entries = part.value.as_map().into_iter().flatten();
@@ -285,7 +289,7 @@ fn structs(tree: &PayloadTree) -> Vec<Struct<'_>> {
     distinct.map(|((path, fields), location)| Struct { path, fields, location }).collect()
 }
 
-/// The names of the fields of all structs at `path`; none if there is no struct. `structs` must be sorted by path.
+/// The names of the fields of all structs at `path`; `None` if there is no struct. `structs` must be sorted by path.
 fn names_at<'a>(structs: &[Struct<'a>], path: &[&str]) -> Option<VecSet<&'a str>> {
     let start = structs.partition_point(|other| other.path[..] < *path);
     let end = structs.partition_point(|other| other.path[..] <= *path);

@@ -1,9 +1,10 @@
 //! Checks events before they are recorded, and holds back those of a changed schema that an older node cannot read.
 //!
-//! Suppose that a handler records `order.placed` version 3, which has no registration yet. The gate waits until the
-//! [survey](super::survey) has asked the members. If the schema is not held back, the gate writes the
-//! [registration](super::registrations) and lets the effect pass. Otherwise a job waits, and a command fails here so
-//! that an older node can run it.
+//! Suppose that a handler records `order.placed` version 3, which has no [registration](super::registrations) yet. A
+//! registration is the record that tells all nodes about a new schema. The gate waits until the [survey](super::survey)
+//! has asked the members for their releases. The schema is *held back* if a member cannot read it and an older node can
+//! do the work instead. While it is held back, a job waits, and a command fails here so that the older node can run it.
+//! If it is not held back, the gate writes the registration and lets the effect pass.
 //!
 //! The gate also rejects events for streams that belong to another application or shard.
 
@@ -31,7 +32,8 @@ const PUBLISH_RETRY_WAIT: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(crate) struct Unregistered<'a>(&'a Schema);
 
-/// What records the events. While their schema is held back, a caller gets a fault and a job waits.
+/// The kind of work that wants to record the events. While their schema is held back, a caller gets a fault and a job
+/// waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Writer {
     /// A command or a published event, whose caller is waiting.
@@ -100,7 +102,8 @@ impl ReleaseGate {
             }
         }
 
-        // Sends and the boundaries of streams need features of the engine, which may be just about to be activated.
+        // Sending a command, and ending a stream or beginning it again, each need a feature of the engine. If the
+        // feature is not active yet, wait for it, since it may be about to be activated.
         if !self.node.has(Feature::Jobs) && tx.has_sends() {
             call.enter(Stage::Queue);
             Box::pin(self.node.wait_for(Feature::Jobs, call.until)).await;
@@ -114,14 +117,15 @@ impl ReleaseGate {
             let schemas = tx.filter_map_events(|event| self.releases.unregistered(event));
             let writer = if call.joined.is_some() { Writer::Job } else { Writer::Caller };
             if !schemas.is_empty() {
-                // Only a handler that runs on a balanced follower has an orderer.
+                // `orderer` is set only if a follower runs the handler. Otherwise this node runs the handler as the
+                // leader.
                 let as_leader = call.orderer.is_none();
                 Box::pin(self.pass(&schemas, writer, as_leader, call.until)).await?;
             }
         }
 
-        // If this node has become outdated, the handler may have loaded a stream without the events that the newer
-        // release has renamed. Its decision must then not be recorded.
+        // Fail if this node is outdated: a newer release has registered a schema that this one cannot read. If that
+        // release has renamed an event, the handler may have skipped it in a load, and decided on incomplete state.
         if self.releases.may_be_outdated() {
             Box::pin(self.releases.confirm_release()).await?;
         }
@@ -176,8 +180,8 @@ impl ReleaseGate {
     /// Waits until none of `schemas` is held back, and registers them. `as_leader` is true for work that runs only
     /// while this node leads.
     ///
-    /// The loop waits for an assessment that was made during this call, and that holds none of the schemas back. It
-    /// gives up at the deadline `until`, and when the leadership changes.
+    /// The loop waits for an assessment (a result of the survey) that was made during this call, and that holds none of
+    /// the schemas back. It gives up at the deadline `until`, and when the leadership changes.
     async fn pass(
         &self,
         schemas: &[Unregistered<'_>],
@@ -205,7 +209,7 @@ impl ReleaseGate {
             if as_leader && !self.node.leads() {
                 return Err(not_leader("this node no longer leads"));
             }
-            // No registration could be written, so waiting would only delay the fault.
+            // Fail at once while the journal is unavailable: it would reject the registration anyway.
             if let Some(why) = self.node.journal.unavailable() {
                 return Err(Fault::new(FaultCode::LogUnavailable, why));
             }
@@ -223,7 +227,8 @@ impl ReleaseGate {
                 (Some(assessment), None) if assessment.asked_at >= began => break,
                 // An older node may have started since the assessment. A registration is irreversible, so ask again.
                 (Some(_), None) => releases.wants_assessment.notify_one(),
-                // The survey is transferring the leadership. The work will run again at the next leader.
+                // A schema is held back, so the survey passes the leadership to an older node. Wait for that. The work
+                // will then run again at the new leader.
                 (Some(assessment), Some(_))
                     if as_leader && assessment.failed_transfer.is_none() => {}
                 // Only jobs wait for the upgrade. Waiting commands would use up `limits.in_flight`.
@@ -258,8 +263,9 @@ impl ReleaseGate {
         Ok(())
     }
 
-    /// Chooses the older node that runs `command` while this balanced follower holds events back: the leader if it has
-    /// the handler, or else a stand-in that has it. None if nothing is held back, or if there is no such node.
+    /// Chooses an older node to run `command`, when this node runs handlers as a follower but holds events back. That
+    /// is the leader if it has the handler, or else a stand-in (an older voter that can replace this node) that has it.
+    /// `None` if nothing is held back, or if there is no such node.
     pub(crate) fn older_handler(&self, command: &str, orderer: &Orderer) -> Option<Receiver> {
         let assessment = self.releases.assessment(orderer.head.term)?;
         if assessment.held.is_empty() {

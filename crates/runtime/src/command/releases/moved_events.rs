@@ -2,8 +2,8 @@
 //! another stream or with other tags.
 //!
 //! Suppose that the aggregate `purchase` was renamed to `order`. A load of `order/17` then finds no events, although
-//! `purchase/17` has some. An [`EventSample`] of the history shows which categories, keys and tags have changed. The
-//! checks here use it to look for the events that a particular reader misses.
+//! `purchase/17` has some. An [`EventSample`] of the history shows which categories (here `purchase`), keys (here `17`)
+//! and tags have changed. The checks here use it to look for the events that a particular reader misses.
 
 use std::any::TypeId;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ pub(crate) struct MoveCheck<'a> {
 impl NameCollisions {
     /// Returns the check for a reader of the aggregate or event type `id`, whose event types are `shapes`.
     ///
-    /// None once the sample has shown that no such event has moved.
+    /// `None` once the sample has shown that no such event has moved.
     pub(crate) fn move_check(
         &self,
         id: TypeId,
@@ -69,7 +69,7 @@ impl NameCollisions {
         Arc::clone(sample)
     }
 
-    /// True if a type that the node knows would record `event` in the stream that the event is in.
+    /// True if `event` is in the right stream according to at least one event type that the node knows.
     fn is_in_place(&self, event: &RecordedEvent) -> bool {
         let named = self.renamed_fields.shapes(|shape| shape.names.contains(&&*event.name));
         named.iter().any(|shape| belongs_in(shape, event, &event.meta.stream))
@@ -78,8 +78,8 @@ impl NameCollisions {
     /// The findings about events that loads have missed.
     pub(super) fn missed_by_loads(&self) -> Vec<Finding> {
         let mut missed = self.moved.missed.lock();
-        // A handler may load the former stream after the present one. The node then knows the former event type too,
-        // so the event is not missed after all.
+        // Drop the events that are not missed after all. A handler may load `order/17` first, which misses an event,
+        // and `purchase/17` next. Only that second load makes the type of the old event known to the node.
         missed.retain(|_, event| !self.is_in_place(event));
         let advice =
             "restore the former name and key of the aggregate, or load the former streams too";
@@ -109,8 +109,10 @@ impl NameCollisions {
             let mut lacking =
                 differences.missing_tags.iter().filter(|missing| tag_name(&missing.tag) == name);
 
-            // If the tagged field was added together with its tag, all old events have the same default in it. Then
-            // only a read by that default misses them. If the values vary, a read by any value may miss events.
+            // Decide whether the untagged events could match `tag`, from the tags that this release would give them:
+            // - If all get the same tag, only a read by that tag misses them. That happens when the tagged field is new
+            //   too, so that all old events decode to its default.
+            // - If they get different tags, a read by any value may miss events.
             let first_tag = lacking.clone().next().map(|missing| &missing.tag);
             let may_match = lacking
                 .clone()
@@ -130,8 +132,8 @@ impl NameCollisions {
 }
 
 impl MoveCheck<'_> {
-    /// Remembers the events that a load of `stream` misses, for the node's health. An event does not count if the
-    /// stream in which it was recorded has ended.
+    /// Remembers the events that a load of `stream` misses, for the node's health. An event is ignored if the program
+    /// has ended the stream in which it was recorded.
     pub(crate) async fn load(self, node: &NodeContext, stream: &StreamName) -> Result<(), Fault> {
         let Self { types, sample } = &self;
         let differences = sample.search(node, types.started).await;
@@ -168,14 +170,16 @@ impl MoveCheck<'_> {
             && !differences.rekeyed.is_empty()
             && after < started
         {
-            // Keys have changed, and the wait began before this node started. The sample may lack the event for this
-            // stream, so look at the first events of its type since the wait began.
+            // This release gives some events another stream key, and the wait began before this node started. The
+            // awaited event may not be in the sample, so check the first page of events of its type since the wait
+            // began.
             let page = node.journal.page(after, &Filter::Names(shape.names), PAGE).await?;
             missed.extend(self.first_missed(page.events, stream));
         }
 
         for event in missed {
-            // An event in an undeclared category is not reported if another known type records it there.
+            // Report the event, unless it only shares its name with the awaited type. That is likely if the awaited
+            // type does not declare the event's category, and another known type would record the event where it is.
             let is_declared = self.sample.shapes.iter().any(|shape| event.is_in(shape.categories));
             if is_declared || !self.types.is_in_place(&event) {
                 let advice = "let the open sagas wait for its former type, or publish it again";
@@ -185,8 +189,9 @@ impl MoveCheck<'_> {
         Ok(())
     }
 
-    /// Reads the streams that have the key of `stream` in the other categories of the sample. From each, returns the
-    /// first event after the offset `after` that this release would record in `stream`.
+    /// Reads the stream with the same key in each other category that the sample has found, such as `purchase/17` if
+    /// `stream` is `order/17`. From each, returns the first event after the offset `after` that this release would
+    /// record in `stream`.
     async fn in_other_categories(
         &self,
         node: &NodeContext,

@@ -1,8 +1,9 @@
 //! Lists the event types and aggregates of a node, and reports a name that may stand for two different things.
 //!
-//! Suppose that a view reads `created` in the streams `order`, and the journal also has `created` in the streams
-//! `invoice`. That may be the same event under a former aggregate, or another event. The node cannot tell, so it
-//! reports the event as *in doubt*. It also reports two aggregates that have the same name.
+//! A stream's *category* is the name of its aggregate, such as `order` in `order/17`. Suppose that a view reads
+//! `created` in the category `order`, and the journal also has `created` in the category `invoice`. That may be the
+//! same event from before the aggregate was renamed, or an unrelated event. The node cannot tell, so it reports the
+//! event as *in doubt*. It also reports two aggregates that have the same name.
 //!
 //! The other checks of event types keep their state here too, and [`NameCollisions::findings`] collects their findings.
 
@@ -23,7 +24,7 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::command::releases::namesakes";
 
-/// The most findings about events in doubt. Further ones appear once the program has corrected these.
+/// At most this many findings about events in doubt are kept. Further ones appear once these have been fixed.
 const DOUBTS_MAX: usize = 16;
 
 /// [`Stream::may_fold`] of an aggregate: false if the aggregate is known to fold no event with the given name.
@@ -42,7 +43,8 @@ pub(crate) struct NameCollisions {
     aggregates: Mutex<Aggregates>,
     pub(super) renamed_fields: RenamedFields,
     pub(super) moved: MovedEvents,
-    /// The aggregates that the declared events name, by their category as it is escaped in the name of a stream.
+    /// The `may_fold` function of each aggregate that a declared event names as its `stream`. The key is the
+    /// aggregate's category, escaped as in a stream name.
     folds: VecMap<String, Vec<MayFold>>,
     pub(crate) ambiguous: AmbiguousTypes,
     pub(crate) twins: TwinEvents,
@@ -55,8 +57,8 @@ pub(crate) struct NameCollisions {
 struct Aggregates {
     /// For each category, the names of the Rust types that events declare as their `stream`.
     stream_types: VecMap<&'static str, VecSet<&'static str>>,
-    /// For each aggregate, the `stream` types of the events that it folds. If one aggregate folds the events of
-    /// several such types, these types are views of one stream, and may share their category.
+    /// For each aggregate, the `stream` types of the events that it folds. Several such types may share a category if
+    /// one aggregate folds the events of all of them: they then describe the same stream on purpose.
     folded_stream_types: VecMap<TypeId, Vec<&'static str>>,
 }
 
@@ -67,9 +69,9 @@ struct EventType {
     rust_name: &'static str,
     /// The categories of the streams that have such events: the current one, and then past ones.
     categories: &'static [&'static str],
-    /// True if an event has the name of this type or of one of its past schemas, in whatever stream.
+    /// Tests whether a recorded event has the name of this type or of one of its past schemas, in any stream.
     has_name: fn(&RecordedEvent) -> bool,
-    /// True if the readers of this type get an event.
+    /// Tests whether a recorded event is delivered to the readers of this type.
     reads: fn(&RecordedEvent) -> bool,
 }
 
@@ -97,7 +99,8 @@ impl NameCollisions {
     /// The part of [`add`](Self::add) that is not generic.
     fn add_type(&mut self, event: EventType, shape: EventShape, is_ephemeral: bool) {
         if is_ephemeral {
-            // An ephemeral event is never recorded, so it collides with nothing. It is only listed as a known type.
+            // An ephemeral event is never recorded, so it collides with nothing. Only add it to the list of known
+            // types, which `renamed_fields` keeps.
             self.renamed_fields.add(shape);
             return;
         }
@@ -114,7 +117,8 @@ impl NameCollisions {
         }
     }
 
-    /// Adds a type of recorded events to the checks for renamed fields, twins and ambiguous enums, if the type is new.
+    /// Adds an event type, if it is new, to three checks: for renamed fields, for two types that are recorded under one
+    /// name, and for ambiguous `untagged` enums.
     pub(super) fn add_shape(&self, shape: EventShape) {
         let is_new = self.renamed_fields.add(shape);
         if is_new {
@@ -128,7 +132,8 @@ impl NameCollisions {
         self.add::<E>();
         if E::CATEGORIES.is_empty() {
             // An `Event` that is implemented by hand may list no categories. Its readers then get the events of its
-            // name from all streams. With the category set, those from other streams are reported.
+            // name from all streams. Assume the category of its `Stream` type, so that events from other categories are
+            // reported.
             self.set_categories(TypeId::of::<E>(), const { &[E::Stream::CATEGORY] });
         }
         self.add_stream(E::Stream::CATEGORY, type_name::<E::Stream>(), E::Stream::may_fold);
@@ -177,8 +182,8 @@ impl NameCollisions {
         !self.folds.is_empty()
     }
 
-    /// True if `event` is in the stream of an aggregate that a declared event names, but neither that aggregate nor a
-    /// reader knows the name of `event`.
+    /// True if `event` is in the stream of a known aggregate, but the aggregate does not fold events of that name, and
+    /// no declared event type has that name. An aggregate is known if a declared event names it as its `stream`.
     pub(crate) fn is_unknown(&self, event: &RecordedEvent) -> bool {
         let Some(aggregates) = self.folds.get(event.meta.stream.category()) else { return false };
         let is_folded = aggregates.iter().any(|may_fold| may_fold(&event.name));
@@ -200,8 +205,8 @@ impl NameCollisions {
         });
     }
 
-    /// Checks the fields of `events`, and reports each event that matches a declared type only partly: no type reads
-    /// it although its name is known, or a type reads it in a stream that the type does not declare.
+    /// Checks `events` for renamed fields, and reports each event that matches a declared type only partly. Either the
+    /// event has a known name but no type reads it, or a type reads it from a category that the type does not declare.
     pub(crate) fn check(&self, events: &[RecordedEvent]) {
         self.check_fields(events);
         for event in events {
@@ -287,7 +292,8 @@ impl DoubtedEvents {
 }
 
 impl EventType {
-    /// Says what the readers of this type do with `event`, which the type matches only partly, and how to resolve that.
+    /// The message for an `event` that this type matches only partly. It says whether the type's readers get or skip
+    /// the event, and how to resolve the doubt.
     fn describe_doubt(&self, event: &RecordedEvent) -> String {
         let name = &event.name;
         let version = event.schema;

@@ -7,7 +7,8 @@ use rmpv::Value;
 
 /// The names of the fields that lead to a value, such as `["lines", "price"]`.
 ///
-/// All items of a list have the same path, since a set may be encoded again in another order.
+/// A path has no list indexes, so all items of a list have the same path. Indexes could not be compared between two
+/// payloads, since a set may be encoded again in another order.
 pub(super) type Path<'a> = Vec<&'a str>;
 
 /// The indexes of the map entries and list items that lead to a value. Unlike a [`Path`], it identifies one value.
@@ -28,9 +29,10 @@ pub(super) struct Part<'a> {
 }
 
 impl PayloadTree {
-    /// None if `payload` is neither JSON nor MessagePack.
+    /// `None` if `payload` is neither JSON nor MessagePack.
     pub(super) fn parse(mut payload: &[u8]) -> Option<Self> {
-        // JSON is tried first, since its first byte alone would parse as a number in MessagePack.
+        // JSON is tried first, since MessagePack would accept a JSON payload too: it would read the first byte as a
+        // number.
         if let Ok(root) = serde_json::from_slice(payload) {
             return Some(Self { root, is_json: true });
         }

@@ -1,5 +1,5 @@
-//! Reports fields that are lost between this node and a peer with another build: a field of a command that this build
-//! ignores, and a field of a command or an answer that has another name in the peer's build.
+//! Reports fields that are lost between this node and a peer with another build. There are two cases: a command has a
+//! field that this build ignores, or a field of a command or an answer has another name in the peer's build.
 //!
 //! The call is not refused. A node cannot tell which of two builds is newer, so a field that this build has removed
 //! looks like one that the peer has added.
@@ -76,7 +76,8 @@ fn check_outcome(
 ) {
     let reply_since = outcome.version.map_or(0, |version| version.reply_since);
     let handler_version = outcome.version.map_or(1, |version| version.handler);
-    // If the reply has a newer or a past schema, the program has declared the change, and its fields may differ.
+    // Skip the check if the peer wrote the reply with a newer schema, or with one that this build declares as past. The
+    // program has then declared the change, so the fields are expected to differ.
     if reply_since > schemas.version || (schemas.reply.has_past)(handler_version) {
         return;
     }

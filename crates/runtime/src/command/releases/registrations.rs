@@ -1,4 +1,5 @@
-//! Reads and writes *registrations*: the records that say which changed schemas may be in the journal.
+//! Reads and writes *registrations*: the records that say which changed schemas may be in the journal. A schema is
+//! *changed* if its version is above 1, or if its type declares a past schema (a former name or version).
 //!
 //! The record `catga.schema/order.placed/3` is written before the first `order.placed` of version 3. A node that reads
 //! only version 2 finds the record, and marks itself as outdated instead of skipping or misreading the event.
@@ -21,7 +22,7 @@ const LOG_TARGET: &str = "catga_runtime::command::releases::registrations";
 /// The key of a registration is this prefix, followed by `NAME/VERSION`.
 const PREFIX: &str = "catga.schema/";
 
-/// The most registrations in one read.
+/// How many registrations one read returns at most.
 const PAGE: usize = 256;
 
 /// True if `key` is the key of a registration.
@@ -39,8 +40,8 @@ pub(super) struct Registrations {
     reading: tokio::sync::Mutex<()>,
 }
 
-/// Counts the notifications of the watch. The watch hands out each notification only once, but every task must see
-/// it until a read has succeeded.
+/// Counts the notifications of the watch. The watch hands out each notification only once, to one task. With these
+/// counters, all tasks see it as pending until a read of the registrations has succeeded.
 #[derive(Debug)]
 struct Notifications {
     received: u64,
@@ -56,7 +57,8 @@ impl Registrations {
         Self { watch, notifications, reading: tokio::sync::Mutex::new(()) }
     }
 
-    /// The number of notifications so far, if the registrations must be read again; none if the last read is current.
+    /// `None` if the last read of the registrations is still current. Otherwise returns the number of notifications so
+    /// far, which the caller stores in `handled` after it has read them again.
     pub(super) fn unread(&self) -> Option<u64> {
         let mut notifications = self.notifications.lock();
         if self.watch.take_lowest().is_some() {
@@ -132,8 +134,9 @@ fn report_outdated(own: &Schema, newer: &Schema, at: Position) -> Fault {
 impl ReleaseGate {
     /// Records the registration of `schema`, unless it exists.
     ///
-    /// The registration is committed before the first event, in an effect of its own. A watch is notified only after
-    /// an effect is readable, so with a single effect a reader could pass the event before it learns of the schema.
+    /// The registration is committed before the first event, in an effect of its own. A watch is notified only after an
+    /// effect has become readable. If both were in one effect, a reader could skip the event before it learns of the
+    /// registration.
     pub(super) async fn register(&self, schema: &Schema) -> Result<(), Fault> {
         let releases = &self.releases;
         let _registering = releases.registering.lock().await;
@@ -148,7 +151,7 @@ impl ReleaseGate {
         if self.node.runs_here() || self.balancer.balance.is_some() {
             self.committer.commit_writes(writes, &NO_CONTEXT).await?;
         } else {
-            // A follower that is not balanced has the leader append the record.
+            // A follower that is not balanced commits nothing itself, so it forwards the record to the leader.
             let mut call = self
                 .admission
                 .admit("a registration", &[], PayloadHashes::default(), &NO_CONTEXT)
@@ -157,7 +160,8 @@ impl ReleaseGate {
         }
 
         match &releases.registrations {
-            // The journal may notify the watch only after the verdict. The next check must already see the record.
+            // Notify the watch by hand, so that the very next check sees the record. The journal's own notification may
+            // arrive later than the verdict.
             Some(registrations) => registrations.watch.written(PREFIX),
             None => releases.read_all_registrations(&*self.node.journal).await?,
         }

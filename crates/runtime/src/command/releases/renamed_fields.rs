@@ -2,7 +2,8 @@
 //!
 //! Suppose that a recorded event has the field `note`, and its type has an optional `comment` in its place. The event
 //! still decodes, but the note is lost. This is a finding and not an error, since removing one field and adding another
-//! looks the same. Events of the current version that were recorded since the node started are not compared.
+//! looks the same. To find such a field, the node *compares* a stored value with its type. It skips events of the
+//! current version that were recorded since it started.
 //!
 //! Values are compared where the node reads them anyway. A separate pass over the history would not see stored
 //! commands, answers and results, nor the fields within personal data.
@@ -21,13 +22,13 @@ use crate::base::context::NodeContext;
 use crate::command::schemas::reply_since;
 use crate::{Finding, FindingCode};
 
-/// Up to this count, every value of a type is compared. Later values are sampled, so that a rebuild stays fast.
+/// The first this many values of each type are all compared. Later values are sampled, so that a rebuild stays fast.
 const COMPARED_MAX: u64 = 1000;
 
 /// After [`COMPARED_MAX`] values of a type, one in this many is compared.
 const SAMPLE_EVERY: u64 = 64;
 
-/// Adds one to the `count` of the values of a type, and returns true if this value should be compared.
+/// Counts one more value of a type in `count`, and returns true if this value should be compared.
 pub(crate) fn is_sampled(count: &mut u64) -> bool {
     *count += 1;
     *count <= COMPARED_MAX || count.is_multiple_of(SAMPLE_EVERY)
@@ -36,7 +37,8 @@ pub(crate) fn is_sampled(count: &mut u64) -> bool {
 /// Compares recorded events with their types.
 #[derive(Debug, Default)]
 pub(super) struct RenamedFields {
-    /// True if a type has a version above 1. While it is false, a check of new events needs no lock.
+    /// True if any type has a version above 1. Otherwise no event that was recorded since the node started needs
+    /// comparing, and `check` skips such events without taking the lock.
     has_versions: AtomicBool,
     /// All event types that the node knows. The types with a version above 1 come first.
     types: Mutex<Vec<ComparedType>>,
@@ -46,7 +48,7 @@ pub(super) struct RenamedFields {
 #[derive(Debug)]
 struct ComparedType {
     shape: EventShape,
-    /// How many events of this type the node has read that another release may have recorded.
+    /// How many events of this type the node has read, counting only those that may stem from another release.
     read_count: u64,
 }
 
@@ -87,8 +89,9 @@ impl RenamedFields {
         // The sample is chosen under the lock, and decoded after the lock is released.
         let mut sample = Vec::new();
         for ComparedType { shape, read_count } in self.types.lock().iter_mut() {
-            // Of the events since the start, only those with a lower version than their type are compared. This type
-            // and all after it have no lower version.
+            // If all of `events` were recorded since the node started, only those with a lower version than their type
+            // need comparing. A type of version 1 has no such events. Stop at the first such type, since they are
+            // sorted last.
             if !has_old && shape.version <= 1 {
                 break;
             }
@@ -114,8 +117,8 @@ impl RenamedFields {
     }
 }
 
-/// Returns a finding if a field of `payload` may have been renamed. `payload` is a stored `part` of `command`, such as
-/// its reply.
+/// Returns a finding if a field of `payload` may have been renamed. `part` says which part of `command` the stored
+/// `payload` is, such as "reply".
 pub(crate) fn field_in_doubt(
     command: &str,
     part: &str,
@@ -126,8 +129,8 @@ pub(crate) fn field_in_doubt(
     Some(FindingCode::FieldInDoubt.finding(message).with("command", command).with("part", part))
 }
 
-/// Reports a renamed field in the recorded answer that a retry of `M` gets. An answer that a past schema decodes is not
-/// compared.
+/// A retry of `M` gets the recorded answer `outcome`. Reports a field of that answer that may have been renamed. An
+/// answer that a past schema decodes is not compared.
 #[cold]
 pub(crate) fn check_answer<M: Request>(node: &NodeContext, outcome: &RecordedOutcome) {
     let part = if outcome.refused { "rejection" } else { "reply" };

@@ -6,12 +6,12 @@
 use catga_core::{Event, EventVisitor, StreamEvent, StreamPlace};
 use prost::Message;
 
-/// How many versions above the current one are searched for past schemas. A release may declare the next version as a
-/// past schema, so that it can read that version before any node writes it.
+/// The search for an event's past schemas tries this many versions above the current one. A release may declare the
+/// next version as a past schema, so that it can read that version before any node writes it.
 const PAST_VERSIONS_ABOVE: u32 = 64;
 
-/// All versions below this number are searched for past schemas too. The search cannot try every version below the
-/// current one, since a version may be a date.
+/// The search also tries all versions below this number. It cannot try every version below the current one, since a
+/// version may be a date such as 20250131.
 const PAST_VERSIONS_MAX: u32 = 1024;
 
 /// The event types of a node, and the commands that may record them.
@@ -31,7 +31,7 @@ pub(super) struct Schema {
     pub(super) name: String,
     #[prost(uint32, tag = "2")]
     pub(super) version: u32,
-    /// The other names and versions that the type reads, by its past schemas.
+    /// The other names and versions that the type can read, because it declares them as past schemas.
     #[prost(message, repeated, tag = "3")]
     pub(super) past: Vec<PastSchema>,
 }
@@ -106,9 +106,9 @@ impl Release {
         self.commands == other.commands
     }
 
-    /// If this release has only an older schema of the event `newer`, returns that older schema.
+    /// If this release knows the event but cannot read its schema `newer`, returns the older schema that it has.
     ///
-    /// None if this release can read `newer`, and also if it does not know the event at all.
+    /// `None` if this release can read `newer`, and also if it does not know the event at all.
     pub(super) fn misses(&self, newer: &Schema) -> Option<&Schema> {
         if self.schemas.iter().any(|own| own.reads(&newer.name, newer.version)) {
             return None;
@@ -143,7 +143,7 @@ impl Schema {
             || self.past.iter().any(|past| past.name == name && past.version == version)
     }
 
-    /// True if the event `former` has been renamed to this event, or split into several of which this is one.
+    /// True if this event replaces `former`: `former` was renamed to it, or was split into several events including it.
     fn succeeds(&self, former: &Self) -> bool {
         self.past.iter().any(|past| past.name == former.name && past.version >= former.version)
     }

@@ -9,7 +9,9 @@
 //! | ask | asks each member, and stores the [`Assessment`] for the gate | if the answers allow no decision |
 //! | transfer | asks a stand-in to take the leadership | if this node does not lead, or no stand-in is due |
 //!
-//! A *stand-in* is a voter that can lead in place of this node, such as a node that is not upgraded yet.
+//! A *stand-in* is a voter that can lead in place of this node, such as a node that is not upgraded yet. A
+//! *registration* is the journal's record that events of a changed schema may exist. The *gate* is where such events
+//! wait until their schema is registered.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -44,7 +46,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// How long a member has to take the leadership.
 const TRANSFER_WAIT: Duration = Duration::from_secs(5);
 
-/// The maximum backoff after a failed transfer. The backoff equals the time for which transfers have been failing.
+/// The maximum backoff after a failed transfer. Up to this limit, the backoff is as long as the transfers to that
+/// stand-in have been failing: after 10 s of failures, it is 10 s.
 const TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// The least time between two transfers that succeed.
@@ -69,8 +72,8 @@ struct Survey<'a> {
     peers: &'a dyn PeerCalls,
     /// For each connected member that has not answered in the last round, when its silence began.
     silent_since: VecMap<NodeName, Duration>,
-    /// The stand-ins that have failed to take the leadership in `term`. They still count as stand-ins, so this node
-    /// goes on holding its schemas back.
+    /// The stand-ins that have failed to take the leadership in `term`. They remain stand-ins in the assessment.
+    /// Without any stand-in, the gate would let through events that an older member cannot read.
     failed: VecMap<NodeName, FailedTransfer>,
     /// The term in which the members were last asked.
     term: u64,
@@ -80,7 +83,7 @@ struct Survey<'a> {
 
 impl ReleaseGate {
     /// Runs the survey until the journal closes. It sends requests only while this node has an unregistered schema, or
-    /// while it is outdated and leads.
+    /// while it leads although it is *outdated*: it cannot read a registered schema.
     pub(crate) async fn compare_releases(self: Arc<Self>) {
         let Some(peers) = &self.node.peers else { return };
         let Some(registrations) = &self.releases.registrations else { return };
@@ -114,8 +117,8 @@ impl ReleaseGate {
 }
 
 impl Survey<'_> {
-    /// Runs one round, and returns the time until the next. None means that only a new registration or a change of the
-    /// leadership calls for another round.
+    /// Runs one round, and returns the time until the next. `None` means that no round is needed until there is a new
+    /// registration or the leadership changes.
     async fn round(&mut self) -> Option<Duration> {
         let releases = &self.gate.releases;
         let journal = &self.gate.node.journal;
@@ -162,7 +165,7 @@ impl Survey<'_> {
 
     /// Asks all other members for their releases, and assesses the answers.
     ///
-    /// None if a missing answer could change the assessment, or if the build of a member is too old to answer.
+    /// `None` if a missing answer could change the assessment, or if the build of a member is too old to answer.
     async fn ask(&mut self, leader: &NodeName) -> Option<Assessment> {
         let releases = &self.gate.releases;
         let NodeContext { host, name: own_name, .. } = &*self.gate.node;
@@ -184,8 +187,8 @@ impl Survey<'_> {
                     let can_lead = member.has_vote && !stands_down;
                     peers.push(SurveyedPeer { name: member.name, can_lead, release });
                 }
-                // Such a build would skip the events of a new schema, and would not stop at their registration.
-                // Without an assessment, the gate registers nothing.
+                // This member's build is too old to know registrations, so it would silently skip the events of a new
+                // schema. Make no assessment, which keeps the gate from registering anything.
                 ReleaseAnswer::FormerBuild => return None,
                 ReleaseAnswer::Silent if member.state != MemberState::Unreachable => {
                     let since = self.silent_since.get(&member.name).copied();
@@ -203,13 +206,14 @@ impl Survey<'_> {
         let is_complete = reaches_leader
             && self.silent_since.values().all(|since| host.now() >= *since + SILENCE_MAX);
         let assessment = Assessment::of(&releases.own, &releases.state.lock().registered, peers);
-        // An assessment with a stand-in is used even if answers are missing: the node already knows that it must yield.
+        // An assessment with a stand-in is used even if answers are missing: one stand-in is enough to know that this
+        // node must not lead.
         let is_usable = is_complete || !assessment.stand_ins.is_empty();
         is_usable.then_some(Assessment { asked_at, ..assessment })
     }
 
-    /// Describes a failed transfer, once the transfers to each of `stand_ins` have been failing for
-    /// [`TRANSFER_WAIT`]. It names the stand-in whose backoff ends last.
+    /// Describes why the leadership cannot be transferred. `None` until the transfers to every one of `stand_ins` have
+    /// been failing for [`TRANSFER_WAIT`]. The text names the stand-in whose backoff ends last.
     fn failed_transfer(&self, stand_ins: &[SurveyedPeer]) -> Option<String> {
         let now = self.gate.node.host.now();
         let is_overdue = |peer: &SurveyedPeer| {
@@ -220,7 +224,7 @@ impl Survey<'_> {
         stand_ins.iter().all(is_overdue).then_some(failure)
     }
 
-    /// The next stand-in to try. None while all are in backoff, or the last transfer is too recent.
+    /// The next stand-in to try. `None` while all are in backoff, or the last transfer is too recent.
     fn successor<'p>(&self, stand_ins: &'p [SurveyedPeer]) -> Option<&'p SurveyedPeer> {
         let retry_at = |peer: &SurveyedPeer| {
             self.failed.get(&peer.name).map_or(Duration::ZERO, |failed| failed.retry_at)
@@ -251,7 +255,8 @@ impl Survey<'_> {
         // The spacing applies only after a success, so another stand-in can be tried at once.
         self.transfer_at = now;
         let since = self.failed.get(to).map_or(began, |failed| failed.since);
-        // Each attempt delays commands, so the backoff grows. An outdated leader runs no commands, so it retries soon.
+        // The backoff grows, because each attempt delays commands. An outdated leader has no commands to delay, so its
+        // backoff stays short.
         let pause = match gate.releases.outdated() {
             Some(_) => INTERVAL,
             None => now.saturating_sub(since).clamp(INTERVAL, TRANSFER_PAUSE_MAX),

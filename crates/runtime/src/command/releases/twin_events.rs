@@ -1,4 +1,4 @@
-//! Reports *twins*: two event types that are recorded with the same name, version and category.
+//! Reports *twins*: two event types that are recorded with the same name, version and stream category.
 //!
 //! That happens when a declaration is copied together with its `name`. If `OrderPaid` and `OrderRefunded` are both
 //! recorded as `order.paid`, the history cannot tell them apart, and the readers of each type get both.
@@ -27,10 +27,10 @@ impl TwinEvents {
     }
 }
 
-/// The finding about `types` that have one stored identity.
+/// The finding about `types`, which all have the same stored identity: name, version and category.
 ///
-/// None if they all have the same Rust name: such types in different modules count as copies of one event. Also none
-/// if they declare no category.
+/// `None` if they all have the same Rust name: such types in different modules count as copies of one event. Also
+/// `None` if they declare no category.
 fn finding_about(types: &[EventIdentity]) -> Option<Finding> {
     let EventIdentity { stored: (name, version, category), rust_name: one } = types[0];
     let category = category?;

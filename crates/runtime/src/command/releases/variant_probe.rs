@@ -1,8 +1,10 @@
-//! Finds a stored variant of an enum that its type no longer knows, and reads as the catch-all of `#[serde(other)]`.
+//! Finds a stored enum variant that the enum no longer has, and that is therefore decoded as the enum's
+//! `#[serde(other)]` catch-all.
 //!
 //! For example, a payload has `"Express"`, and the enum has only `Standard` and `Unknown`. The payload is *reread*:
-//! decoded as its type, and encoded again. A text that disappears on the way is a suspect. Two edited copies of the
-//! payload then rule out the other reasons why a text may disappear:
+//! decoded as its type, and encoded again. `"Express"` comes back as `"Unknown"`. Any *text* (string value) that
+//! disappears like this is a suspect. Two *probes*, which reread edited copies of the payload, then rule out the other
+//! reasons why a text may disappear:
 //!
 //! 1. With an invented name in place of the text, the result is the same. So the text is no alias of a variant.
 //! 2. With a list in place of the text, decoding fails. So the text is not in a field that the type ignores.
@@ -31,15 +33,16 @@ impl<'a> Text<'a> {
     }
 }
 
-/// Returns the name of a variant in `stored` that the type of `reader` reads as its catch-all. `reread` is what
-/// `reader` has made of `stored`.
+/// Returns the name of a variant in `stored` that the type of `reader` reads as its catch-all. `reread` is `stored`
+/// after `reader` has decoded it and encoded it again.
 pub(super) fn lost_variant(
     reader: Reader,
     stored: &PayloadTree,
     reread: &PayloadTree,
 ) -> Option<String> {
     let reread_texts = texts(reread);
-    // Rereads a copy with another value at `location`, and compares the texts. None if the copy does not decode.
+    // Rereads a copy that has `replacement` at `location`, and says whether the result has the same texts as `reread`.
+    // `None` if the copy does not decode.
     let reads_the_same = |location: &[usize], replacement: Value| {
         let copy = stored.with_value(location, replacement)?;
         let Reread { bytes, .. } = reader(&copy).ok()?;
@@ -52,7 +55,8 @@ pub(super) fn lost_variant(
     let disappeared = stored_texts.iter().filter(|stored| {
         reread_texts.binary_search_by(|reread| reread.key().cmp(&stored.key())).is_err()
     });
-    // Only a few texts of each path are probed, so that a long list leaves probes for the other paths.
+    // All items of a list have the same path. Probe only a few texts of each path, so that a long list cannot use up
+    // all probes.
     let mut locations_left = VecMap::new();
     let suspects = disappeared.filter(|suspect| {
         locations_left.entry(suspect.path.clone()).or_insert(0..LOCATIONS_MAX).next().is_some()

@@ -17,7 +17,7 @@ use crate::command::payload_order::PayloadOrder;
 
 /// The current and the past schemas of a command, or of its reply.
 ///
-/// A parameter named `schema` is the version of a past schema, or none for the current schema.
+/// In the methods, a parameter named `schema` is `Some(version)` for a past schema, and `None` for the current one.
 pub(crate) struct PayloadSchemas {
     /// The version of the command in this build.
     version: u32,
@@ -27,7 +27,7 @@ pub(crate) struct PayloadSchemas {
     recode: fn(Option<u32>, &[u8]) -> Recoded,
     /// Hashes an encoded payload, ignoring the order of its elements.
     digest: fn(&[u8]) -> u64,
-    /// Hashes the order of the elements in a payload of the current schema; none if the payload does not decode.
+    /// Hashes the order of the elements in a payload of the current schema; `None` if the payload does not decode.
     pub(super) order: fn(&[u8]) -> Option<PayloadOrder>,
 }
 
@@ -52,14 +52,14 @@ impl PayloadSchemas {
             has_past: |version| M::past_reply(version).is_some(),
             recode: |schema, payload| recode::<M::Format, M::Reply>(M::past_reply, schema, payload),
             digest: M::Format::digest,
-            // The order of a reply is needed only to compare the results of several schemas. Most commands have only
-            // version 1, so this saves their code for it.
+            // Do not compile `order` for a command at version 1, as most are. A reply needs it only to compare what
+            // several schemas decode, and version 1 has only one schema.
             order: if M::VERSION > 1 { order::<M::Format, M::Reply> } else { |_| None },
         }
     }
 
-    /// The versions that have a past schema, in ascending order. This tries every lower version, so it is slow if the
-    /// current version is a date.
+    /// The versions that have a past schema, in ascending order. This tries every lower number, so it is slow if the
+    /// program uses dates as versions, such as 20250131.
     pub(crate) fn past_versions(&self) -> Vec<u32> {
         (1..self.version).filter(|version| (self.has_past)(*version)).collect()
     }
@@ -74,10 +74,11 @@ impl PayloadSchemas {
         self.read(schema, payload).map_err(|error| error.to_string())?
     }
 
-    /// Upcasts a payload that was stored under `version`; none if no past schema applies.
+    /// Upcasts a payload that was stored under `version`; `None` if no past schema applies.
     ///
     /// If `version` has no past schema of its own, the next higher past schema is used, provided that it decodes the
-    /// payload. While that schema was the current one, it has read such payloads too.
+    /// payload. For example, a payload of version 1 is read with the past schema of version 2, just as it was while
+    /// version 2 was current.
     pub(super) fn upcast_stored(
         &self,
         version: u32,
@@ -86,7 +87,7 @@ impl PayloadSchemas {
         if (self.has_past)(version) {
             return Some(self.upcast(Some(version), payload));
         }
-        // Zero stands for a version that is not recorded.
+        // Zero means that the payload's version was not recorded.
         if version == 0 {
             return None;
         }
@@ -98,7 +99,7 @@ impl PayloadSchemas {
     /// Upcasts a payload whose version is unknown, by trying the `past` schemas and the current one.
     ///
     /// # Errors
-    /// Unless at least one schema decodes the payload, and all that do arrive at the same value.
+    /// When no schema decodes the payload, or two schemas decode it to different values.
     pub(crate) fn unversioned(&self, past: &[u32], payload: &Bytes) -> Result<Bytes, String> {
         if past.is_empty() {
             return Ok(payload.clone());
@@ -133,7 +134,8 @@ impl PayloadSchemas {
         schema: Option<u32>,
         payload: &[u8],
     ) -> Result<Result<Bytes, String>, DecodeError> {
-        // A `Password` is normally not serialized. Here it must be, so that the command of an older peer keeps it.
+        // A `Password` is normally not serialized. Here it must be: otherwise, upcasting a command that an older peer
+        // has forwarded would lose the password.
         let caught = with_passwords(|| catch_unwind(|| (self.recode)(schema, payload)));
         let upcast = match caught {
             Ok(recoded) => recoded?.map_err(|error| format!("the result {error}")),
@@ -156,7 +158,7 @@ fn recode<F: Format, T: Wire>(
     Ok(read_back::<F, T>(&value?).map(|read| read.bytes))
 }
 
-/// Hashes the order of the elements in `payload`; none if it does not decode as a `T`.
+/// Hashes the order of the elements in `payload`; `None` if it does not decode as a `T`.
 fn order<F: Format, T: Wire>(payload: &[u8]) -> Option<PayloadOrder> {
     let order = catch_unwind(|| {
         let value = F::decode_stored::<T>(payload).ok()?;

@@ -5,12 +5,13 @@
 //!
 //! - A **chain** is a sequence of subscribers, sends, calls and sagas, each of which leads to the next. All of them
 //!   pass on the first cause.
-//! - A **link** names events that the later sagas of a chain skip. Either these events have passed the chain on to a
-//!   subscriber, or an earlier saga has received them.
+//! - A **link** tells the later sagas of a chain to skip some events: those of one type in one stream, up to a version.
+//!   It is added when a subscriber in the chain handles such an event, or when a saga of the chain receives it.
 //! - A **round** begins when a chain repeats itself, as with a command that sends itself each month. A saga gets an
 //!   event from before its round only if no other saga of the chain has received that event.
 //!
-//! `docs/reference/saga-rules.md` has the rules as a program sees them.
+//! In this file, an event *counts* if the sagas of the chain may get it. `docs/reference/saga-rules.md` has the rules
+//! as a program sees them.
 
 use std::collections::BTreeMap;
 use std::mem::{replace, take};
@@ -25,17 +26,17 @@ use super::got_events::GotEvents;
 use super::passed_cause::PassedCause;
 use super::remote_cause::RemoteCause;
 
-/// The most links that a cause carries forward, since each saga records the links of its cause.
+/// A cause passes on at most this many links. The limit is needed because each saga stores the links of its cause.
 ///
-/// The limit applies when a job passes links from the sagas that it has called to the next saga, and when a subscriber
-/// passes links to its next round.
+/// It is checked where links could pile up: when a job calls one saga after another, and when a chain reaches the same
+/// subscriber again.
 const LINKS_MAX: usize = 64;
 
 /// Where a chain, or its current round, began. The sagas of the chain get the events from there on, however late they
 /// begin.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Cause {
-    /// The offset from which events count. If it is none, the next job of the chain sets it to the job's own offset.
+    /// The offset from which events count. If it is `None`, the next job of the chain sets it to the job's own offset.
     #[prost(uint64, optional, tag = "1")]
     pub(crate) offset: Option<u64>,
     /// The stream of the event that began the chain or the round; empty if no event did.
@@ -47,8 +48,9 @@ pub(crate) struct Cause {
     /// The hashes of the names of the commands and subscribers in the chain. A name that recurs begins a round.
     #[prost(fixed32, repeated, tag = "4")]
     commands: Vec<u32>,
-    /// The links. A key is `EVENT STREAM`: the name of an event, a blank, and the name of a stream. Such events do not
-    /// count up to the version in the value.
+    /// The links. A key is `EVENT STREAM`: an event's name, a space, and a stream's name. The value is a version. For
+    /// example, `"Paid order/7"` with the value 3 means that the `Paid` events of `order/7` up to version 3 do not
+    /// count.
     #[prost(btree_map = "string, uint64", tag = "5")]
     links: BTreeMap<String, u64>,
     /// The original `offset` of the chain. Set once a later [round](Self::begin_again) has begun.
@@ -60,16 +62,18 @@ pub(crate) struct Cause {
     /// The original `version`, if `first_offset` is set.
     #[prost(uint64, tag = "8")]
     first_version: u64,
-    /// Set if a named send of this round has replaced waiting sends: the cause of the first of those. A saga does not
-    /// get the events since that older cause. It only reports that it has missed them.
+    /// A named send replaces a waiting send of the same name, and so postpones it. If that has happened in this round,
+    /// this is the cause of the replaced send (the oldest, after several replacements). A saga does not get the events
+    /// between that older cause and its own. It only reports that it has missed them.
     #[prost(message, optional, boxed, tag = "9")]
     pub(crate) replaced: Option<Box<Cause>>,
-    /// Set if the chain has begun in another application or has passed through one, and no round has begun since.
+    /// Set if the chain began in another application or has passed through one. It describes the cause by wall-clock
+    /// timestamps, since two journals share no offsets. A new round clears it.
     #[prost(message, optional, boxed, tag = "10")]
     pub(crate) remote: Option<Box<RemoteCause>>,
 }
 
-/// The facts about a delivered event from which the cause of the delivery is computed.
+/// The parts of a delivered event that [`Cause::of_delivery`] needs.
 #[derive(Clone)]
 pub(crate) struct DeliveredEvent {
     name: Arc<str>,
@@ -108,14 +112,15 @@ impl Cause {
                 remote.enter(event.at_ms);
             }
             let is_repeated = !cause.add(&format!("subscriber {subscriber}"));
-            // A subscriber that triggers itself could add links without end. At the limit it begins a new chain below.
+            // Continue the chain, unless this subscriber recurs and the links are at their limit. In that case, fall
+            // through and begin a new chain: a subscriber that triggers itself would add links without end.
             if !is_repeated || cause.links.len() < LINKS_MAX {
                 if is_repeated {
                     cause.begin_again(Some(event.offset.0));
                 }
                 if is_repeated || cause.offset.is_none() {
-                    // The version is not set, so that earlier events of other types in this stream still count. The
-                    // link below leaves out only the events of the delivered type.
+                    // Leave `cause.version` at zero, so that earlier events of other types in this stream still count.
+                    // The link below leaves out only the events of the delivered type.
                     cause.offset = Some(event.offset.0);
                     cause.stream = event.stream.to_string();
                 }
@@ -136,12 +141,12 @@ impl Cause {
         Ok(cause)
     }
 
-    /// The cause of work that a job of another application has led to.
+    /// The cause for work that is done here on behalf of another application's job.
     pub(crate) fn of_remote_job(remote: RemoteCause) -> Self {
         Self { remote: Some(Box::new(remote)), ..Self::default() }
     }
 
-    /// Adds a command or a subscriber to the chain. Returns false if the chain has had that name before.
+    /// Adds a command or a subscriber to the chain. Returns false if that name is already in the chain.
     pub(crate) fn add(&mut self, command: &str) -> bool {
         let hash = payload_hash(command.as_bytes()) as u32;
         let is_new = !self.commands.contains(&hash);
@@ -174,8 +179,8 @@ impl Cause {
 
     /// Makes the later sagas of the chain skip the events that one saga has received.
     ///
-    /// `got` has the version of the last received event for each `EVENT STREAM`. If that makes too many links, they are
-    /// dropped and a round begins instead.
+    /// `got` pairs each `EVENT STREAM` key (see `links`) with the version of the last such event that the saga
+    /// received. If the links then exceed [`LINKS_MAX`], all of them are dropped and a round begins instead.
     pub(crate) fn skip(&mut self, got: impl Iterator<Item = (String, u64)>) {
         for (name, version) in got {
             let known = self.links.entry(name).or_default();
@@ -187,10 +192,11 @@ impl Cause {
         }
     }
 
-    /// Makes the later sagas of the chain skip the events that the sagas of other applications have `got`.
+    /// Makes the later sagas of the chain skip the events in `got`, which sagas of other applications have received.
     ///
-    /// If it is unknown which events those are, every event between the wall times `since_ms` and `now_ms` is in doubt.
-    /// Only the events after `now_ms` then count.
+    /// If `got` is incomplete (`is_unknown`), those sagas may have received any event between the wall times `since_ms`
+    /// and `now_ms`. Such events are *in doubt*: a later saga does not get them, and reports that. Only the events
+    /// after `now_ms` then count.
     pub(crate) fn skip_remote(&mut self, got: &GotEvents, since_ms: u64, now_ms: u64) {
         if got.is_empty() {
             return;
@@ -199,7 +205,8 @@ impl Cause {
         remote.got.add(got);
         if take(&mut remote.got.is_unknown) {
             remote.begin_round(since_ms, now_ms + 1);
-            // An offset in this journal would let the events in doubt count after all.
+            // Clear the local offsets too. Otherwise a saga would still get all events since them, including those in
+            // doubt.
             self.offset = None;
             self.first_offset = None;
             self.replaced = None;
@@ -222,14 +229,14 @@ impl Cause {
         }
     }
 
-    /// The earliest offset from which events may matter: the start of the first round if a later round has begun, or
-    /// else the cause of a replaced send, or else the start of the chain.
+    /// The earliest offset from which events may matter. If a later round has begun, that is the start of the first
+    /// round. Otherwise it is the offset of the replaced send's cause, if there is one, or else the start of the chain.
     pub(super) fn earliest(&self) -> Option<u64> {
         let of_replaced = self.replaced.as_ref().and_then(|replaced| replaced.offset);
         self.first_offset.or(of_replaced).or(self.offset)
     }
 
-    /// True after a new round or a replaced send. A saga then does not simply get all events since the
+    /// True if a later round has begun, or a send was replaced. A saga then gets only some of the events since the
     /// [`earliest`](Self::earliest) offset.
     pub(super) fn is_round(&self) -> bool {
         self.first_offset.is_some() || self.replaced.is_some()
@@ -259,14 +266,14 @@ impl Cause {
         !self.stream.is_empty() || self.remote.as_ref().is_some_and(|remote| remote.is_passed_on())
     }
 
-    /// The hashes of the names in the chain, to be passed to another application. Empty unless an event has begun the
-    /// chain.
+    /// The hashed names of the chain's commands and subscribers, to be passed to another application. Empty unless an
+    /// event has begun the chain.
     pub(super) fn passed_names(&self) -> &[u32] {
         if self.is_event() { &self.commands } else { &[] }
     }
 
-    /// The version of `stream` after which the awaited events count. `names` has an `EVENT STREAM` for each awaited
-    /// type.
+    /// For a saga that waits for events in `stream`, returns the version after which they count. `names` has one
+    /// `EVENT STREAM` key (see `links`) for each event type that the saga waits for.
     ///
     /// The event that began the chain does not count, and neither do the linked events.
     pub(crate) fn version_in(&self, stream: &str, names: &[String]) -> u64 {
@@ -275,9 +282,10 @@ impl Cause {
         linked.fold(of_first_event, u64::max)
     }
 
-    /// The offset, and the version of `stream`, from which the saga of the replaced send would have counted events.
+    /// Where a saga would have started to get events if its send had not been replaced: an offset, and a version of
+    /// `stream`.
     ///
-    /// The parameters are those of [`version_in`](Self::version_in). Returns none if no send was replaced.
+    /// The parameters are those of [`version_in`](Self::version_in). Returns `None` if no send was replaced.
     pub(crate) fn start_of_replaced(&self, stream: &str, names: &[String]) -> Option<(u64, u64)> {
         let replaced = self.replaced.as_ref()?;
         let offset = replaced.offset?;

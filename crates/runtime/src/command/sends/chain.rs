@@ -1,16 +1,16 @@
 //! Identifies a chain: the subscribers, sends, calls and sagas that all go back to one first [cause](super::cause).
 //!
-//! Sagas note under this identity which events they have received. So when a command sends itself each month,
-//! February's saga can see that January's saga has already received a payment.
+//! Sagas record which events they have received, and the keys of those records contain the chain's identity. So when a
+//! command sends itself each month, February's saga can see that January's saga has already received a payment.
 
 use catga_core::payload_hash;
 
-/// The identity of a chain. It is made from the first cause, so it is the same in all rounds of the chain.
+/// The identity of a chain. It is made from the first cause, so it stays the same when the chain repeats itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Chain {
     /// The offset at which the chain began.
     pub(crate) offset: u64,
-    /// The hash of the stream of the event that began the chain, or of the empty name if no event did.
+    /// If an event began the chain, the hash of its stream's name. Otherwise the hash of the empty string.
     pub(super) stream_hash: u64,
     /// The version of that event.
     pub(super) version: u64,
@@ -19,8 +19,9 @@ pub(crate) struct Chain {
 }
 
 impl Chain {
-    /// A stand-in identity for the sagas of a series: the sends of one command that one transaction has made with
-    /// different due times. These sagas note under this identity which events they have received, as in a chain.
+    /// A stand-in identity for the sagas of a *series*. A series is one command that one transaction sends for several
+    /// due times, such as reminders after 1, 3 and 7 days. Like the sagas of a chain, its sagas record under this
+    /// identity which events they have received.
     pub(crate) const fn of_series(series: u64) -> Self {
         Self { offset: 0, stream_hash: 0, version: series, first_name: 0 }
     }

@@ -1,6 +1,6 @@
 //! Estimates the number of recorded sends, so that the leader can enforce `limits.sends` without reading the journal.
 //!
-//! The scheduler counts the sends exactly from time to time, as part of its job counts. In between, the leader adjusts
+//! The scheduler counts the sends exactly from time to time, when it counts its jobs. In between, the leader adjusts
 //! the estimate for each send that is added or ended.
 
 use std::sync::atomic::{AtomicIsize, Ordering};

@@ -1,4 +1,5 @@
-//! Passes the [cause](super::cause) of a running job on to the commands and sagas that the job's code calls.
+//! Passes the [cause](super::cause) of a running job on to the commands and sagas that the job's code calls. The cause
+//! is the event or command that has led to the job. A saga gets the events since its cause.
 //!
 //! Here a job is a delivery to a subscriber, a send, or a step of a saga. For example, a subscriber of `Placed` calls a
 //! saga through a client. The call has no parameter for its cause, and yet the saga must get the events since `Placed`.
@@ -16,22 +17,24 @@ use parking_lot::Mutex;
 use super::cause::{Cause, DeliveredEvent};
 use super::got_events::GotEvents;
 
-/// The job on whose behalf code runs: one attempt at a delivery, a send or a step, or the calls of one run of a saga.
+/// The job on whose behalf the current code runs. It is one attempt at a delivery, a send or a step. All `saga.run`
+/// closures of one saga run also share one such job.
 pub(crate) struct CurrentJob {
     state: Arc<JobState>,
-    /// True if the call has found the job in its `Context`, and is not polled by the job. It may then outlive the job.
+    /// True if the job was found in the call's `Context` rather than on the current thread, as in a spawned task. Such
+    /// a call may outlive the job.
     is_from_context: bool,
 }
 
-/// What all calls of one job share. A [`JobHandle`] holds it as an erased type.
+/// What all calls of one job share. A [`JobHandle`] holds it as a `dyn Any`.
 struct JobState {
-    /// The incarnation of the job's journal. A process may run nodes with different journals, and the offsets in the
-    /// cause mean nothing to another journal.
+    /// Identifies the job's journal, by its incarnation. A process may run nodes with different journals, and the
+    /// offsets in the cause mean nothing to another journal.
     incarnation: u64,
     /// True for the handler of a send or a step.
     is_handler: bool,
     origin: Mutex<Origin>,
-    /// The first call of each command, among the calls that have found the job in their `Context`.
+    /// The job's first call of each command. Only the calls with `is_from_context` are noted.
     first_calls: Mutex<Vec<FirstCall>>,
 }
 
@@ -65,7 +68,8 @@ impl CurrentJob {
         Self::new(journal.incarnation(), is_handler, Origin::Caused(cause))
     }
 
-    /// The job of the closures of `saga.run`, or the job of a caller on another node.
+    /// A job with a known `cause`. It stands for a saga's `saga.run` closures, or for a calling job on another node or
+    /// in another application.
     pub(crate) fn of_cause(journal: &dyn Journal, cause: Cause) -> Self {
         let is_handler = false;
         Self::new(journal.incarnation(), is_handler, Origin::Caused(cause))
@@ -78,7 +82,7 @@ impl CurrentJob {
         Self { state, is_from_context: false }
     }
 
-    /// Finds the job that makes the call with `context`; none if no job of this `journal` makes the call.
+    /// Finds the job that makes the call with `context`; `None` if no job of this `journal` makes the call.
     pub(crate) fn of_call(journal: &dyn Journal, context: &Context) -> Option<Self> {
         let running = JobHandle::running();
         let is_from_context = running.is_none();
@@ -96,20 +100,21 @@ impl CurrentJob {
         self.state.is_handler
     }
 
-    /// Returns the cause for the call `id`, by which this job calls `command`.
+    /// Returns the cause that this job passes on when it calls `command`. `id` is the message id of that call.
     pub(crate) async fn cause(
         &self,
         journal: &dyn Journal,
         command: &str,
         id: MessageId,
     ) -> Result<Cause, Fault> {
-        // A copy, since the lock cannot be held across the read of the journal.
+        // Clone the origin, since the lock cannot be held across the read of the journal.
         let origin = self.state.origin.lock().clone();
         let mut cause = match origin {
             Origin::Caused(cause) => cause,
             Origin::Delivery { subscriber, event } => {
                 let cause = Cause::of_delivery(journal, subscriber, &event).await?;
-                // Another call of this job may have stored and changed the cause meanwhile. That cause must stay.
+                // Store the cause, unless another call of this job has stored one meanwhile. That one may have been
+                // changed since, and must not be overwritten.
                 if let origin @ Origin::Delivery { .. } = &mut *self.state.origin.lock() {
                     *origin = Origin::Caused(cause.clone());
                 }
@@ -117,8 +122,9 @@ impl CurrentJob {
             }
         };
 
-        // A spawned task may outlive its job by months, and call the same command in a loop. Each repeated call begins
-        // a round, so that its sagas do not receive the events that the earlier sagas have received.
+        // If a spawned task repeats a command, begin a new *round*, whose sagas skip the events that earlier sagas have
+        // received. Such a task may outlive its job by months and call the same command in a loop. Without rounds, each
+        // new saga would get the same events again.
         if self.is_from_context && self.first_call(command, id) != id {
             cause.begin_again(None);
         }
@@ -136,12 +142,13 @@ impl CurrentJob {
 
     /// Lists the events that this job's sagas have received.
     ///
-    /// A job that serves a call of another application returns this list to the caller with its answer.
+    /// When another application has called this one, the list goes back to that caller with the answer.
     pub(crate) async fn got(&self, journal: &dyn Journal) -> Result<GotEvents, Fault> {
         let origin = self.state.origin.lock().clone();
         match origin {
             Origin::Caused(cause) if cause.remote.is_some() => cause.got(journal).await,
-            // A round has begun and cleared `remote`, so the cause may not list all received events.
+            // A call from another application starts with `remote` set, so a new round must have cleared it. The cause
+            // may then no longer list all received events.
             _ => Ok(GotEvents::unknown()),
         }
     }
@@ -158,7 +165,7 @@ impl CurrentJob {
     }
 }
 
-/// Returns the [cause](CurrentJob::cause) for the call `id` of `command`; none if no `job` makes the call.
+/// Returns the [cause](CurrentJob::cause) for the call `id` of `command`; `None` if no `job` makes the call.
 ///
 /// The future and the result are boxed, so that the many calls without a job do not pay for their size.
 pub(crate) async fn cause_of_call(

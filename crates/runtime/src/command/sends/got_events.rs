@@ -8,7 +8,7 @@ use catga_core::{Fault, Offset, RecordedEvent, StreamName, payload_hash};
 use catga_journal::{EventScan, Journal};
 use prost::Message;
 
-/// The most entries in a list. Beyond that, the list only says that the received events are unknown.
+/// A list has at most this many entries. If more are needed, it is marked as `is_unknown`.
 const LISTED_MAX: usize = 64;
 
 /// The events that sagas have received.
@@ -44,15 +44,15 @@ impl LastGot {
 }
 
 impl GotEvents {
-    /// The list which says that a saga may have received any event.
+    /// A list that is marked as incomplete: a saga may have received any event.
     pub(crate) fn unknown() -> Self {
         Self { last: Vec::new(), is_unknown: true }
     }
 
     /// Makes the list from the `versions` of the last received events in `journal`.
     ///
-    /// Each version comes with a key `EVENT STREAM`: the name of the event, a blank, and the name of its stream. The
-    /// result is [unknown](Self::unknown) if there are too many versions, or if one of the events is forgotten.
+    /// Each version comes with a key `EVENT STREAM`: the event's name, a space, and its stream's name. The result is
+    /// [unknown](Self::unknown) if there are too many versions, or if one of the events is forgotten.
     pub(crate) async fn of(
         journal: &dyn Journal,
         versions: Vec<(String, u64)>,
@@ -108,7 +108,7 @@ impl GotEvents {
         }
     }
 
-    /// True if `event` is listed, or precedes the listed event of its type and stream.
+    /// True if `event` counts as received: the list has this event, or a later one of the same type and stream.
     pub(crate) async fn has(
         &self,
         journal: &dyn Journal,
@@ -119,7 +119,7 @@ impl GotEvents {
         let Some(last) = self.last.iter().find(|last| last.name_hash == name_hash) else {
             return Ok(false);
         };
-        // The ordinal takes a read of the journal, so it is computed only if the times do not decide.
+        // Compare the times first. The ordinal is needed only if they are equal, and computing it reads the journal.
         if at_ms != last.at_ms {
             return Ok(at_ms < last.at_ms);
         }
@@ -127,12 +127,13 @@ impl GotEvents {
     }
 }
 
-/// The hash of the name and the stream of `event`. It is the same for the copy of the event in another application.
+/// The hash of the name and the stream of `event`. Another application that has a copy of the event computes the same
+/// hash.
 fn name_hash(event: &RecordedEvent) -> u64 {
     payload_hash(format!("{} {}", event.name, event.meta.stream).as_bytes())
 }
 
-/// Reads the event `version` of `stream`; none if that event is forgotten.
+/// Reads the event at `version` in `stream`; `None` if that event is forgotten.
 async fn event_at(
     journal: &dyn Journal,
     stream: &str,
@@ -155,7 +156,8 @@ async fn event_at(
 async fn ordinal(journal: &dyn Journal, event: &RecordedEvent) -> Result<u32, Fault> {
     let meta = &event.meta;
     let mut ordinal = 0;
-    // The search goes backwards. It begins with the effect of `event`, which may have earlier events of the stream.
+    // The search goes backwards. It includes the effect that recorded `event`, since that effect may also contain
+    // earlier events of the stream.
     let mut before = meta.position.offset.next();
     while before > Offset(1) {
         let page = journal.stream_page_before(&meta.stream, before, 4).await?;

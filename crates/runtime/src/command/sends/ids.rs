@@ -1,11 +1,11 @@
 //! Derives the ids of sends, and the names of the streams of sagas. The id of a send is also the default key of the
 //! saga that the send begins.
 //!
-//! An id is not random. It derives from the origin of the transaction, a text that names the command, the delivery or
-//! the job that makes the send. So work that is repeated after a restore makes sends with the same ids.
+//! An id is not random. It derives from the transaction's *origin*: a text that names the command, the delivery or the
+//! job that makes the send. So work that is repeated after a restore makes sends with the same ids.
 //!
-//! Within one journal, only the origin of a broker message can recur, since an inbox remembers the ids of messages only
-//! for a limited time. [`check_unused`] detects that case.
+//! Apart from restores, an origin can repeat in only one case. An inbox remembers the ids of broker messages for a
+//! limited time, so it may run a message with the same id again. [`check_unused`] detects that case.
 
 use catga_core::saga::CATEGORY;
 use catga_core::{Context, EncodedCommand, Fault, FaultCode, StagedSend, StreamName, payload_hash};
@@ -29,7 +29,8 @@ pub(crate) fn origin_of_send(transaction: &str, index: usize, command: &EncodedC
     format!("{transaction}/{index}/{:x}", payload_hash(&command.payload))
 }
 
-/// The stream of the saga of `command` that has `key`. Each `principal` has keys of its own.
+/// The stream of the saga that `command` begins under `key`. Keys are scoped by `principal`, so two callers with the
+/// same key get different sagas.
 pub(crate) fn saga_stream(command: &str, key: &str, principal: Option<&str>) -> StreamName {
     match principal.filter(|principal| !principal.is_empty()) {
         Some(principal) => StreamName::new(CATEGORY, &(command, key, principal)),
@@ -45,8 +46,8 @@ pub(crate) struct SagaParts {
     pub(crate) principal: Option<String>,
 }
 
-/// Reverses [`saga_stream`]: returns the command, the key and the principal. `job` is the name of the stream without
-/// its category.
+/// Reverses [`saga_stream`]: returns the command, the key and the principal. `job` is the stream's name without the
+/// leading `catga.saga/`.
 pub(crate) fn saga_parts(job: &str) -> SagaParts {
     let mut parts = job.split('/').map(|part| part.replace("%2F", "/").replace("%25", "%"));
     let command = parts.next().unwrap_or_default();
@@ -67,8 +68,8 @@ pub(crate) async fn check_unused(
         let id = derived_key(&origin_of_send(origin, index, command));
         let saga = saga_stream(&command.name, &id, context.principal.as_deref());
 
-        // One effect removes a send and begins its saga. So the send is read first: in the other order, that effect
-        // could come between the two reads, and both would find nothing.
+        // Read the send first, and the saga second. A single effect removes the send and begins its saga. If the saga
+        // were read first, that effect could come between the two reads, and both would find nothing.
         let waiting = read::<WaitingSend>(journal, &key(name.as_deref().unwrap_or(&id))).await?;
         let is_waiting = waiting.is_some_and(|(_, record)| record.id == id);
         if is_waiting || last_event(journal, &saga).await?.is_some() {

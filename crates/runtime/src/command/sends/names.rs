@@ -4,7 +4,8 @@
 //! commands and all tenants share these names. So a replacement may be an accident in which a send is silently lost,
 //! and this file reports the cases that look like one. It refuses nothing.
 //!
-//! The same check finds the [cause](super::cause) of each postponed send, so that its saga can report missed events.
+//! The same check finds the [cause](super::cause) of each postponed send. If the new send begins a saga, that saga
+//! misses the events between the old cause and the new one. It needs the old cause to report them.
 
 use std::collections::HashMap;
 
@@ -20,15 +21,16 @@ use crate::command::stored::{StoredCommand, StoredContext, read};
 
 const LOG_TARGET: &str = "catga_runtime::command::sends::names";
 
-/// The prefix of the keys of the records of sends.
+/// The key prefix of all send records.
 pub(crate) const PREFIX: &str = "catga.send/";
 
-/// The key of the record of the send `name`. A send that the program has not named has its id as its name.
+/// The record key for the send called `name`. An unnamed send uses its id as its name.
 pub(crate) fn key(name: &str) -> StreamName {
     StreamName::from_stored(format!("{PREFIX}{name}"))
 }
 
-/// The causes of the waiting sends that a transaction postpones, which means that it replaces them by the same command.
+/// The causes of the waiting sends that a transaction *postpones*: it replaces each of them with a new send of the same
+/// command.
 ///
 /// The key is the name of the send. If a send was postponed several times, the value is the cause of the very first
 /// send.
@@ -44,23 +46,24 @@ pub(super) struct WaitingSend {
     context: StoredContext,
     #[prost(string, tag = "3")]
     pub(super) id: String,
-    /// None for a dead letter. The time itself is not decoded.
+    /// `None` for a dead letter. The time itself is not decoded.
     #[prost(message, optional, tag = "4")]
     due: Option<()>,
-    /// The offset of the effect that created the send; none if that effect was also the last to write the record.
+    /// The offset of the effect that created the send; `None` if that effect was also the last to write the record.
     #[prost(uint64, optional, tag = "8")]
     sent_at: Option<u64>,
     #[prost(message, optional, boxed, tag = "15")]
     cause: Option<Box<Cause>>,
-    /// The cause of the series to which the send belongs, if one transaction has sent the command with different due
-    /// times.
+    /// Set if the send belongs to a *series*: one command that one transaction has sent for several due times. This is
+    /// the cause of that series.
     #[prost(message, optional, boxed, tag = "16")]
     series: Option<Box<Cause>>,
 }
 
 /// Reports a transaction that sends two different commands under one name, so that the first can never run.
 pub(crate) fn check_commands(node: &NodeContext, sends: &[StagedSend]) {
-    // By name, the command of the last send; none after an `unsend`, which shows that the program means to drop it.
+    // Maps each name to the command that was last sent under it. An `unsend` resets the entry to `None`, since the
+    // program then drops the earlier send on purpose.
     let mut last_commands = HashMap::new();
     for send in sends {
         match send {
@@ -88,9 +91,10 @@ pub(crate) fn check_commands(node: &NodeContext, sends: &[StagedSend]) {
 /// It reports a recorded send that belongs to another tenant, or that is replaced by a different command. There are two
 /// exceptions:
 ///
-/// - The `running` command may pass the name of its own send on to a different command.
-/// - A handler that `ran_ahead` has started from an undecided effect, which may have removed the recorded send. So it
-///   raises no finding.
+/// - `running` is the command whose handler is running. It may reuse the name of its own send for a different command,
+///   as when a reminder sends the next step under the same name.
+/// - If `ran_ahead` is true, no finding is raised. The handler has then started from the state after an effect that has
+///   no verdict yet, and that effect may have removed the recorded send.
 pub(crate) async fn check_replaced(
     node: &NodeContext,
     context: &Context,
@@ -98,8 +102,9 @@ pub(crate) async fn check_replaced(
     running: Option<&str>,
     ran_ahead: bool,
 ) -> Replaced {
-    // The handler of a job that has no `Tx` makes its next send by calling another command. The job's own command is
-    // not known here, so any recorded command may be the running one.
+    // A job's handler without a `Tx` cannot send, so it calls another command to make its next send. `running` is then
+    // that other command, and the job's own command is not known here. So assume that any recorded send may be the
+    // job's own.
     let is_called_by_handler =
         CurrentJob::of_call(&*node.journal, context).is_some_and(|job| job.is_handler());
     let is_running =
@@ -107,7 +112,8 @@ pub(crate) async fn check_replaced(
 
     let mut replacements = replacements(sends);
     for (name, _) in &replacements {
-        // A transaction that uses both spellings of a name means two different sends.
+        // Look for a send under the name's other spelling (see `other_spelling`). Skip that if the transaction uses
+        // both spellings, since it then means two different sends.
         if !ran_ahead
             && let Some(other) = other_spelling(name)
             && !replacements.contains_key::<String>(&other)
@@ -116,7 +122,8 @@ pub(crate) async fn check_replaced(
         }
     }
 
-    // A removal can be a mistake only if it hits the send of another tenant. Without a tenant it needs no read.
+    // Skip the removals if the call has no tenant, which saves their reads. A removal is reported only if it hits
+    // another tenant's send.
     replacements.retain(|_, command| command.is_some() || context.tenant.is_some());
     let mut causes = Replaced::new();
     for (name, command) in replacements {
@@ -163,7 +170,7 @@ pub(crate) async fn check_replaced(
 
 /// For each name in `sends`, the command that replaces the recorded send of that name.
 ///
-/// The command is none if the transaction removes the recorded send. That holds even if a new send of the same name
+/// The command is `None` if the transaction removes the recorded send. That holds even if a new send of the same name
 /// follows the `unsend`, since the new send then replaces nothing.
 fn replacements(sends: &[StagedSend]) -> VecMap<&String, Option<&str>> {
     let mut by_name = HashMap::new();
@@ -185,7 +192,7 @@ fn replacements(sends: &[StagedSend]) -> VecMap<&String, Option<&str>> {
     VecMap::from_iter(by_name)
 }
 
-/// The name that a program gets if it confuses a tuple with a text; none if `name` has no such other spelling.
+/// The name as it would be stored if the program had confused a tuple with a text; `None` if that makes no difference.
 ///
 /// The tuple `("a", "b")` is stored as `a/b`, and the text `"a/b"` as `a%2Fb`. This converts in both directions.
 fn other_spelling(name: &str) -> Option<String> {
@@ -194,8 +201,8 @@ fn other_spelling(name: &str) -> Option<String> {
     (other != name).then_some(other)
 }
 
-/// Reports a recorded send that the transaction has probably meant and missed: no send has `name`, but one has the
-/// `other` spelling of that name.
+/// Warns if no send is recorded under `name`, but one is recorded under its `other` spelling. The transaction probably
+/// meant that send, and has missed it.
 async fn check_spelling(node: &NodeContext, name: &str, other: &str) {
     let journal = &*node.journal;
     if let Ok(Some((_, waiting))) = read::<WaitingSend>(journal, &key(other)).await

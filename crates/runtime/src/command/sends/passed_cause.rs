@@ -1,13 +1,15 @@
 //! Records a [cause](super::cause) in an effect, so that the subscribers of the effect's events continue its chain.
 //!
 //! Suppose a subscriber of `Placed` records `Reserved`, and a subscriber of `Reserved` begins a saga. The saga must get
-//! the events since `Placed`. So the effect with `Reserved` carries `Placed` as its cause. A copy of the event takes
-//! that cause along to the subscribers of other applications.
+//! the events since `Placed`. So the effect with `Reserved` carries `Placed` as its cause. If another application
+//! copies `Reserved`, the cause goes along, so that its subscribers continue the chain too.
 //!
-//! An effect has one of two places for its cause:
+//! The cause is stored in one of two places:
 //!
-//! - An effect without a caller, such as that of a subscriber or a send, has the cause in place of an answer.
-//! - An effect that answers a job of another application needs its answer, and has the cause in an annotation.
+//! - Some effects have no caller to answer, such as those of subscribers and sends. The cause then takes the place of
+//!   the answer.
+//! - An effect that answers another application's job needs its answer. Its cause goes into an [`Annotation`], a text
+//!   that the journal keeps beside the answer.
 
 use base64::prelude::{BASE64_STANDARD_NO_PAD as BASE64, Engine};
 use catga_core::{EventMeta, Fault, FaultCode, Offset};
@@ -40,7 +42,7 @@ impl PassedCause {
 
     /// Encodes `cause` as the annotation of an effect that answers a job of another application.
     ///
-    /// Returns none if the events of that effect begin a new chain.
+    /// Returns `None` if the events of that effect begin a new chain.
     pub(crate) fn annotation(cause: &Cause) -> Option<RecordWrite> {
         let remote = cause.remote.as_deref().filter(|remote| remote.is_passed_on())?;
         let mut text = BASE64.encode(remote.encode_to_vec());
@@ -57,8 +59,8 @@ impl PassedCause {
 
     /// Reads what the effect at `offset` says about the cause of its events.
     pub(crate) async fn read(journal: &dyn Journal, offset: Offset) -> Result<Self, Fault> {
-        // The outcome is read even for an event without a causation in its metadata. Such an event may still belong to
-        // a chain, since a new cluster keeps causations only once it has activated its engine version.
+        // Always read the effect's outcome, even if its events have no `causation` in their metadata. Such events may
+        // still belong to a chain, since a new cluster stores that field only once it has activated its engine version.
         let (outcome, annotation) = match journal.annotated_outcome(offset).await {
             // A compaction has removed the answer.
             Err(fault) if fault.code() == FaultCode::Expired => return Ok(Self::Unknown),
@@ -73,9 +75,9 @@ impl PassedCause {
         })
     }
 
-    /// The cause that goes to another application with a copy of the event that has `meta`.
+    /// The cause to send along when another application copies the event that `meta` describes.
     ///
-    /// Returns none if the event begins a new chain.
+    /// Returns `None` if the event begins a new chain.
     pub(crate) async fn for_copy(
         journal: &dyn Journal,
         meta: &EventMeta,
@@ -89,13 +91,13 @@ impl PassedCause {
     }
 }
 
-/// Decodes what [`PassedCause::answer`] has encoded; none for any other answer.
+/// Decodes what [`PassedCause::answer`] has encoded; `None` for any other answer.
 fn from_answer(payload: &[u8]) -> Option<Cause> {
     let encoded = payload.strip_prefix(MARK)?;
     Cause::decode(encoded).ok()
 }
 
-/// Decodes what [`PassedCause::annotation`] has encoded; none if the annotation is not such a cause.
+/// Decodes what [`PassedCause::annotation`] has encoded; `None` if the annotation is not such a cause.
 fn from_annotation(annotation: Annotation) -> Option<Cause> {
     let encoded = BASE64.decode(annotation.0).ok()?;
     let remote = RemoteCause::decode(&*encoded).ok()?;

@@ -1,10 +1,15 @@
-//! Translates a [cause](super::cause) for another application, and judges there which earlier events a saga gets.
+//! Translates a [cause](super::cause), the event or command that has led to a job, for another application. There the
+//! cause decides which events a saga gets from before its own start.
 //!
 //! Suppose a step of a saga calls another application, and an outage delays that call by an hour. The saga that the
 //! call begins must still get the events of that hour. Otherwise the outage would decide which events a saga gets.
 //!
-//! The offsets of one journal mean nothing in another journal. So a [`RemoteCause`] says by wall times from when on
-//! events count. Where wall times cannot decide, an event is in doubt: the saga does not get it, and reports that.
+//! The offsets of one journal mean nothing in another journal. So a [`RemoteCause`] uses wall times to say from when
+//! events *count*, which means that the saga gets them. Where wall times cannot decide, an event is *in doubt*: the
+//! saga does not get it, and reports that.
+//!
+//! A *chain* is a sequence of subscribers, sends, calls and sagas, each of which leads to the next. A new *round*
+//! begins when a chain repeats itself, as with a command that sends itself each month.
 
 use std::mem::take;
 
@@ -24,11 +29,11 @@ const SKEW_MS: u64 = 1000;
 /// A cause as it travels between applications, with a call or with a copied event.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RemoteCause {
-    /// The wall time from which events count; none if the cause is in this journal.
+    /// The wall time from which events count; `None` if the cause is in this journal.
     #[prost(uint64, optional, tag = "1")]
     pub(crate) since_ms: Option<u64>,
-    /// The offset, in the callee's journal, of the callee's first answer to the same run of the calling saga. The
-    /// events from that offset on count, whatever the clocks say.
+    /// Set if the callee has already answered an earlier step of the calling saga's current run. This is the offset of
+    /// the first such answer, in the callee's journal. The events from that offset on count, whatever the clocks say.
     #[prost(uint64, optional, tag = "2")]
     answered_at: Option<u64>,
     /// The events that the sagas of the chain have already received. These events do not count again.
@@ -41,10 +46,11 @@ pub(crate) struct RemoteCause {
     /// True if the caller has sent the command before.
     #[prost(bool, tag = "5")]
     is_repeated: bool,
-    /// The hashes of the names of the commands and subscribers in the chain; empty unless an event has begun the chain.
+    /// The hashed names of the chain's commands and subscribers; empty unless an event has begun the chain.
     #[prost(fixed32, repeated, tag = "6")]
     names: Vec<u32>,
-    /// The wall time of the first event by which the chain has reached a subscriber of this application.
+    /// When the chain entered this application: the wall time of its first event that was delivered to a subscriber
+    /// here.
     #[prost(uint64, optional, tag = "7")]
     entered_ms: Option<u64>,
 }
@@ -54,24 +60,26 @@ pub(crate) struct RemoteCause {
 pub(crate) enum EarlierEvent {
     /// The event follows the cause, so the saga gets it.
     Counts,
-    /// The event might count if the chain lay within one application. But another saga may have received it, or it is
-    /// too close to the cause for the clocks to tell the order.
+    /// The saga does not get the event, although it might if the whole chain ran in one application. Either another
+    /// saga may have received the event, or it is so close in time to the cause that the clocks cannot tell which came
+    /// first.
     InDoubt,
     /// The event precedes the cause.
     TooEarly,
 }
 
-/// What a job or a call knows of its cause without a read of the journal. [`to_remote`](Self::to_remote) reads the
-/// rest.
+/// The input for a [`RemoteCause`]: what a job or a call knows about its cause without reading the journal.
+/// [`to_remote`](Self::to_remote) reads the rest.
 #[derive(Default)]
 pub(crate) struct CauseOfJob {
     pub(crate) cause: Cause,
     /// The wall time at which the job began. It serves as the time of the cause unless an earlier time is found.
     pub(crate) began_ms: u64,
-    /// The wall time at which a round would begin, unless the effect at `recorded_at` has events.
+    /// The fallback for the start of a new round, as a wall time. Used if `recorded_at` is `None`, or its effect has no
+    /// events.
     pub(crate) recorded_ms: u64,
-    /// The offset of the effect that has recorded the job. A round would begin at the time of that effect's events, so
-    /// that they belong to the round.
+    /// The offset of the effect that has recorded the job. If a new round must begin and that effect has events, the
+    /// round begins at their wall time, so that they count.
     pub(crate) recorded_at: Option<u64>,
     /// See [`RemoteCause::answered_at`].
     pub(crate) answered_at: Option<u64>,
@@ -97,7 +105,8 @@ impl CauseOfJob {
         if let Some(inherited) = inherited {
             got.add(&inherited.got);
         }
-        // The event that began the chain is not before `since_ms`, but it must not count either.
+        // List the event that began the chain as received. It must not count, and `since_ms` alone would not exclude
+        // it.
         for delivered in first_events.iter().filter(|event| cause.is_begun_by(event)) {
             got.add_event(journal, delivered).await?;
         }
@@ -126,8 +135,8 @@ impl CauseOfJob {
 }
 
 impl RemoteCause {
-    /// The cause of the work that follows the event at `offset`; none unless that event is copied from another
-    /// application.
+    /// If the event at `offset` was copied from another application, returns the cause for the work that it triggers.
+    /// Otherwise returns `None`.
     ///
     /// A copy arrives late, so events that happened after the original may precede the copy in this journal. Therefore
     /// events count from the wall time of the copied event, and not only from its offset.
@@ -136,7 +145,8 @@ impl RemoteCause {
         offset: Offset,
     ) -> Result<Option<Self>, Fault> {
         let events = events_at(journal, Some(offset.0)).await?;
-        // Each effect that copies events also has an event in the stream of the importer's cursor.
+        // An effect that copies events also advances the importer's cursor, which is an event in a stream of
+        // `CURSOR_CATEGORY`. That event tells a copy from an ordinary effect.
         let is_copy = events.iter().any(|event| event.meta.stream.category() == CURSOR_CATEGORY);
         Ok(is_copy.then(|| Self { since_ms: time_of(&events), ..Self::default() }))
     }
@@ -146,14 +156,15 @@ impl RemoteCause {
         !self.names.is_empty() && !self.is_repeated
     }
 
-    /// A short form for a cause that is too large to record. Under it, no earlier event counts.
+    /// A short form for a cause that is too large to record. It marks the received events as unknown, so a saga with
+    /// this cause gets no earlier event.
     pub(super) fn in_doubt(&self) -> Self {
-        // One name is kept, so that the cause is still passed on.
+        // Keep one name, since `is_passed_on` is false without names.
         let names = self.names.iter().take(1).copied().collect();
         Self { since_ms: self.since_ms, got: GotEvents::unknown(), names, ..Self::default() }
     }
 
-    /// Notes that an event with the wall time `at_ms` has passed the chain on to a subscriber of this application.
+    /// Notes that a subscriber of this application handles an event of the chain. `at_ms` is the event's wall time.
     ///
     /// If it is unknown which events the earlier sagas have received, a round begins at that event.
     pub(super) fn enter(&mut self, at_ms: u64) {
@@ -165,17 +176,19 @@ impl RemoteCause {
 
     /// Notes that the chain has reached the command or the subscriber whose name has `hash`.
     ///
-    /// If the chain had that name before it came here, a round begins at the time when it entered this application.
+    /// If that name was already in the chain when it arrived from the other application, the chain repeats itself. A
+    /// round then begins at `entered_ms`.
     pub(super) fn note_name(&mut self, hash: u32) {
         if self.names.contains(&hash) {
             self.round_ms = self.round_ms.max(self.entered_ms);
         }
     }
 
-    /// Adapts the cause of a call for the sagas that the called handler sends at `now_ms`.
+    /// Adapts the cause of a call that goes to an ordinary handler rather than a saga. That handler runs at `now_ms`,
+    /// and may begin sagas by its sends.
     ///
-    /// The answer of a handler does not say which events its sagas have received. So if the handler may have run for
-    /// this chain before, a round begins now.
+    /// A round begins at `now_ms` if the handler may have run for this chain before. The sagas of that earlier run may
+    /// have received events, and a handler's answer does not list them.
     pub(crate) fn for_handler(mut self, now_ms: u64) -> Self {
         if self.is_repeated || self.round_ms.is_some() {
             self.round_ms = Some(now_ms);
@@ -194,8 +207,8 @@ impl RemoteCause {
         self.round_ms.is_some_and(|round_ms| event.meta.at.as_millis() < round_ms)
     }
 
-    /// Decides by its time and offset whether a saga with this cause gets `event`, which precedes the start of the
-    /// saga.
+    /// Decides whether a saga with this cause gets `event`, which was recorded before the saga began. Only the event's
+    /// wall time and offset are considered.
     ///
     /// The caller must also check that the event is not in [`got`](Self::got).
     pub(crate) fn judge(&self, event: &RecordedEvent) -> EarlierEvent {

@@ -11,13 +11,14 @@ use quick_cache::{OptionsBuilder, Weighter};
 /// The capacity of the cache, measured in the payload bytes that were folded into the states.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// The most bytes that are counted for one state, since a state is rarely as large as all events of a long stream.
+/// One state counts as at most this many bytes. Without a cap, the estimate for a long stream would be far too high: a
+/// state is rarely as large as all its events.
 const STATE_BYTES_MAX: u64 = 4 << 20;
 
 /// The bytes that are counted for each entry in addition to its state.
 const ENTRY_BYTES: u64 = 512;
 
-/// The fewest events of a stream whose state is cached. A shorter stream is just as fast to read again.
+/// A state is cached only if its stream has at least this many events. A shorter stream is just as fast to read again.
 const EVENTS_MIN: u64 = 8;
 
 /// The last known state of each recently loaded stream. A state may lack the newest events.
@@ -41,7 +42,8 @@ impl AggregateCache {
         let estimated_items = (BYTES_MAX / (4 * ENTRY_BYTES)) as usize;
         let hasher = Hasher::default();
         let lifecycle = DefaultLifecycle::default();
-        // Shards would divide the capacity, and an entry that is heavier than its shard is not cached. So there is one.
+        // Use a single shard. `quick_cache` divides the capacity among its shards, and does not cache an entry that is
+        // heavier than one shard's share.
         let options = OptionsBuilder::new()
             .shards(1)
             .estimated_items_capacity(estimated_items)

@@ -18,14 +18,17 @@ use crate::command::commit::Writes;
 use crate::command::stored::encode;
 use crate::command::streams::retention_queue::RetentionQueue;
 
-/// The key of the record that marks `stream` as ended. The record has the last version, and is never deleted.
+/// The key of the record that marks `stream` as ended. The record stores the stream's last version, and is never
+/// deleted.
 ///
-/// The key has the scheduler's prefix, since a leader accepts a forwarded condition on a record only under that prefix.
+/// The key is under `catga.agenda/` so that a follower can forward an effect with a condition on it. A leader accepts
+/// such conditions only for a fixed list of prefixes (see `is_of_job_or_subscriber`), and that prefix is one of them.
 pub(crate) fn ended_key(stream: &StreamName) -> StreamName {
     StreamName::from_stored(["catga.agenda/ended/", stream.as_str()].concat())
 }
 
-/// The condition that `stream` has not ended. An event that is appended at any version of the stream needs it.
+/// The condition that `stream` has not ended. An append without an expected version needs it, since nothing else would
+/// keep it from following the end.
 pub(crate) fn not_ended(stream: &StreamName) -> Condition {
     Condition::RecordAt { key: ended_key(stream), offset: None }
 }
@@ -80,9 +83,10 @@ pub(crate) fn boundary_writes(
     Ok(writes)
 }
 
-/// Adds the records for a boundary, which is the event `version` of `stream`.
+/// Adds the records for one boundary: the event at `version` in `stream`.
 ///
-/// With `forget_after`, the earlier events are due to be forgotten that long from now, in journal time.
+/// With `forget_after`, the earlier events are due to be forgotten that long from now. The delay is measured in journal
+/// time, which the leaders count on their monotonic clocks.
 pub(crate) fn add_boundary(
     commands: &Commands,
     stream: &StreamName,

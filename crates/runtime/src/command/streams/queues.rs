@@ -2,8 +2,13 @@
 //!
 //! A command takes a permit for the first stream that it loads, and waits for that permit in FIFO order. It releases
 //! the permit as soon as its effect is proposed, and leaves the resulting state in the queue. The next command starts
-//! from that state, on condition that the previous effect is recorded. So the commands on one stream share entries and
-//! syncs of the log.
+//! from that state without waiting for the commit. Its own effect then counts only if the previous one does. So several
+//! commands on one stream can share a log entry and a disk sync.
+//!
+//! Commands that have conflicted on a tag use the same kind of queue, with the tag in place of the stream.
+//!
+//! An effect is *undecided* from its proposal until the journal decides whether it counts. Its command *announces* it
+//! in the queues of the streams that it changes.
 //!
 //! The queue of a stream exists only while the stream is in use:
 //!
@@ -30,7 +35,7 @@ use crate::base::context::NodeContext;
 use crate::base::telemetry::{Contended, StreamWait};
 
 /// A queue has stalled if its permit was not passed on for this long. A waiting command then goes on without the
-/// permit, which avoids a deadlock if the holder has called that command and waits for its answer.
+/// permit, which avoids a deadlock if the permit's holder has itself called that command and is waiting for the answer.
 const STALL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The longest time that a command waits for the decision on the previous effect.
@@ -52,8 +57,9 @@ pub(crate) struct StreamQueues {
 struct Queue {
     /// True while a command has the permit.
     has_holder: bool,
-    /// True while the holder waits for the log. The commands in the queue then wait up to [`DECISION_TIMEOUT`] longer
-    /// before they treat the queue as stalled.
+    /// True while the permit's holder waits for the log to decide the previous effect. In a tag's queue, it is true for
+    /// the holder's whole turn. The commands in the queue then wait up to [`DECISION_TIMEOUT`] longer before they treat
+    /// the queue as stalled.
     awaits_decision: bool,
     /// How often the permit was passed on. A waiting command sees from this count that the queue moves.
     passed_on: u64,
@@ -69,7 +75,7 @@ pub(crate) struct UndecidedEffect {
     attempt: AttemptId,
     /// The state of the stream after the effect, if it is known.
     pub(crate) state: Option<AggregateState>,
-    /// The decision, which the [`EffectDecision`] of the effect sets.
+    /// Whether the effect has counted. Its [`EffectDecision`] sets this once that is known.
     counted: Arc<SetOnce<bool>>,
 }
 
@@ -80,7 +86,8 @@ pub(crate) struct StreamPermit {
     stream: StreamName,
 }
 
-/// Tells the commands that wait for a proposed effect, or have started from its states, whether the effect has counted.
+/// Reports whether a proposed effect has counted. The report goes to the commands that wait for the effect, and to
+/// those that have already started from the states after it.
 ///
 /// The command that has proposed the effect owns this value. Dropping it reports that the effect has not counted.
 #[derive(Debug)]
@@ -98,7 +105,7 @@ impl StreamQueues {
         Self { subject: Contended::Tag, ..Self::default() }
     }
 
-    /// Waits for the permit of `stream`; none if the queue [stalls](STALL_TIMEOUT).
+    /// Waits for the permit of `stream`; `None` if the queue [stalls](STALL_TIMEOUT).
     pub(crate) async fn wait(
         self: &Arc<Self>,
         stream: &StreamName,
@@ -135,15 +142,16 @@ impl StreamQueues {
                     seen_passes = queue.passed_on;
                     stalled_for = Duration::ZERO;
                 }
-                // The holder waits for the log, which may be slow. This wait has a limit too, since the holder's caller
-                // may have stopped polling the holder.
+                // The holder waits for the log, which may be slow. Keep waiting, but not forever: the holder's future
+                // may no longer be polled by its caller.
                 Some(queue) if queue.awaits_decision && stalled_for <= DECISION_TIMEOUT => {
                     stalled_for += STALL_TIMEOUT;
                 }
                 // The queue has stalled, so this command leaves it.
                 stalled_queue => {
                     if let Some(queue) = stalled_queue {
-                        // The later commands need not spend the decision timeout on the same holder.
+                        // Clear the flag, so that the later commands do not each wait `DECISION_TIMEOUT` for the same
+                        // holder.
                         queue.awaits_decision = false;
                     }
                     drop(by_stream);
@@ -154,7 +162,7 @@ impl StreamQueues {
         }
     }
 
-    /// Takes the permit of `stream` without waiting; none if another command has it.
+    /// Takes the permit of `stream` without waiting; `None` if another command has it.
     pub(crate) fn try_get(self: &Arc<Self>, stream: &StreamName) -> Option<StreamPermit> {
         let mut by_stream = self.by_stream.lock();
         let queue = by_stream.entry(stream.clone()).or_default();
@@ -189,7 +197,7 @@ impl StreamPermit {
         &self.stream
     }
 
-    /// The last effect that was proposed for the stream; none if that effect has its decision.
+    /// The last effect that was proposed for the stream; `None` if that effect is already decided.
     pub(crate) fn undecided(&self) -> Option<UndecidedEffect> {
         self.queues.by_stream.lock().get(&self.stream)?.undecided.clone()
     }
@@ -198,9 +206,10 @@ impl StreamPermit {
 impl UndecidedEffect {
     /// Waits for the decision on this effect. Returns true if the effect is known to have counted.
     ///
-    /// The decision comes from the future of the command that proposed the effect, and the caller of that command may
-    /// have stopped polling it. So the wait also ends, with false, once `is_recorded` finds that command in the
-    /// journal, at `until`, or after [`DECISION_TIMEOUT`]. The stream must then be read from the journal.
+    /// The decision is reported by the future of the command that proposed the effect. That future's caller may have
+    /// stopped polling it, and then no report comes. So the wait also ends in three other cases: `is_recorded` finds
+    /// that command in the journal, `until` passes, or [`DECISION_TIMEOUT`] runs out. The result is then false, and the
+    /// stream must be read from the journal.
     pub(crate) async fn counted(
         &self,
         host: &dyn Host,
@@ -261,7 +270,8 @@ impl EffectDecision {
         for stream in &self.streams {
             let Some(queue) = by_stream.get_mut(stream) else { continue };
             let is_last = queue.undecided.as_ref().is_some_and(|last| last.attempt == self.attempt);
-            // If this effect has not counted, a later effect that started from it fails too, and so is removed as well.
+            // Clear the queue's undecided effect if it is this one. If this one has failed, clear a later one too: an
+            // effect that started from this one's state fails as well.
             if is_last || !counted {
                 let last_state = queue.undecided.take().and_then(|last| last.state);
                 if counted && let Some(state) = last_state {

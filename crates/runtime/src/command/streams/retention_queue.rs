@@ -16,14 +16,15 @@ pub(crate) const QUEUES: &str = "catga.agenda/forget/";
 /// One of the two queues. They differ in what the time of an entry means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RetentionQueue {
-    /// The streams of aggregates. An entry has the journal time at which it is due.
+    /// The streams of aggregates. An entry's time says when it is due, in journal time (which the leaders count on
+    /// their monotonic clocks).
     Streams,
-    /// The streams of sagas. An entry has the journal time at which its saga ended, and not the time at which it is
-    /// due. So a change of `limits.ended_sagas` also applies to the sagas that have already ended.
+    /// The streams of sagas. An entry's time says when its saga ended, and not when the entry is due. So a change of
+    /// `limits.ended_sagas` also applies to the sagas that have already ended.
     Sagas,
 }
 
-/// What the key of an entry says.
+/// The parsed key of an entry.
 pub(crate) struct EntryKey<'a> {
     pub(crate) time_ms: u64,
     pub(crate) version: u64,
@@ -41,7 +42,7 @@ impl RetentionQueue {
         }
     }
 
-    /// Adds an entry to `writes`, which must become the effect that records the event `version` of `stream`.
+    /// Adds an entry to `writes`. The entry must be committed in the same effect as the event at `version` in `stream`.
     pub(crate) fn push(self, time_ms: u64, stream: &StreamName, version: u64, writes: &mut Writes) {
         // Two numbers of at most 16 digits, each followed by a slash.
         const NUMBERS_LEN: usize = 34;
@@ -55,7 +56,7 @@ impl RetentionQueue {
         writes.put(StreamName::from_stored(key), Bytes::new());
     }
 
-    /// Returns none if `key` is not an entry of this queue.
+    /// Returns `None` if `key` is not an entry of this queue.
     pub(crate) fn parse(self, key: &str) -> Option<EntryKey<'_>> {
         let mut parts = key.strip_prefix(self.prefix())?.splitn(3, '/');
         let mut next_number = || u64::from_str_radix(parts.next()?, 16).ok();

@@ -4,6 +4,7 @@
 //! streams are hashed to a fixed number of files, and two streams with the same hash overwrite each other's snapshots.
 //! Any file may be deleted at any time, since a load without a snapshot folds all events.
 //!
+//! This module also removes a snapshot that is older than the events that retention keeps of its stream.
 //! [`file`](mod@file) has the format of a snapshot.
 
 mod file;
@@ -35,7 +36,7 @@ use crate::base::stamp::stamp;
 
 const LOG_TARGET: &str = "catga_runtime::command::streams::snapshots";
 
-/// The fewest events between two snapshots of a stream. A stream with fewer events has no snapshot.
+/// Two snapshots of a stream are at least this many events apart. A stream with fewer events has no snapshot.
 const INTERVAL: u64 = 1000;
 
 /// The maximum number of files.
@@ -55,7 +56,8 @@ pub(crate) struct Snapshots {
     /// known.
     build: OnceLock<Option<u64>>,
     journal: Arc<dyn Journal>,
-    /// For each stream, the version of the last snapshot that was read or offered; zero if none was usable.
+    /// For each stream, the version of the last snapshot that was read or handed to the writer; zero if the read found
+    /// no usable snapshot.
     versions: Cache<StreamName, u64, UnitWeighter, BuildHasherDefault<DefaultHasher>>,
     /// Allows one write at a time. A state that is offered meanwhile is skipped, and a later load offers it again.
     writer: Arc<Semaphore>,
@@ -93,7 +95,7 @@ impl Snapshots {
 
     /// Reads the snapshot of `stream`, whose newest event has `last_version`. Blocks the thread.
     ///
-    /// Returns none if the stream has no usable snapshot.
+    /// Returns `None` if the stream has no usable snapshot.
     pub(crate) async fn read(
         &self,
         stream: &StreamName,
@@ -108,15 +110,16 @@ impl Snapshots {
             None
         });
 
-        // With a version of zero, the next state that is offered replaces a missing or unusable snapshot.
+        // Remember the snapshot's version. If it is missing or unusable, remember zero, so that `offer` writes the next
+        // state that it gets.
         self.versions.insert(stream.clone(), state.as_ref().map_or(0, |state| state.version));
         state
     }
 
     /// Reads the file of `stream`, and decodes the state if it fits this build and this journal.
     ///
-    /// Returns none if the stream has no snapshot, or if the hash of the executable is not known. An error says why an
-    /// existing snapshot cannot be used.
+    /// Returns `None` if the stream has no snapshot, or if the hash of the executable is not known. An error says why
+    /// an existing snapshot cannot be used.
     async fn read_checked(
         &self,
         stream: &StreamName,
@@ -139,7 +142,9 @@ impl Snapshots {
         if version > last {
             return Err(format!("it has version {version}, and the stream has {last}"));
         }
-        // A store that has lost its newest effects gives their offsets to other effects, within one incarnation.
+        // Compare the stamp (a hash that identifies the effect at the snapshot's offset). The incarnation is not
+        // enough: a store that has lost its newest effects keeps its incarnation, and reuses their offsets for other
+        // effects.
         if stamp(&*self.journal, Offset(file.offset)).await != Some(file.stamp) {
             return Err("the journal has lost effects that it has".to_owned());
         }
@@ -155,7 +160,8 @@ impl Snapshots {
         state: AggregateState,
         codec: SnapshotCodec,
     ) {
-        // Each load offers its state, so a short stream is ruled out without a lookup in the cache.
+        // Every load calls this, so it must be cheap. The first comparison rules out a short stream without a lookup in
+        // `versions`.
         if state.version < INTERVAL
             || state.version < self.versions.get(stream).unwrap_or(0) + INTERVAL
         {
@@ -191,7 +197,7 @@ impl Snapshots {
             ));
         }
 
-        // A state has only the version of its last event, and the stamp needs the offset of that event.
+        // Read the last folded event to get its offset, which `stamp` needs. The state knows only that event's version.
         let from_last = self.journal.stream_after(stream, state.version - 1).await;
         let from_last = from_last.map_err(|fault| fault.to_string())?;
         let last_folded = from_last.events.first().ok_or("its last event is not applied")?;
@@ -236,10 +242,11 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Removes unfinished files, and the snapshots that are older than the first kept event of their stream.
+    /// Removes unfinished files, and each snapshot that is older than the first event that retention has kept of its
+    /// stream.
     ///
     /// [`remove_before`](Self::remove_before) alone can leave such a snapshot. A power failure may have undone the
-    /// removal, or this node was not a member when the events were due to be forgotten.
+    /// removal, or this node may not have been a member when the events were due to be forgotten.
     pub(crate) async fn sweep(&self, node: &NodeContext) -> Result<(), Fault> {
         let mut paths = self.files.paths().map_err(|error| Fault::internal(error.to_string()))?;
         // File systems and other programs may add files of their own, which must stay.
@@ -259,7 +266,8 @@ impl Snapshots {
                     let stream = StreamName::from_stored(file.stream);
                     let mark = journal.record(&KeptFrom::key(&stream)).await?;
                     let kept_from = mark.and_then(|mark| KeptFrom::decode(&mark.value));
-                    // A file that was written completely but never renamed has another path.
+                    // Comparing the path catches a leftover `.new` file, which was written completely but never
+                    // renamed.
                     path == self.path(&stream) && version >= kept_from.unwrap_or_default().version
                 }
                 Ok(None) => true,

@@ -2,9 +2,10 @@
 //!
 //! The main read is the load of an aggregate. It starts from the cached state, or else from a snapshot, or else from
 //! the first event of the stream. The transaction folds the later events itself, and hands the new state back for the
-//! cache. Most other methods delegate to the owner of people, indexes or leases.
+//! cache. Most other methods delegate to the modules for people, indexes and leases.
 //!
-//! Nothing here takes a permit. A command waits in the [queue](super::queues) of a stream before it calls this source.
+//! Nothing here waits for other commands. A command has already waited in the stream's [queue](super::queues) before it
+//! calls this source.
 
 use std::sync::Arc;
 
@@ -21,8 +22,8 @@ use crate::command::leases::held_condition;
 /// The number of events per read when an aggregate is loaded.
 const PAGE: usize = 1000;
 
-/// The most events after a snapshot that are fetched in a single read. If the snapshot is further behind, the whole
-/// stream is read in pages, and the transaction skips the events that the snapshot already has.
+/// The events after a snapshot are fetched in a single read if there are at most this many. If the snapshot is further
+/// behind, the whole stream is read in pages, and the transaction skips the events that the snapshot already has.
 const AFTER_SNAPSHOT_MAX: u64 = 16 * PAGE as u64;
 
 impl Source for Streams {
@@ -50,12 +51,13 @@ impl Source for Streams {
             }
             self.node.copied.check_own(stream)?;
 
-            // An earlier release may have recorded events of this aggregate in another stream, which is reported.
+            // Raise a finding if an earlier release has recorded this aggregate's events in another stream, where this
+            // load would miss them.
             let name_collisions = self.releases.name_collisions.get();
             if let Some(name_collisions) = name_collisions
                 && let Some(check) = name_collisions.move_check(aggregate.id, aggregate.events)
             {
-                // The check reads other streams, and damage in one of them must not fail this load.
+                // Ignore the check's error. It reads other streams, and damage in one of them must not fail this load.
                 _ = Box::pin(check.load(&self.node, stream)).await;
             }
 
@@ -73,8 +75,8 @@ impl Source for Streams {
                 name_collisions.check_fields(&slice.later.events);
             }
             if slice.next.is_some() {
-                // The state of an ended stream is never cached. Without this check, each load of a long ended stream
-                // would fold all its events only to fail at the last one.
+                // The stream has more than one page, so fail at once if it has ended. An ended stream's state is never
+                // cached, so each load would otherwise fold all its events, only to fail at the last one.
                 self.check_not_ended(stream).await?;
             }
             Ok(slice)
@@ -87,7 +89,7 @@ impl Source for Streams {
         after: Offset,
     ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
         Box::pin(async move {
-            // Folding a long stream must not keep other tasks from this thread.
+            // Yield between pages, so that folding a long stream does not starve the other tasks on this thread.
             yield_now().await;
             let slice = self.read_page(stream, after).await?;
             if let Some(name_collisions) = self.releases.name_collisions.get() {
@@ -127,8 +129,9 @@ impl Source for Streams {
             if !is_absent {
                 return Ok(());
             }
-            // The transaction has a state of the stream, but this node has not applied the first event yet. So the
-            // owner is unknown, and the state may belong to another tenant.
+            // The transaction has a state of the stream, but this node has not applied the stream's first event yet.
+            // That event says which tenant the stream belongs to. Fail for now, since the state may be another
+            // tenant's.
             Err(Fault::new(
                 FaultCode::Contention,
                 "another command is beginning the stream; try again",
@@ -161,7 +164,7 @@ impl Streams {
 
     /// Reads the snapshot of `stream`, and the first events after the snapshot.
     ///
-    /// Returns none if the stream has events but no usable snapshot, and an empty slice if it has no events.
+    /// Returns `None` if the stream has events but no usable snapshot, and an empty slice if it has no events.
     async fn read_from_snapshot(
         &self,
         stream: &StreamName,

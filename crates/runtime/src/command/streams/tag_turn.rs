@@ -15,10 +15,10 @@ use super::Streams;
 use super::queues::{EffectDecision, StreamPermit, StreamQueues};
 use crate::base::telemetry::{Contended, StreamWait};
 
-/// The turn of one attempt at a tag. Dropping it lets the next command run.
+/// One attempt's turn in the queue of a tag. Dropping it lets the next command run.
 pub(crate) struct TagTurn {
     queues: Arc<StreamQueues>,
-    /// The permit of the tag's queue; none once it has been passed on.
+    /// The permit of the tag's queue; `None` once it has been passed on.
     permit: Option<StreamPermit>,
     /// Set when the effect is proposed, and held until the attempt has its verdict. The next command waits until this
     /// value is dropped.
@@ -28,15 +28,16 @@ pub(crate) struct TagTurn {
 impl TagTurn {
     /// Waits until the earlier commands in the queue of `tag` have their verdicts.
     ///
-    /// Returns none if the queue stalls, or if the deadline `until` passes in the queue.
+    /// Returns `None` if the queue stalls, or if the deadline `until` passes in the queue.
     pub(crate) async fn wait(streams: &Streams, tag: &Tag, until: Duration) -> Option<Box<Self>> {
         let queues = Arc::clone(&streams.tag_queues);
         let name = queue_name(tag);
         let waiting = queues.wait(&name, &streams.node);
         let permit = streams.node.deadlines.by(until, waiting).await.ok().flatten()?;
 
-        // This mark makes the later commands wait longer before they treat the queue as stalled. It stays set for the
-        // whole turn, since the holder also waits for the views, and its handler may read a table.
+        // Make the later commands wait longer before they treat the queue as stalled and leave it. The flag stays set
+        // for the whole turn, since a turn can be slow: this command also waits for the views, and its handler may
+        // query a table.
         queues.set_awaits_decision(&name, true);
         if let Some(effect) = permit.undecided() {
             let _wait = StreamWait::for_verdict(&streams.node, Contended::Tag, &name);
@@ -60,10 +61,10 @@ impl TagTurn {
         }
     }
 
-    /// Finds a queue that the effect of `staged` would overtake: `staged` requires and records a tag for which other
-    /// commands take turns. Returns the index of the condition on that tag.
+    /// Checks whether `staged` would jump a queue: it requires and records a tag for which other commands are taking
+    /// turns. If so, returns the index of its condition on that tag.
     pub(crate) fn overtaken_by(streams: &Streams, staged: &Staged) -> Option<usize> {
-        // Usually no tag is contended, and then no name of a queue needs to be allocated.
+        // Usually no tag has a queue. Returning early then avoids allocating the queue names below.
         if streams.tag_queues.len() == 0 {
             return None;
         }
@@ -74,7 +75,7 @@ impl TagTurn {
     }
 }
 
-/// The key of the queue of `tag`. Tags reuse the queues that are made for streams, whose keys are names of streams.
+/// The key of the queue of `tag`. It is a `StreamName` only because tags reuse [`StreamQueues`].
 fn queue_name(tag: &Tag) -> StreamName {
     StreamName::from_stored(tag.as_str())
 }

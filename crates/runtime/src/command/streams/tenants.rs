@@ -1,10 +1,11 @@
 //! Checks that a call uses only the streams of its own tenant.
 //!
-//! A stream belongs to the tenant that began it, which is called its owner. If the program has called
+//! A stream belongs to its *owner*: the tenant that recorded its first event. If the program has called
 //! `separate_tenants`, a call of another tenant is refused. Otherwise that call goes on, and the node raises a finding.
 //!
 //! The owner is read from the first event of the stream. So all nodes agree on it, and the rule also holds for the
-//! streams that earlier releases began.
+//! streams that earlier releases began. When retention forgets that event, this file stores the owner in a record if
+//! necessary.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasherDefault, DefaultHasher};
@@ -20,10 +21,11 @@ use crate::base::context::NodeContext;
 use crate::command::commit::Writes;
 use crate::{Finding, FindingCode};
 
-/// The most streams whose owner is cached. The cache exists because finding the first event of a long stream is slow.
+/// The owners of at most this many streams are cached. The cache exists because finding the first event of a long
+/// stream is slow.
 const STREAMS_MAX: usize = 65_536;
 
-/// The tenant that began a stream; none if the call that began it had no tenant.
+/// The tenant that began a stream; `None` if the call that began it had no tenant.
 type Owner = Option<Arc<str>>;
 
 /// What the program has declared about its tenants.
@@ -55,8 +57,8 @@ impl StreamTenants {
 
     /// Checks that `tenant` may use `stream`.
     ///
-    /// If tenants are separate and the stream has no events yet, another tenant may still begin it. The result is then
-    /// the condition that the stream is absent.
+    /// If tenants are separate and the stream has no events yet, another tenant may still begin it. This function then
+    /// returns a condition for the caller's effect: that the stream is still absent.
     ///
     /// # Errors
     /// Only if tenants are separate: `denied` if the stream belongs to another tenant, or the fault of a failed read.
@@ -115,7 +117,8 @@ impl StreamTenants {
             (Some(reader), Some(writer)) => reader != writer,
             _ => false,
         };
-        // A built-in stream has no owner, but each of its events may hold the data of the tenant that recorded it.
+        // Catga's own streams, such as those of sagas, have no owner. But each of their events may hold the data of the
+        // tenant that recorded it.
         if is_foreign && self.are_separate() && is_built_in(&event.stream) {
             return Err(Fault::denied("the event belongs to another tenant"));
         }
@@ -124,8 +127,8 @@ impl StreamTenants {
 
     /// Preserves the owner of `stream` when the events before `kept` are forgotten.
     ///
-    /// The first kept event usually names the owner too. If it does not, for example because a schedule has recorded
-    /// it, a record with the owner is added to `writes`.
+    /// The owner is then read from the first kept event, which usually has the same tenant. If it does not, for example
+    /// because a schedule has recorded it, this adds a record with the owner to `writes`.
     pub(crate) async fn keep_owner(
         &self,
         stream: &StreamName,
@@ -136,7 +139,8 @@ impl StreamTenants {
         let (owner, page) = match (self.owner(stream).await, page) {
             (Ok(owner), Ok(page)) => (owner, page),
             (Err(fault), _) | (_, Err(fault)) if self.are_separate() => return Err(fault),
-            // If the program does not separate tenants, damage in the events that are due must not stop retention.
+            // Ignore a failed read if the program does not separate tenants. Damage in the events that are about to be
+            // forgotten must not stop retention.
             _ => return Ok(()),
         };
 
@@ -154,7 +158,7 @@ impl StreamTenants {
         self.rules.get().is_some_and(|rules| rules.are_separate)
     }
 
-    /// Finds the owner of `stream`; none if this node has no event of the stream.
+    /// Finds the owner of `stream`; `None` if this node has no event of the stream.
     async fn owner(&self, stream: &StreamName) -> Result<Option<Owner>, Fault> {
         if let Some(owner) = self.owners.get(stream) {
             return Ok(Some(owner));
@@ -163,7 +167,8 @@ impl StreamTenants {
         let page = self.node.journal.stream_page(stream, Offset::ZERO, 1).await?;
         let Some(first) = page.events.first() else { return Ok(None) };
         let mut owner = first.meta.tenant.clone();
-        // If earlier events are forgotten, `keep_owner` may have recorded another owner than this event names.
+        // If earlier events are forgotten, this event's tenant may not be the owner. `keep_owner` has then stored the
+        // owner in a record.
         if first.meta.version > 1
             && let Some(record) = self.node.journal.record(&owner_key(stream)).await?
         {

@@ -1,7 +1,8 @@
-//! Describes all projections and tables of a node, as far as the guards of its services need to know them.
+//! Describes all projections and tables of a node, as far as the guards (the conditions of `Tx::require`) need to know
+//! them.
 //!
-//! The views are numbered in the order in which the builder adds them. The number of a view gives its bit in a
-//! [`ViewSet`], which is how a handler notes what it has read.
+//! The views are numbered in the order in which the builder adds them. A view's number selects its bit in a
+//! [`ViewSet`]. Such a set tracks which views a handler has read.
 
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};
@@ -14,11 +15,11 @@ use super::claims::Claims;
 use super::tags::DeclaredTags;
 use super::void_guards::VoidGuards;
 
-/// The highest bit that stands for views. All views from this number on share it, and the bit above it is
+/// The highest bit that stands for views. All views numbered 62 or higher share it. The bit above it is
 /// [`ViewSet::STOPPED`].
 const LAST_BIT: usize = 62;
 
-/// The views of a node. The guards of all services share one value.
+/// The views of a node. All services share one `AllViews`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AllViews {
     /// How far each view has folded, by the number of the view.
@@ -50,14 +51,15 @@ pub(super) struct Completeness {
 /// The tags that the events of one view or one aggregate declare.
 #[derive(Clone, Debug)]
 pub(super) struct TagSource {
-    /// None for an aggregate, whose tags count for all services.
+    /// `None` for an aggregate, whose tags count for all services.
     pub(super) view: Option<ViewSet>,
     pub(super) tags: DeclaredTags,
 }
 
-/// The gaps of a table: the effects that it has passed without storing them, since they are dead letters.
+/// The gaps of a table: the effects that it could not store, and has skipped and set aside as dead letters.
 ///
-/// The offset of the table is beyond these effects. So a condition that counts events from that offset on misses them.
+/// The table's offset has moved past these effects. So `Tx::require`, which looks only at the events after that offset,
+/// would not notice that the table lacks them.
 pub(crate) trait Gaps: Debug + Send + Sync {
     /// True if one of the missing effects has an event with `tag`.
     fn lacks(&self, tag: &Tag) -> bool;
@@ -65,7 +67,7 @@ pub(crate) trait Gaps: Debug + Send + Sync {
     /// True if one of the missing effects is at or before `offset`.
     fn has_any_upto(&self, offset: Offset) -> bool;
 
-    /// An offset after which no gap has been closed, either by storing its effect or by discarding it.
+    /// No gap has been closed after this offset. A gap is closed when its effect is stored after all, or is discarded.
     fn filled_at(&self) -> Offset;
 }
 

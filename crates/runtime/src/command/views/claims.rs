@@ -1,9 +1,9 @@
-//! Makes two handlers conflict that claim the same value under different tags.
+//! Makes two handlers conflict if they claim the same value under different tags.
 //!
 //! A handler claims a value if it requires a tag and also records an event with that tag. For example, `Register`
-//! claims `name/ann`, and `Rename` claims `new_name/ann`. Neither guard sees the event of the other handler, so both
-//! could take the name. Once this node has seen both kinds of claims, each handler also requires its value under the
-//! other's tag.
+//! claims `name/ann`, and `Rename` claims `new_name/ann`. Neither handler's `tx.require` notices the other's event, so
+//! both could take the name. Once this node has seen both kinds of claims, each handler also requires its value under
+//! the other's tag.
 //!
 //! If two values are equal only by chance, the only cost is that one handler runs again.
 
@@ -12,7 +12,7 @@ use catga_core::{NewEvent, Staged, Tag};
 
 use super::tags::{add_conditions, required, split};
 
-/// The most kinds of claims that are kept. There is a limit since a program may compute the names of tags.
+/// At most this many `ClaimKind`s are kept. The limit is needed because a program may compute tag names at run time.
 const KINDS_MAX: usize = 256;
 
 /// The kinds of claims that a node has seen since its start.
@@ -21,21 +21,22 @@ pub(super) struct Claims {
     kinds: Vec<ClaimKind>,
 }
 
-/// All claims that one type of event has made under one name of a tag.
+/// A kind of claim: one event type with one tag name, such as `Renamed` with `new_name`.
 #[derive(Debug)]
 struct ClaimKind {
     event_name: String,
     tag_name: String,
-    /// The names of the event's tags that have had the claimed value in every claim so far. A guard on one of these
-    /// names already sees the claims of this kind.
+    /// The tag names under which the event has carried the claimed value in every claim so far. For example, if each
+    /// `Renamed` has both `new_name/ann` and `name/ann`, these are `new_name` and `name`. A handler that requires a tag
+    /// with one of these names already conflicts with such claims, and needs no added condition.
     visible_by: VecSet<String>,
 }
 
 impl Claims {
     /// Notes the claims of `staged`, and also requires each claimed value under the tags of the other kinds of claims.
     ///
-    /// Only those kinds count whose event is folded by a view that the handler has read. `is_read` tells that from the
-    /// name of the event.
+    /// A kind is considered only if the handler has read a view that folds the kind's event. `is_read` answers that for
+    /// an event name.
     pub(super) fn widen(&mut self, staged: &mut Staged, is_read: impl Fn(&str) -> bool) {
         let required = required(staged);
         let mut added = Vec::new();

@@ -1,12 +1,16 @@
-//! Decides from which offset on the condition of `Tx::require` counts events.
+//! Chooses the offset for `Tx::require`: an event with the required tag after that offset makes the effect conflict.
 //!
 //! A handler that decides from a view calls `tx.require(tag)`. Its effect then counts only if no event with the tag was
 //! recorded after a certain offset. That is the offset of the slowest view that the handler may read. For example, if
 //! the journal is at 100 and a view is at 97, an event with the tag at 98 makes the handler run again.
 //!
-//! The guard of a service covers its own views and the views of the services that it can ask. It also learns the views
-//! that its handlers reach in any other way. It does not simply cover all views of the node, since one lagging table
-//! would then delay the commands of all services.
+//! A service's *guard* computes that offset from a set of views, which it is said to *cover*. These are the service's
+//! own views, and the views of the services that it can query. If a handler turns out to read any other view, the guard
+//! covers that view from then on. It does not simply cover all views of the node, since one lagging table would then
+//! delay the commands of all services.
+//!
+//! If no offset is safe, because a view may have lacked events, the guard demands that the tag was never used, or fails
+//! the attempt.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -26,25 +30,26 @@ pub(crate) struct GuardedViews {
     pub(super) all: Arc<OnceLock<AllViews>>,
 }
 
-/// The state of the covered views when one attempt at a handler began.
+/// How far the covered views had folded when one run of a handler began.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Guard {
-    /// The offset of the covered view that was furthest behind. `Tx::require` counts the events after it.
+    /// The offset of the covered view that was furthest behind. An event with a required tag after this offset is a
+    /// conflict.
     pub(crate) offset: Offset,
     /// The views from which `offset` was computed, as the bits of a [`ViewSet`].
     covered: u64,
 }
 
 impl GuardedViews {
-    /// True if any service of the node reads a deferred table.
+    /// True if any service of the node reads a deferred table: a table that commands do not wait for.
     pub(crate) fn has_deferred_table(&self) -> bool {
         self.all.get().is_some_and(|all| all.has_deferred_table)
     }
 
     /// Makes the guard for an attempt that begins now. The node has applied the journal up to `applied`.
     ///
-    /// A quarantined view is left out. It rejects reads, so no decision can rest on it. It also never advances, so its
-    /// offset would make each effect with a `Tx::require` conflict forever.
+    /// A quarantined view (one that has stopped after a failure) is left out. It rejects reads, so no decision can rest
+    /// on it. It also never advances, so its offset would make each effect with a `Tx::require` conflict forever.
     pub(crate) fn begin(&self, applied: Offset) -> Guard {
         let covered = self.covered.load(Ordering::Relaxed);
         let lagging = self.members(covered).filter_map(|folded| {
@@ -81,7 +86,8 @@ impl GuardedViews {
             ));
         }
 
-        // A view that the guard did not cover may have been behind the guard's offset.
+        // The handler may have missed events if it has read a view that the guard did not cover: that view may have
+        // been behind the guard's offset.
         let mut may_have_missed = read.0 & !guard.covered != 0;
         for TableGaps { table, gaps } in self.tables() {
             if !overlaps(*table, read) {
@@ -98,23 +104,26 @@ impl GuardedViews {
                      `Tx::require`; `/health` names the table",
                 ));
             }
-            // A gap that was closed during the attempt may still have been open when the handler read the table.
+            // The handler may also have missed events if a gap (an effect that the table had skipped) was closed during
+            // the attempt. The gap may still have been open when the handler read the table.
             may_have_missed |= gaps.filled_at() > guard.offset;
         }
 
         if may_have_missed {
-            // It is unknown how old the data was that the handler has read, so the effect counts only if its tags were
-            // never used. Otherwise the handler runs again, under a guard that covers the views that it has read.
+            // It is unknown how stale the handler's data was. So let the effect count only if no event has ever had one
+            // of the required tags. Also cover the views that the handler has read, so that a rerun after a conflict
+            // gets a proper offset.
             self.covered.fetch_or(read.0, Ordering::Relaxed);
             require_unused(conditions);
         }
         Ok(true)
     }
 
-    /// Tightens the conditions of an attempt that has `read` a view which lacks forgotten events, and that records
-    /// events or sends. Its effect then counts only if no event has ever had one of the required tags.
+    /// Tightens the conditions if the attempt has `read` an incomplete view, and records events or sends. An incomplete
+    /// view lacks events that the journal has forgotten. The effect then counts only if no event has ever had one of
+    /// the required tags.
     ///
-    /// Returns true if the attempt is such a case.
+    /// Returns true if it has tightened the conditions.
     pub(crate) fn distrust_incomplete(&self, read: ViewSet, staged: &mut Staged) -> bool {
         let has_read_incomplete = self.all.get().is_some_and(|all| all.is_incomplete(read));
         let is_distrusted = has_read_incomplete && !records_nothing(staged);
@@ -144,7 +153,7 @@ impl GuardedViews {
 
     /// Returns all views of the node that lack an effect up to `offset`, whether this guard covers them or not.
     ///
-    /// The result always includes [`ViewSet::STOPPED`].
+    /// The result always includes [`ViewSet::STOPPED`], the bit that stands for any stopped table.
     pub(crate) fn behind(&self, offset: Offset) -> ViewSet {
         let mut behind = ViewSet::STOPPED;
         let Some(all) = self.all.get() else { return behind };
@@ -154,7 +163,8 @@ impl GuardedViews {
             }
         }
 
-        // The gaps are read after the offsets, since a table notes a gap before its offset passes that gap.
+        // A table also lacks the effects that it has skipped: its gaps. Read them after the offsets. A table notes a
+        // gap before its offset passes that gap, so this order cannot miss one.
         for TableGaps { table, gaps } in &all.tables {
             if gaps.has_any_upto(offset) {
                 behind.0 |= table.0;

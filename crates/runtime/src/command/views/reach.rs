@@ -1,8 +1,9 @@
 //! Works out which views each service can reach, while the node is built.
 //!
-//! A service reaches its own views, and the views of every service that it can ask through a client. For example, if
-//! `Orders` queries `Stock`, the guard of `Orders` also covers the views of `Stock`. A service that has a `NodeHandle`
-//! can send any message, so its guard covers all views.
+//! A service reaches its own views, and the views of every service that it can ask through a client. The service's
+//! *guard* covers all these views: `Tx::require` conflicts if any of them had not yet folded an event with the required
+//! tag. For example, if `Orders` queries `Stock`, the guard of `Orders` also covers the views of `Stock`. A service
+//! that has a `NodeHandle` can send any message, so its guard covers all views.
 
 use std::any::TypeId;
 use std::collections::HashMap;
@@ -30,11 +31,11 @@ pub(crate) struct ViewReach {
     all: Arc<OnceLock<AllViews>>,
     /// The services that are already built.
     services: Vec<BuiltService>,
-    /// The views of the service that is being built.
+    /// The views of the service under construction.
     own: Vec<Arc<Watermark>>,
-    /// The messages that the service that is being built can send.
+    /// The messages that the service under construction can send.
     asks: Vec<TypeId>,
-    /// True if the service that is being built can send any message.
+    /// True if the service under construction can send any message.
     asks_anything: AtomicBool,
 }
 
@@ -47,7 +48,8 @@ struct BuiltService {
 }
 
 impl ViewReach {
-    /// Gives a view to the service that is being built. Returns the set that each read of the view must note.
+    /// Gives a view to the service under construction. Returns the view's bit, which each read of the view must add to
+    /// the set of views that the handler has read.
     pub(crate) fn add_view(&mut self, folded: &Arc<Watermark>) -> ViewSet {
         index_or_push(&mut self.own, folded);
         let number = index_or_push(&mut self.added.numbered, folded);
@@ -61,12 +63,13 @@ impl ViewReach {
         table
     }
 
-    /// Notes that a service of the node reads a deferred table.
+    /// Notes that a service of the node reads a deferred table: a table that commands do not wait for.
     pub(crate) fn add_deferred_table(&mut self) {
         self.added.has_deferred_table = true;
     }
 
-    /// Notes how to tell that `view` is incomplete: `lacks` is set once the view lacks forgotten events.
+    /// Notes how to tell that `view` is incomplete: `lacks` is set once the view is known to lack events that the
+    /// journal has forgotten.
     pub(crate) fn add_completeness(&mut self, view: ViewSet, lacks: Arc<OnceLock<String>>) {
         self.added.completeness.push(Completeness { view, lacks });
     }
@@ -76,17 +79,17 @@ impl ViewReach {
         self.added.tags.push(TagSource { view, tags });
     }
 
-    /// Notes that the service that is being built can send `messages`.
+    /// Notes that the service under construction can send `messages`.
     pub(crate) fn add_client(&mut self, messages: impl Iterator<Item = TypeId>) {
         self.asks.extend(messages);
     }
 
-    /// Notes that the service that is being built can send any message.
+    /// Notes that the service under construction can send any message.
     pub(crate) fn add_node_handle(&self) {
         self.asks_anything.store(true, Ordering::Relaxed);
     }
 
-    /// Completes the service that is being built, and returns its views. Later calls describe the next service.
+    /// Completes the service under construction, and returns its views. Later calls describe the next service.
     pub(crate) fn take_views(&mut self) -> Views {
         let own = take(&mut self.own);
         let asks_anything = take(self.asks_anything.get_mut());
@@ -105,7 +108,7 @@ impl ViewReach {
 
     /// Extends the guard of each service by the views of the services that it can ask, once all services are built.
     ///
-    /// `by_message` has the views of the service that handles each message.
+    /// `by_message` maps each message type to the views of the service that handles it.
     pub(crate) fn link(&self, by_message: &HashMap<TypeId, Views>) {
         let _ = self.all.set(self.added.clone());
 

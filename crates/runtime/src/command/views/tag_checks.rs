@@ -1,8 +1,9 @@
 //! Looks for mistakes in how a handler uses `Tx::require`, each time that a transaction becomes an effect.
 //!
-//! A guard fails silently if it names another tag than the competing events have. This file runs the checks of
-//! [`tags`], [`void_guards`](super::void_guards) and [`claims`](super::claims), and raises their findings. No check
-//! refuses a command. Where the intended tag can be guessed, a check adds a condition on that tag.
+//! A guard, which is a call of `tx.require(tag)`, silently protects nothing if the competing events have a different
+//! tag. This file runs the checks of [`tags`], [`void_guards`](super::void_guards) and [`claims`](super::claims), and
+//! raises their findings. No check refuses a command. Where the intended tag can be guessed, a check adds a condition
+//! on that tag.
 
 use std::sync::atomic::Ordering;
 
@@ -19,10 +20,12 @@ use crate::{Finding, FindingCode};
 const LOG_TARGET: &str = "catga_runtime::command::views::guard";
 
 impl GuardedViews {
-    /// Checks the required tags of a transaction that records events or sends. Its handler has `read` these views.
+    /// Checks the required tags of a transaction that records events or sends. `read` is the set of views that its
+    /// handler has read.
     ///
-    /// Reports a required tag that matches no event. Also notes the [void guards](super::void_guards) and the
-    /// [claims](super::claims) of the transaction. Each of these steps may add conditions to `staged`.
+    /// Reports a required tag that matches no event. Also notes the transaction's [void guards](super::void_guards)
+    /// (tags that it requires but does not record) and [claims](super::claims) (tags that it requires and records).
+    /// Each of these steps may add conditions to `staged`.
     pub(crate) fn check_tags(
         &self,
         node: &NodeContext,
@@ -34,7 +37,8 @@ impl GuardedViews {
             return;
         }
 
-        // Only a peer with another release can record an event without its tag while this node relies on the tag.
+        // A peer with another release may record an event without a tag that this handler requires. Note the required
+        // tags, so that such an event can be reported.
         if node.peers.is_some() {
             note_guarded_tags(node, &staged.conditions);
         }
@@ -53,16 +57,18 @@ impl GuardedViews {
             void_guards.note(decider, read, staged, &|read, event| all.folds(read, event));
             void_guards.add_synonyms(staged);
 
-            // A handler that has read an incomplete view fails if one of its tags was ever used. Its claims are not
-            // widened, since a value that is equal only by chance would then fail the command.
+            // `widen` also requires each claimed value under the tags of other claims: `new_name/ann` for `name/ann`. A
+            // match by chance normally costs only a rerun. But a handler that has read a view that lacks forgotten
+            // events fails if a required tag was ever used. So add no conditions for such a handler.
             let is_read = |event: &str| all.folds_named(read, event) && !all.is_incomplete(read);
             all.claims.lock().widen(staged, is_read);
         }
     }
 
-    /// Reports a `job` that records a tag without a guard, although the handler that caused the job has required it.
+    /// Warns if a handler has required a tag, but the event with that tag is recorded only later, by a `job` that the
+    /// handler caused and that does not require the tag.
     ///
-    /// That handler has left the event to the job, so two runs of the handler can both pass their guards.
+    /// Two runs of that handler can then both pass their guards before either job has recorded the event.
     #[inline]
     pub(crate) fn check_caused(&self, node: &NodeContext, job: Decider, staged: &Staged) {
         if job.cause.is_some() && staged.events.iter().any(|event| !event.tags.is_empty()) {
@@ -86,8 +92,8 @@ impl GuardedViews {
         report(node, FindingCode::TagUnguarded.finding(message).with("handler", handler));
     }
 
-    /// True if an event of a `covered` view, or of any aggregate, may have `tag`. If the guard covers no view, the
-    /// events of all views count.
+    /// True if an event of a `covered` view, or of any aggregate, may have `tag`. If `covered` is empty, the events of
+    /// all views count.
     fn is_declared(&self, tag: &Tag, covered: ViewSet) -> bool {
         let Some(all) = self.all.get() else { return false };
         let is_covered = |view: ViewSet| covered.0 == 0 || overlaps(view, covered);
@@ -97,10 +103,12 @@ impl GuardedViews {
     }
 }
 
-/// Notes from which offset on a handler relies on each required tag, so that a later event without the tag is reported.
+/// Notes the offset of each tag condition. If another release records an event after that offset and omits the tag, the
+/// condition cannot notice the event, and [`guarded_tags`] reports that.
 fn note_guarded_tags(node: &NodeContext, conditions: &[Condition]) {
     for condition in conditions {
-        // An offset of zero means that the tag must never have been used. It does not say when the handler has read.
+        // Skip an offset of zero. It means that the tag must never have been used, and says nothing about when the
+        // handler read its views.
         if let Condition::TagQuiet { tag, after } = condition
             && *after > Offset::ZERO
         {

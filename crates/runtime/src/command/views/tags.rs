@@ -4,7 +4,9 @@
 //! `email/ann@example.com`. Or it requires `costumer/7`, and no event declares a tag of that name.
 //!
 //! Such a tag is reported, but its command is not refused. A node knows only the types of events that it reads, so the
-//! tag may still be right. This file also has the functions on tags that the other checks share.
+//! tag may still be right.
+//!
+//! This file also has the helpers for tags that all checks of guards share, such as `split` and `required`.
 
 use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Condition, EventVisitor, KeyKind, Offset, Staged, StreamEvent, StreamPlace, Tag};
@@ -12,12 +14,12 @@ use catga_core::{Condition, EventVisitor, KeyKind, Offset, Staged, StreamEvent, 
 /// The tags that the events of one view or one aggregate declare.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeclaredTags {
-    /// By the name of a tag, the kinds of values that the events have for it.
+    /// Maps each tag name to the kinds of its values in these events, such as text or integer.
     fields: VecMap<&'static str, Vec<KeyKind>>,
     /// The names of the events.
     events: VecSet<&'static str>,
-    /// True if the macro has implemented all events, so that `fields` is complete. False if an event was implemented by
-    /// hand, and none if the view does not name its events.
+    /// `Some(true)` if all events are implemented by the derive macro, so that `fields` is complete. `Some(false)` if
+    /// an event is implemented by hand. `None` if the view does not declare which events it folds.
     are_derived: Option<bool>,
 }
 
@@ -25,7 +27,8 @@ impl EventVisitor for DeclaredTags {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
         self.events.extend(E::NAMES.iter().copied());
         let tag_fields = E::tag_fields();
-        // An event that is implemented by hand lists neither the fields of its key nor those of its tags.
+        // A hand-written event lists neither key fields nor tag fields. A derived event may have no tags either, so the
+        // key fields are what tells the two apart.
         let is_derived = !E::key_fields().is_empty();
         self.add(tag_fields, is_derived);
     }
@@ -47,7 +50,7 @@ impl DeclaredTags {
         }
     }
 
-    /// True if the view names `event`, or does not name its events at all.
+    /// True if the view declares that it folds `event`, or does not declare its events at all.
     pub(super) fn may_fold(&self, event: &str) -> bool {
         self.are_derived.is_none() || self.events.contains(event)
     }
@@ -68,9 +71,10 @@ impl DeclaredTags {
 }
 
 /// Checks the tags that `staged` requires but does not record. Returns what is wrong with one of them, if anything.
+/// `is_declared` says whether an event of the handler's views, or of an aggregate, may have a given tag.
 ///
-/// If an event of `staged` has a tag that resembles the wrong one, the handler has probably meant that tag. The
-/// transaction then requires it too, which costs at most another run of the handler.
+/// If `staged` records a similar tag, such as `email/ann` for a required `email/Ann`, the handler probably meant that
+/// one. The transaction then requires the similar tag too, which costs at most another run of the handler.
 pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> Option<String> {
     let required = required(staged);
     let mut recorded: VecSet<_> = staged.events.iter().flat_map(|event| &event.tags).collect();
@@ -106,7 +110,8 @@ pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> 
     problem
 }
 
-/// The tags that `staged` requires. Each has the offset after which no event may have that tag.
+/// The tags that `staged` requires. Each maps to its condition's offset: an event with that tag after the offset is a
+/// conflict.
 pub(super) fn required(staged: &Staged) -> VecMap<Tag, Offset> {
     let required = staged.conditions.iter().filter_map(|condition| match condition {
         Condition::TagQuiet { tag, after } => Some((tag.clone(), *after)),
@@ -145,7 +150,7 @@ pub(super) fn value_of(tag: &Tag) -> &str {
 
 /// The value of `tag` in lower case and without blanks or punctuation, so that two spellings of a value are equal.
 fn normalized_value(tag: &Tag) -> String {
-    // These are the escapes of `/` and `%`. Their digits and letters must not stay in the result.
+    // Remove the escapes of `/` and `%` first. Otherwise the filter below would keep their `2F` and `25`.
     let value = value_of(tag).replace("%2F", "").replace("%25", "");
     let lower_case = value.chars().flat_map(char::to_lowercase);
     lower_case.filter(|character| character.is_alphanumeric()).collect()

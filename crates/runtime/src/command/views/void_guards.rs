@@ -1,7 +1,8 @@
 //! Watches void guards: calls of `Tx::require` whose handler records no event with the required tag.
 //!
-//! Two runs of such a handler do not conflict with each other. That is right if the tag guards a mere precondition, so
-//! a void guard alone is not reported. This module acts only on two signs that the runs were meant to conflict:
+//! Two runs of such a handler do not conflict with each other. That is fine if the tag guards a mere precondition, as
+//! when an order only requires that its customer is not blocked. So a void guard alone is not reported. This module
+//! acts only on two signs that the runs were meant to conflict:
 //!
 //! - The handler always records the required value under another tag. For example, it requires `name/ann` and records
 //!   `new_name/ann`. Then `new_name` is a synonym of `name`, and each guard on `name` also requires `new_name`.
@@ -14,7 +15,8 @@ use catga_core::{MessageId, NewEvent, Staged, Tag, ViewSet};
 
 use super::tags::{add_conditions, name_of, required, split, value_of};
 
-/// The most void guards that are remembered for the jobs that their handlers may have caused.
+/// At most this many void guards are remembered, so that a later job can be matched with the guard of the handler that
+/// caused it.
 const RECENT_MAX: usize = 1024;
 
 /// Tells whether one of the given views folds the event.
@@ -25,7 +27,7 @@ pub(super) type Folds<'a> = &'a dyn Fn(ViewSet, &NewEvent) -> bool;
 pub(crate) struct Decider {
     /// The name of the command or of the subscriber.
     pub(super) name: &'static str,
-    /// The id that the jobs which this run begins have as their causation.
+    /// The id of this run. The jobs that it begins have this id as their `cause`.
     id: MessageId,
     /// The id of the message that has caused this run.
     pub(super) cause: Option<MessageId>,
@@ -37,14 +39,15 @@ impl Decider {
         Self { name, id, cause }
     }
 
-    /// The delivery of an event that the command `id` has recorded.
+    /// A run of the subscriber `name`, for an event that the command `id` has recorded.
     pub(crate) fn delivery(name: &'static str, id: MessageId) -> Self {
         Self { name, id, cause: Some(id) }
     }
 
     /// True if this run has caused the `other` run.
     fn has_caused(self, other: Self) -> bool {
-        // All deliveries of one event have the same id, which is also their cause. They do not cause each other.
+        // In a delivery, both `id` and `cause` are the id of the command that recorded the event. Two deliveries of one
+        // event would thus seem to cause each other, so exclude that case.
         let are_sibling_deliveries = self.cause == Some(self.id) && other.id == self.id;
         other.cause == Some(self.id) && !are_sibling_deliveries
     }
@@ -101,12 +104,13 @@ impl VoidGuards {
             return;
         }
 
-        // An event that none of the handler's views folds cannot change the handler's next decision.
+        // Consider only the events that are folded by a view that the handler has read. No other event can change the
+        // handler's next decision.
         let folded = staged.events.iter().filter(|event| folds(read, event));
         let recorded: VecSet<_> = folded.flat_map(|event| &event.tags).map(split).collect();
         let recorded_names: VecSet<_> = recorded.iter().map(|(name, _)| *name).collect();
 
-        // By a required name and a recorded name: true if the two tags share a value in this run.
+        // For each pair of a required and a recorded tag name: true if the two tags have the same value in this run.
         let mut shares_value = VecMap::new();
         for tag in void_tags.keys() {
             let (name, value) = split(tag);
@@ -131,8 +135,8 @@ impl VoidGuards {
         }
     }
 
-    /// Makes `staged` require each required value under the synonyms of its tag too. A wrong guess costs at most
-    /// another run of the handler.
+    /// Adds conditions for the synonyms of the required tags: if `staged` requires `name/ann`, it also requires
+    /// `new_name/ann`. A wrong guess costs at most another run of the handler.
     pub(super) fn add_synonyms(&self, staged: &mut Staged) {
         if !self.synonyms.values().any(|is_synonym| *is_synonym) {
             return;
@@ -150,8 +154,8 @@ impl VoidGuards {
         add_conditions(staged, &required, added);
     }
 
-    /// Finds a tag that was left to `job`: the run that caused the job has a void guard on the tag, and the job's
-    /// transaction `staged` records the tag without requiring it.
+    /// Finds a tag that a handler has left for `job` to record. The run that caused the job required the tag without
+    /// recording it, and the job's transaction `staged` now records the tag without requiring it.
     pub(super) fn left_to(
         &self,
         job: Decider,

@@ -1,7 +1,10 @@
 //! Carries a batch of imported lines from any node to the leader, and the leader's receipt back. Both travel as JSON.
 //!
-//! A batch names the prefix of the input that comes before it, and a receipt names the prefix that is recorded. So a
-//! batch can be sent again when its receipt is lost, for example during an election.
+//! A batch says how much of the input comes before it, and a *receipt* says how much of the input is recorded, each as
+//! a [`Prefix`]. The leader records a batch only if it starts exactly where the recorded part ends. So a batch can
+//! safely be sent again when its receipt is lost, for example during an election.
+//!
+//! Before an import records its first event, this file also checks that all running members know imported events.
 
 use std::time::Duration;
 
@@ -33,7 +36,7 @@ const PROBE: Question = Question { wait: Duration::from_secs(2), ..RECORD };
 
 /// Identifies the first events of an input, by their number and their hash.
 ///
-/// The record of an import stores the prefix that the import has recorded so far.
+/// Each import has a progress record in the journal, which holds the prefix that is recorded so far.
 #[derive(Clone, Copy, PartialEq, prost::Message, Serialize, Deserialize)]
 pub(super) struct Prefix {
     /// The number of events.
@@ -52,7 +55,7 @@ pub(super) struct Batch {
     /// The events before these lines. The leader records the lines only if the import has recorded exactly this prefix,
     /// so a repeated batch records nothing twice.
     pub(super) after: Prefix,
-    /// Each line, with the prefix of the input that ends with it. The pair is a JSON array between nodes.
+    /// Each line, with the prefix of the input that ends with it. Nodes send each pair as a two-element JSON array.
     pub(super) lines: Vec<(Prefix, Line)>,
 }
 
@@ -87,11 +90,13 @@ pub(super) async fn submit(node: &Node, batch: Bytes) -> Result<Bytes, Fault> {
         context.lifecycle.check_call()?;
         match ask_leader(node, batch.clone()).await {
             Ok(receipt) => {
-                // An import begins with an empty batch, so this check comes before its first event is recorded.
+                // While nothing is recorded yet, check that all members support imports. An import begins with an empty
+                // batch, so the check runs before its first event is recorded.
                 if receipt.recorded.events == 0 {
                     check_members(node).await?;
                 }
-                // Views that lag delay commands. Waiting for the views here limits their lag to one batch.
+                // Wait until the views have folded the batch, so that they lag by at most one batch. Commands have to
+                // wait for a view that lags.
                 context.wait_applied(receipt.offset).await;
                 wait_until_folded(&node.0, receipt.offset).await;
                 return Ok(encode(&receipt));

@@ -1,4 +1,5 @@
-//! The portable event types of a program, and the conversions between their JSON and their recorded payloads.
+//! The event types that a program has declared as *portable* (they can be imported and exported), and the conversions
+//! between their JSON and their recorded payloads.
 //!
 //! Each conversion goes through the event's Rust type. So an import checks the data of a line as strictly as serde can,
 //! and both an import and an export upcast an event from a past schema.
@@ -34,7 +35,7 @@ pub(super) struct EventType {
     pub(super) name: &'static str,
     /// The version of the current schema.
     pub(super) version: u32,
-    /// Where in a stream the aggregate accepts the event. None if the aggregate does not fold it.
+    /// Where in a stream the aggregate accepts the event. `None` if the aggregate does not fold it.
     pub(super) place: Option<StreamPlace>,
     /// True if a recorded event is of this type, in the current or a past schema.
     is_type_of: fn(&RecordedEvent) -> bool,
@@ -42,8 +43,8 @@ pub(super) struct EventType {
     is_past_schema: fn(&str, u32) -> bool,
     /// Converts JSON in the current schema to an event that can be recorded.
     from_json: fn(&str) -> Result<NewEvent, String>,
-    /// Converts a recorded event to JSON, and upcasts it if needed. With a [`Decryption`], personal data is written in
-    /// the form which that asks for. Without one, the data stays encrypted.
+    /// Converts a recorded event to JSON, and upcasts it if needed. If a [`Decryption`] is given, it decides how
+    /// personal data is written. Otherwise that data stays encrypted.
     to_json: fn(&RecordedEvent, Option<&mut Decryption>) -> Result<EventJson, String>,
 }
 
@@ -82,12 +83,14 @@ impl EventTypes {
         });
     }
 
-    /// The [`Aggregate::FORGET_AFTER`] for the streams of `event_type`. None also if its aggregate is not declared.
+    /// The [`Aggregate::FORGET_AFTER`] for the streams of `event_type`. `None` if the aggregate sets no such time, or
+    /// is not declared as portable.
     pub(super) fn forget_after(&self, event_type: &EventType) -> Option<Duration> {
         self.retentions.get(&event_type.aggregate).copied().flatten()
     }
 
-    /// The portable types as which `event` can be read. There are several if a release has split the event's type.
+    /// The portable types that `event` can be decoded as. There are several if a release has split the event's original
+    /// type into several new ones.
     pub(super) fn of_event(&self, event: &RecordedEvent) -> Vec<&EventType> {
         self.all.iter().filter(|event_type| (event_type.is_type_of)(event)).collect()
     }
@@ -161,12 +164,13 @@ impl EventType {
                 return Ok(event);
             }
 
-            // The personal values were encrypted without knowing their types. Writing the event with `people` decrypts
-            // each value, checks it against its type, and encrypts it again as a handler would.
+            // The import has encrypted the personal values as untyped JSON. So convert the event to JSON and back. That
+            // decrypts each value with `people`, checks it against its type, and encrypts it as a handler would.
             let event = stand_in_event(self.name, self.version, "", event.payload);
             let json = (self.to_json)(&event, Some(&mut people))?.data;
             if !people.missing().is_empty() {
-                // `people` has everyone with a plain or erased value, so the line itself had an encrypted value.
+                // `people` covers every value that the line gave as `plain` or `erased`. A missing person therefore
+                // means that the line contained a value that was already encrypted.
                 return Err("its personal data is encrypted; export it with `--decrypt`".to_owned());
             }
             (self.from_json)(json.get())
@@ -223,7 +227,8 @@ fn with_personal_advice(why: String) -> String {
     }
 }
 
-/// Makes up a [`RecordedEvent`] that is not in the journal, for the functions of a type that take only recorded events.
+/// Builds a fake [`RecordedEvent`] that is not in the journal. Some functions of an event type, such as its upcast,
+/// accept only a recorded event.
 fn stand_in_event(name: &str, schema: u32, stream: &str, payload: Bytes) -> RecordedEvent {
     let stream = StreamName::from_stored(stream);
     let meta = EventMeta::new(Position::default(), stream, 1, Timestamp::default());

@@ -1,4 +1,5 @@
-//! [`EventExport`]: writes the portable events of the history as JSON lines, one page at a time.
+//! [`EventExport`]: writes the history's *portable* events (those whose types the program has declared for imports and
+//! exports) as JSON lines, one page at a time.
 //!
 //! The first page fixes where the export ends, so the export finishes even if commands keep recording events. Each
 //! event is written in its current schema. Events that are not portable are left out, and their names are reported.
@@ -20,9 +21,9 @@ pub struct EventExport {
     node: Node,
     /// Selects all events. It is created once, so that each page is read as the tenant that began the export.
     events: Events,
-    /// Where the next page begins. None before the first page, and after the last.
+    /// Where the next page begins. `None` before the first page, and after the last.
     after: Option<HistoryCursor>,
-    /// Where the export ends. None until the first page has fixed that point.
+    /// Where the export ends. `None` until the first page has fixed that point.
     before: Option<HistoryCursor>,
     /// True if personal data is written as plain text.
     decrypts: bool,
@@ -38,7 +39,7 @@ pub struct ExportedPage {
     pub lines: String,
     /// The names of the events in this page's range that are not portable.
     left_out: Vec<String>,
-    /// The cursor at which the next page begins; none after the last page.
+    /// The cursor at which the next page begins; `None` after the last page.
     pub next: Option<String>,
     /// The cursor at which the export ends.
     pub before: String,
@@ -100,8 +101,8 @@ impl EventExport {
         &self.left_out
     }
 
-    /// Continues an export at the cursors of an earlier [`ExportedPage`], and includes all tenants. The route for
-    /// operators uses this, since it keeps no state between two requests.
+    /// Continues an export at the cursors of an earlier [`ExportedPage`], and includes all tenants. The operators' HTTP
+    /// route uses this, since it keeps no state between two requests.
     #[doc(hidden)]
     pub fn between(self, after: Option<HistoryCursor>, before: Option<HistoryCursor>) -> Self {
         Self { events: self.events.all_tenants(), after, before, ..self }
@@ -142,8 +143,8 @@ impl EventExport {
                 add_once(&mut left_out, &event.name);
             }
 
-            // An event that a release has split into several types becomes several lines. Only the first of them can
-            // begin the stream again, and only the last can end it.
+            // An event that a release has split into several types becomes several lines. If the event has a boundary,
+            // `BeginAgain` goes on the first of these lines, and `End` on the last.
             for (index, event_type) in event_types.iter().enumerate() {
                 let line = self.line(event, event_type, &mut people).await;
                 let mut line = line.map_err(|fault| located(&place(), &fault, ""))?;
@@ -171,7 +172,8 @@ impl EventExport {
         event_type: &EventType,
         people: &mut Option<Decryption>,
     ) -> Result<Line, Fault> {
-        // Only writing an event shows whose data it has. So it is written again after missing keys have been loaded.
+        // Serialize the event, load the keys that turned out to be missing, and repeat. There is no other way to learn
+        // whose personal data an event contains.
         let EventJson { stream, data } = loop {
             let json = event_type.write(event, people.as_mut())?;
             let Some(people) = people else { break json };

@@ -22,7 +22,8 @@ use super::splitter::{Chunks, Splitter};
 use super::{ImportTarget, located, time};
 use crate::base::race::yield_now;
 
-/// The maximum number of bytes that a line gains when it is encoded in a batch, such as for its prefix.
+/// The maximum number of bytes that a line gains when it is encoded in a batch. For example, each line is sent with a
+/// `Prefix`: the number and the hash of the input's events up to that line.
 const LINE_OVERHEAD: usize = 100;
 
 /// An import of JSON lines, from [`Node::import_events`](crate::Node::import_events).
@@ -36,7 +37,7 @@ pub struct EventImport<'a> {
     progress: ImportProgress,
     /// The lines that have been read from the input, and are not yet known to be recorded.
     batch: Batch,
-    /// The number that each line of `batch` has in the input, where blank lines count too.
+    /// The input line number of each line in `batch`. Blank lines are counted too.
     line_numbers: Vec<u64>,
 }
 
@@ -48,7 +49,7 @@ pub struct ImportProgress {
     pub imported: u64,
     /// The events that an earlier run had recorded.
     pub skipped: u64,
-    /// The number of the line that has the last imported or skipped event.
+    /// The line number of the last event that was imported or skipped.
     pub lines: u64,
 }
 
@@ -85,7 +86,8 @@ impl EventImport<'_> {
     ///
     /// # Errors
     /// At the first line that cannot be imported. The fault has the number of that line, and the lines before it stay
-    /// recorded. `payload-mismatch` if the input does not begin with the events already imported under this name.
+    /// recorded. The fault is `payload-mismatch` if the input does not begin with the events already imported under
+    /// this name.
     ///
     /// # Cancel safety
     /// If the future is dropped, the lines up to some point stay recorded. Repeat the import to continue.
@@ -119,7 +121,8 @@ impl EventImport<'_> {
         let Receipt { mut recorded, bytes_max, .. } = self.submit().await?;
         let recorded_earlier = recorded.events;
 
-        // A batch is filled until it passes a quarter of the limit, since its last line may add half of the limit.
+        // Keep each batch below the leader's limit. A line may take up to half of the limit, so stop filling a batch
+        // once it exceeds a quarter: even with a longest last line, it then has only about three quarters.
         let line_bytes_max = bytes_max / 2;
         let batch_bytes = bytes_max / 4;
         let mut input = Splitter::new(chunks, line_bytes_max);
@@ -138,12 +141,13 @@ impl EventImport<'_> {
             if !has_more {
                 break;
             }
-            // Lines that are skipped need no request, so this loop could otherwise occupy its thread.
+            // Yield, since skipping already recorded lines sends no request, and the loop might otherwise never let
+            // other tasks run on this thread.
             yield_now().await;
         }
 
         if self.batch.after != recorded {
-            // The input has ended before all events that the import has recorded.
+            // The input has fewer events than the import has already recorded.
             return Err(self.mismatch(recorded));
         }
         Ok(self.progress)
@@ -178,7 +182,7 @@ impl EventImport<'_> {
     /// Returns the number of the first line that is left, or `None` if the batch is empty.
     ///
     /// # Errors
-    /// If the input has reached the end of the recorded events, and its hash differs from theirs.
+    /// If as many events have been read from the input as are recorded, and their hash differs from the recorded hash.
     fn drop_recorded(
         &mut self,
         recorded: Prefix,

@@ -18,7 +18,7 @@ use super::{personal, time};
 pub(super) struct Line {
     /// The name of the event.
     pub(super) name: String,
-    /// The version of the schema in which `data` is written. None means the current one.
+    /// The version of the schema in which `data` is written. `None` means the current one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) schema: Option<u32>,
     /// The stream that the event must belong to. An import derives the stream from `data`, and compares the two.
@@ -38,7 +38,8 @@ pub(super) struct Line {
     pub(super) correlation: Option<String>,
 }
 
-/// Says that the event of a line ends its stream, or begins it again.
+/// Says that a line's event is the last of its stream, or that it *begins the stream again*: it carries the whole
+/// state, so the earlier events may be forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum LineBoundary {

@@ -1,4 +1,5 @@
-//! Encrypts the personal values in an imported line, and adds the people that the journal does not know yet.
+//! Encrypts the personal values in an imported line, and adds the people that the journal does not know yet. Each
+//! *person* has an encryption key in the journal, and is *erased* once that key has been destroyed.
 //!
 //! A line has such a value as `{"person": ID, "plain": VALUE}`, or as `{"person": ID, "erased": true}`. Both become
 //! `{"person": ID, "encrypted": HEX}`, which the event's type can deserialize. This module sees only JSON, and does not
@@ -20,11 +21,12 @@ use crate::command::people::keys::{PersonKeys, RecordedPerson, people_added, per
 
 /// The people that the lines of one batch have named so far, by their ids. An erased person is `None`.
 ///
-/// A person that an earlier line has added is not in the journal yet, so later lines must find the key here.
+/// A person that an earlier line of the batch has added is not in the journal yet, so later lines must find that
+/// person's key here.
 #[derive(Default)]
 pub(super) struct BatchPeople(VecMap<Arc<str>, Option<Person>>);
 
-/// The person of one personal value in a line.
+/// The person to whom one personal value in a line belongs.
 struct Mention {
     id: Arc<str>,
     /// True if the line says that the person is erased.
@@ -73,7 +75,8 @@ impl BatchPeople {
         let mut people = Decryption::in_form(PersonalForm::Encrypted);
         let Some(cipher) = &keys.cipher else { return Ok((data.to_owned(), people)) };
 
-        // A visitor cannot await, so there are two visits, and the people are loaded between them.
+        // The callback of `visit_values` cannot await. So a first visit collects the ids, then the people are loaded,
+        // and a second visit encrypts the values.
         let mut json: Value = serde_json::from_str(data.get()).map_err(invalid)?;
         let mut mentions = Vec::new();
         visit_values(&mut json, &mut |id, value| {
@@ -154,8 +157,8 @@ async fn find_or_add(
     }
 }
 
-/// Appends `creation`, which records the new person `id`, to `writes`. The condition keeps it from overwriting a key
-/// that a command has created for the same person meanwhile.
+/// Appends `creation`, which records the new person `id`, to `writes`. Also adds the condition that the person has no
+/// record yet, so that the import cannot overwrite a key that a command has created meanwhile.
 fn add_new_person(id: &str, creation: Writes, writes: &mut Writes) {
     writes.append(creation);
     writes.require(person_record(id), None);

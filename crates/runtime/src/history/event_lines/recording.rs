@@ -1,8 +1,9 @@
 //! The leader's part of an import: checks each line of a batch, and commits one effect for each line.
 //!
-//! No handler runs. A line must only decode as a portable event, and fit into its stream: for example, an event that
-//! creates an aggregate cannot follow other events. Each effect also writes the record of the import, so that record
-//! always says exactly which lines are recorded.
+//! No handler runs. A line only has to decode as a *portable* event type (one that the program has declared for imports
+//! and exports), and to fit into its stream: for example, an event that creates an aggregate cannot follow other
+//! events. Each effect also writes the import's progress record, so that record always says exactly which lines are
+//! recorded.
 
 use std::sync::Arc;
 
@@ -30,8 +31,9 @@ const NAME_BYTES_MAX: usize = 200;
 
 /// Turns the lines of one batch into effects.
 ///
-/// No effect is committed until the lines are staged. So this tracks the streams and people as the earlier lines of the
-/// batch leave them.
+/// To *stage* a line is to check it and build its effect. Nothing is committed until staging has ended, so the journal
+/// does not yet show what the batch's earlier lines do. This type tracks that: the streams that they extend, and the
+/// people (owners of personal data) that they add.
 struct Staging<'a> {
     commands: &'a Commands,
     types: &'a EventTypes,
@@ -61,7 +63,7 @@ struct StagedLine {
 ///
 /// # Errors
 /// If no line could be recorded. A bad line further on only ends the batch. The importer then submits that line first
-/// in its next batch, so a fault about a line always belongs to the first one.
+/// in its next batch, and gets the fault there. So a fault about a line is always about the batch's first line.
 pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, Fault> {
     let Batch { name, after, lines } = decode(batch)?;
     let commands = &*inner.commands;
@@ -111,7 +113,8 @@ pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, F
         }
     }
 
-    // Only the first effect needs this condition, since each later effect commits only if its predecessor has.
+    // Require that the progress record is still as it was read above. Only the first effect needs this condition, since
+    // each later effect commits only if its predecessor has.
     staged[0].writes.require(import_key.clone(), stored.map(|(offset, _)| offset));
     commit(commands, staged).await?;
 
@@ -169,15 +172,18 @@ impl Staging<'_> {
 
         self.place_in_stream(line, event_type, &mut event, &mut writes).await?;
         writes.events.push(event);
-        // This includes the events that add new people.
+        // Mark all events as imported: the line's own, and those that add new people.
         for event in &mut writes.events {
             mark_imported(node, event, at)?;
         }
         Ok(StagedLine { at, context: context_of(line), writes })
     }
 
-    /// Makes `event` the next event of its stream: adds a condition on the stream's version to `writes`, and the line's
-    /// boundary if it has one. Fails if the aggregate could not fold the event at that place.
+    /// Makes `event` the next event of its stream, and adds a condition on the stream's version to `writes`. Fails if
+    /// the aggregate could not fold the event at that place.
+    ///
+    /// Also records the line's *boundary*, if it has one. A boundary says that the event ends the stream, or that it
+    /// carries the whole state and so begins the stream again.
     async fn place_in_stream(
         &mut self,
         line: &Line,
@@ -191,8 +197,9 @@ impl Staging<'_> {
         let is_first = head.version == 0 || line.boundary == Some(LineBoundary::BeginAgain);
         let ends_stream = line.boundary == Some(LineBoundary::End);
 
-        // An export has only the last event of a stream that has ended and is forgotten. So such an event may come
-        // without the events before it.
+        // An event of the place `Later` normally cannot begin a stream. The exception is an event that ends its stream,
+        // if the aggregate's ended streams get forgotten. Forgetting leaves only that last event, so in an export it is
+        // the first event of its stream.
         let may_be_forgotten = ends_stream && forget_after.is_some();
         let misplaced = match event_type.place {
             None => Some(Fault::not_folded(&stream, event_type.name)),
@@ -240,8 +247,9 @@ impl Staging<'_> {
         if tenant.is_some_and(|tenant| tenant.trim().is_empty()) {
             return Err(Fault::invalid("its tenant is blank"));
         }
-        // `admit` sees only the journal, and returns a condition if the stream has yet to get its owner there. The
-        // owner is then the tenant of the stream's first line in this batch.
+        // A stream belongs to the tenant that began it. `admit` checks that, but sees only the journal, and not the
+        // earlier lines of this batch. It returns `Some` if tenants are separate and the journal lacks the stream. The
+        // stream's first line in this batch then decides the owner, so this line must have the same tenant.
         let gets_owner = self.commands.streams.tenants.admit(stream, tenant).await?.is_some();
         if gets_owner && head.first_tenant.is_some() && head.first_tenant != line.tenant {
             return Err(Fault::denied("an earlier line has begun its stream for another tenant"));

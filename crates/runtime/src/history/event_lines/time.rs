@@ -32,7 +32,8 @@ const UNCLEAR: &str = "is invalid or ambiguous; write it like 2021-03-07T10:00:0
 
 /// Parses `text` as a time. `default_zone` applies if the text names no zone.
 ///
-/// An error continues a sentence that begins with the time, such as "the time 2021-03-07 has no zone".
+/// An error is the second half of a sentence. The caller puts the time in front, as in "the time 2021-03-07 has no
+/// zone…".
 pub(super) fn parse(
     text: &str,
     default_zone: Option<&TimeZone>,
@@ -92,7 +93,8 @@ fn parse_local(text: &str) -> Option<(DateTime, &str)> {
     TIMES.iter().find_map(|format| {
         let (parsed, length) = BrokenDownTime::parse_prefix(format, rest).ok()?;
         let zone_name = rest.get(length..)?;
-        // In `10:00 America/Lima`, a format with `%p` takes the `Am` of the zone for "AM". A later format must match.
+        // In `10:00 America/Lima`, a format with `%p` takes the `Am` of the zone for "AM". Reject that match, so that a
+        // later format is tried.
         if zone_name.starts_with("erica") {
             return None;
         }

@@ -37,7 +37,8 @@ struct Reader {
     buffered: std::vec::IntoIter<RecordedEvent>,
     /// True if the last page has reached the end of the available events.
     is_caught_up: bool,
-    /// True if no more events will be read: a read has failed, the journal has closed, or the bound is reached.
+    /// True if no more events will be read: a read has failed, the journal has closed, or the read has reached its
+    /// bound (the `before` cursor, or the oldest selected event if it goes backwards).
     has_ended: bool,
     miss_check: MissCheck,
     /// The cursor up to which the history has been checked for forgotten events.
@@ -112,20 +113,21 @@ impl Reader {
     async fn wait_for_more(&mut self) -> bool {
         let events = &self.events;
         if events.is_back {
-            // New events are never older than the events that were read.
+            // A backward read ends here: it moves towards older events, so no new event can follow.
             return false;
         }
         let Some(after) = events.after else { return false };
 
-        // This is the cursor's own effect if the cursor points into it. That effect may have more events, or this node
-        // may not have applied it yet.
+        // `next` is the effect to wait for. If the cursor points at an event within an effect, `next` is that same
+        // effect: it may have more events, or this node may not have applied it yet.
         let next = after.offset_after().next();
         if events.before.is_some_and(|before| before.offset_upto() < next) {
             return false;
         }
 
-        // A follower wakes the reader only for its own stream. A reader with a bound cannot use one, since it must also
-        // end when other streams take the journal to that bound.
+        // A reader of one stream waits through a `Follower`, which wakes it only when that stream changes. A reader
+        // with a `before` bound cannot do so, since it must also end when the events of other streams take the journal
+        // to that bound.
         let node = events.context();
         if let Some(stream) = &events.selection.stream
             && events.before.is_none()
@@ -136,8 +138,8 @@ impl Reader {
         node.journal.applied().reach(next).await
     }
 
-    /// Reports a miss if a selected event of the page that ends at `page_end` was forgotten before this reader came to
-    /// it. Only a forward read is checked.
+    /// Checks the page that ends at `page_end` for *misses*: selected events that were forgotten before this reader got
+    /// to them. A miss is logged and counted. Only a forward read is checked.
     async fn check_misses(&mut self, page_end: HistoryCursor) {
         let events = &self.events;
         // A check reads whole effects, so the pages that end within one large effect share one check.

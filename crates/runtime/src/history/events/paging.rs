@@ -1,8 +1,9 @@
 //! Reads one page of the events that an [`Events`] selects.
 //!
-//! The journal keeps summaries of its parts, so the read skips the parts that cannot have a matching event. It scans
-//! the other parts, and tests each event against the selection and the reader's tenant. The page ends when it is full,
-//! when no events are left, or after a second.
+//! For each part of the history, the journal keeps a *summary* of the event names, tags, correlation ids and times in
+//! it. The read uses these to skip the parts that cannot have a matching event. It scans the other parts, and tests
+//! each event against the selection and the reader's tenant. The page ends when it is full, when no events are left, or
+//! after a second.
 
 use std::time::Duration;
 
@@ -54,8 +55,9 @@ impl Events {
         let mut scan = self.begin_scan(range);
         let mut next = self.start_cursor().unwrap_or_else(|| node.position(scan.at).into());
         let search = self.selection.search();
-        // The journal links the events of one stream, so a read of a stream needs no summaries. They help only to skip
-        // the old part of a long stream, so such a read uses them only with `since`, and only from its second round.
+        // A read of one stream starts without summaries, since the journal links each stream's events and can jump
+        // between them. Summaries help such a read only to skip the old part of a long stream. So it uses them only if
+        // `since` is set, and only from the second iteration of the loop.
         let mut uses_summaries = self.selection.stream.is_none();
         let mut scan_limit = limit;
         let mut events = Vec::<RecordedEvent>::new();
@@ -73,7 +75,8 @@ impl Events {
             for event in scanned.into_iter().filter(|event| self.selects(event, self.after)) {
                 match tenants.admit_event(&event.meta, self.tenant.as_deref()).await {
                     Ok(()) => {}
-                    // A read across streams leaves out the events of other tenants. A read of one stream fails.
+                    // The event belongs to another tenant. A read across streams skips it, while a read of that one
+                    // stream fails.
                     Err(fault) if fault.code() == FaultCode::Denied && scan.stream.is_none() => {
                         continue;
                     }
@@ -83,7 +86,8 @@ impl Events {
                 if let Some(last) = events.last()
                     && (events.len() >= limit || bytes_with_event > PAGE_BYTES)
                 {
-                    // The event does not fit. The scan is already past it, so the cursor is that of the last event.
+                    // The event does not fit. The scan is already past it, so take the cursor from the last event in
+                    // the page instead.
                     return Ok(EventPage { next: last.into(), events, has_more: true });
                 }
                 bytes = bytes_with_event;
@@ -94,7 +98,7 @@ impl Events {
             if is_full || node.host.now().saturating_sub(started_at) >= FILL_WAIT {
                 break;
             }
-            // Few events match, and larger reads scan faster.
+            // The page is not full yet, so few events match. Double the read size, since larger reads scan faster.
             scan_limit = (2 * scan_limit).min(PAGE_EVENTS);
             tokio::task::yield_now().await;
         }
@@ -110,7 +114,7 @@ impl Events {
         Ok(OffsetRange { after, upto: upto.max(after) })
     }
 
-    /// The cursor at which the read begins, in its direction. None if it begins at an end of the history.
+    /// The cursor at which the read begins, in its direction. `None` if it begins at an end of the history.
     fn start_cursor(&self) -> Option<HistoryCursor> {
         if self.is_back { self.before } else { self.after }
     }

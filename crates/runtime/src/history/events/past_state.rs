@@ -22,8 +22,8 @@ use crate::command::Running;
 const PAGE: usize = 1000;
 
 tokio::task_local! {
-    /// Is set while a subscriber with a `Tx` runs. [`CallSite`] does not show that, since it is the same for every
-    /// attempt at a delivery, a send or a step.
+    /// Set while a subscriber with a `Tx` runs. [`CallSite`] cannot tell that: it is `Attempt` for every delivery, send
+    /// and saga step, with or without a `Tx`.
     pub(crate) static DELIVERY_WITH_TX: ();
 }
 
@@ -38,7 +38,8 @@ pub struct StateHistory<A> {
 struct StreamHistory {
     node: Arc<dyn Running>,
     stream: StreamName,
-    /// The tenant of the call that has created the [`StateHistory`]. None reads the streams of all tenants.
+    /// The tenant of the call that has created the [`StateHistory`]. If it is `None`, the streams of all tenants can be
+    /// read.
     tenant: Option<Arc<str>>,
 }
 
@@ -223,8 +224,9 @@ impl StreamHistory {
                 let meta = &event.meta;
                 let is_included = at.includes(meta);
 
-                // A gap in the versions means that events are forgotten. They are not needed only if the stream begins
-                // again right after the gap, at or before the requested point.
+                // A gap in the versions means that events are forgotten, which is an error. The exception is a gap
+                // right before a `BeginAgain` event at or before the requested point: that event carries the whole
+                // state, so the forgotten ones are not needed.
                 let expected_version = folded.as_ref().map_or(0, |folded| folded.version) + 1;
                 let begins_again = is_included && event.boundary() == Some(Boundary::BeginAgain);
                 if meta.version > expected_version && !begins_again {
@@ -255,7 +257,7 @@ impl StreamHistory {
                 });
             }
 
-            // The stream has more events, so a page without progress would make this loop endless.
+            // Fail if the page made no progress. The stream is known to have more events, so the loop would never end.
             if page.upto <= after {
                 let message = format!("the history of stream `{stream}` has a gap after {after}");
                 return Err(Fault::new(FaultCode::Unreadable, message).into());
@@ -266,7 +268,8 @@ impl StreamHistory {
         folded.ok_or_else(|| StateError::NoStream { stream: stream.clone() })
     }
 
-    /// Warns that code with a `Tx` has read the latest state, although no condition guards a decision based on it.
+    /// Warns that code with a `Tx` has read the latest state, which adds no condition to its effect. A decision based
+    /// on that state is therefore committed even if the stream has changed meanwhile.
     ///
     /// The read cannot simply add such a condition. That would cause conflicts in handlers that have never had any, and
     /// in handlers that change the same stream through a nested command.

@@ -30,7 +30,8 @@ pub(super) enum EventKind {
         names: &'static [&'static str],
         /// True if a recorded event is of this type.
         is: fn(&RecordedEvent) -> bool,
-        /// Describes the type, for the check of tags that an earlier release did not record.
+        /// Describes the type. A read by tag uses this to warn if an earlier release recorded such events without that
+        /// tag.
         shape: fn() -> EventShape,
     },
     /// The name under which events were recorded.
@@ -60,7 +61,8 @@ impl Selection {
         }
     }
 
-    /// The part of the selection that the journal compares with its summaries, to skip parts of the history.
+    /// The filters that let the journal skip whole parts of the history. It compares them with the summary that it
+    /// keeps of each part's events.
     pub(super) fn search(&self) -> Search {
         let mut search = Search::default();
         for kind in &self.kinds {
@@ -77,7 +79,7 @@ impl Selection {
         search
     }
 
-    /// The shapes of the selected types. A kind that is only a name has no shape.
+    /// The type-erased descriptions of the selected event types. Kinds that were selected by name are left out.
     pub(super) fn shapes(&self) -> Vec<EventShape> {
         let shape_of = |kind: &EventKind| match kind {
             EventKind::Type { shape, .. } => Some(shape()),

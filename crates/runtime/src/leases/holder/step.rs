@@ -2,7 +2,17 @@
 //! proposes at most one effect.
 //!
 //! The effect releases the leases that have ended, acquires the wanted leases that are free, and renews all the others.
-//! If none of this is due, the step says how long the holder may sleep. The parent module shows the holder's states.
+//! If there is nothing to do, the step says how long the holder may sleep. The parent module shows the holder's states.
+//!
+//! Terms:
+//! - The *table* is this process's in-memory list of leases. A *waiter* is a task of the program that wants a lease,
+//!   and a [`Grant`] is the table's state of an acquired lease.
+//! - A lease is *lost* when the program must stop using it, for example because no renewal came in time. It has *ended*
+//!   once the program has given it up, or once the *margin* (a tenth of the lease time) has passed since the loss.
+//! - The *holder record* is this process's record in the journal. Rewriting it renews all of the process's leases.
+//! - The holder is *lagging* while this node has not applied the holder's last effect.
+//! - A lease is *in doubt* if the journal may record it as this holder's although no waiter got it, for example because
+//!   the effect that acquires it timed out.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,10 +39,10 @@ pub(super) enum StepOutcome {
     Idle { until: Option<Duration> },
 }
 
-/// The wanted leases that no process holds.
+/// The result of [`Holder::find_free`]: which wanted leases to try now, and when to look at the others again.
 #[derive(Default)]
 struct FreeLeases {
-    /// The leases that this process may try to acquire now.
+    /// The wanted leases that no process holds, and that this process may try to acquire now.
     names: Vec<Arc<str>>,
     /// When to look again at the other wanted leases, even if no record has changed by then.
     next_try: Option<Duration>,
@@ -41,7 +51,8 @@ struct FreeLeases {
 impl Holder<'_> {
     /// Proposes the next effect if one is due, and updates the table once that effect has committed.
     pub(super) async fn step(&mut self) -> Result<StepOutcome, Fault> {
-        // A lagging holder would read stale records. So it only renews, which needs no read.
+        // While lagging, only renew. Acquiring and releasing depend on the lease records, and this node's view of those
+        // is stale. Renewing needs no read.
         let is_lagging = self.is_lagging();
         if !is_lagging {
             self.read_record().await?;
@@ -79,14 +90,16 @@ impl Holder<'_> {
         } else {
             self.add_acquisitions(&acquired, &mut writes).await?
         };
-        // The holder record must exist as long as any lease names this holder, and a lagging holder has released none.
+        // Keep the holder record as long as any lease record may name this holder. So a lagging step always keeps it:
+        // that step has skipped the releases, and may leave lease records behind.
         let keeps_record = !kept.is_empty() || !acquired.is_empty() || is_lagging;
         let Some(offset) = self.commit(writes, &acquired, keeps_record).await? else {
             return Ok(StepOutcome::Proposed);
         };
 
         if !is_lagging {
-            // The effect has released each of these leases that was recorded. No effect in doubt can commit any more.
+            // No lease is in doubt any more. This effect has deleted those that were recorded for this holder. It has
+            // also changed the holder record, so no earlier effect can still commit and record the others.
             self.names_in_doubt.clear();
         }
         self.finish_releases(&released);
@@ -97,8 +110,8 @@ impl Holder<'_> {
         Ok(StepOutcome::Proposed)
     }
 
-    /// Fails while the journal is restored and not yet resumed. Such a journal may be a copy for tests, which must run
-    /// no singleton.
+    /// Fails if the journal was restored from a backup and no operator has called `resume` yet. Such a journal may be a
+    /// test copy of production data, so it must grant no lease, and thus run no singleton task.
     async fn check_resumed(&mut self) -> Result<(), Fault> {
         if !self.is_resumed && self.scheduler.awaits_resume().await? {
             let message =
@@ -109,7 +122,8 @@ impl Holder<'_> {
         Ok(())
     }
 
-    /// When the next renewal is due. None if no grant of `kept` is still held, since a lost lease stays lost.
+    /// When the next renewal is due. `None` if `kept` is empty or all its leases are lost, since a renewal cannot bring
+    /// a lost lease back.
     fn next_renewal(&self, kept: &[Arc<Grant>]) -> Option<Duration> {
         let is_any_held = kept.iter().any(|grant| grant.time_left(&*self.node.host).is_some());
         is_any_held.then(|| self.renewed_at.saturating_add(self.renewal_interval()))
@@ -119,19 +133,19 @@ impl Holder<'_> {
         self.table.lease_time / RENEWALS_PER_LEASE_TIME
     }
 
-    /// When the leases of this process are lost, unless another effect renews them.
+    /// The time at which this process loses its leases, unless another effect renews them first.
     fn valid_until(&self) -> Duration {
         self.renewed_at.saturating_add(self.table.lease_time - self.table.margin())
     }
 
-    /// The id of the holder that the journal names for the lease `name`. None if the lease is free.
+    /// Reads the record of the lease `name`, and returns the id of its holder. `None` if the lease is free.
     async fn holder_of(&self, name: &str) -> Result<Option<u64>, Fault> {
         let stored = read::<LeaseRecord>(&*self.node.journal, &LeaseRecord::key(name)).await?;
         Ok(stored.map(|(_, record)| record.holder))
     }
 
-    /// Adds the deletion of each lease that is recorded for this holder although the program does not use it: the
-    /// leases that have `ended`, and the leases in doubt.
+    /// Adds deletions to `writes` for the leases that have `ended` and the leases in doubt. Skips each lease whose
+    /// record is missing or names another holder.
     async fn add_releases(&self, ended: &[Arc<str>], writes: &mut Writes) -> Result<(), Fault> {
         for name in ended.iter().chain(&self.names_in_doubt) {
             if self.holder_of(name).await? == Some(self.id) {
@@ -141,8 +155,8 @@ impl Holder<'_> {
         Ok(())
     }
 
-    /// Finds the `wanted` leases that this process may try to acquire now. Also refuses the impatient waiters for each
-    /// lease that a live process holds.
+    /// Finds the `wanted` leases that this process may try to acquire now. If another process holds a lease and seems
+    /// alive, this also answers the `try_acquire` calls for that lease with `None`.
     async fn find_free(&mut self, wanted: Vec<Arc<str>>) -> Result<FreeLeases, Fault> {
         let host = &*self.node.host;
         let mut names = Vec::new();
@@ -157,12 +171,14 @@ impl Holder<'_> {
                         names.push(name);
                     }
                 }
-                // The lease is in doubt. This step releases it, and a later step acquires it again.
+                // The record names this holder, but the table has no grant, so the lease is in doubt. This step
+                // releases it, and a later step acquires it again.
                 Some(holder) if holder == self.id => {}
                 Some(holder) => {
                     self.turns.note_held_by_other(&name);
                     if self.seems_dead(holder).await? {
-                        // If that holder is alive after all, it will have renewed by then.
+                        // Let `try_acquire` calls wait for the lease to expire. Look again after one renewal interval:
+                        // a holder that is alive after all will have renewed by then.
                         later_tries.push(host.now() + self.renewal_interval());
                     } else {
                         self.table.refuse_impatient(&name);
@@ -173,15 +189,17 @@ impl Holder<'_> {
         Ok(FreeLeases { names, next_try: later_tries.into_iter().min() })
     }
 
-    /// True if the wall clocks say that another `holder` is overdue with its renewal.
+    /// True if another `holder` has not renewed for longer than its lease time, judging by the wall time in its record.
     ///
-    /// `try_acquire` waits for the expiry of such a holder. A node must watch a holder for a whole lease time to expire
-    /// it, so short-lived processes that gave up at once would never get the lease.
+    /// `try_acquire` waits for such a holder's leases to expire, instead of returning `None`. A node expires a holder
+    /// only after it has itself watched that holder for a whole lease time. So short-lived processes, such as a script
+    /// that exits when it gets `None`, would otherwise never get a dead holder's lease.
     async fn seems_dead(&self, holder: u64) -> Result<bool, Fault> {
         let stored = read::<HolderRecord>(&*self.node.journal, &HolderRecord::key(holder)).await?;
         let Some((written_at, record)) = stored else { return Ok(false) };
         if written_at > self.began_at {
-            // The holder has renewed since this process first asked for a lease. It is alive, whatever its clock says.
+            // That holder has renewed since this process first asked for a lease. Treat it as alive even if the time in
+            // its record looks old: its clock may be behind.
             return Ok(false);
         }
         let silent_ms = self.node.host.wall_ms().saturating_sub(record.renewed_ms);
@@ -190,8 +208,9 @@ impl Holder<'_> {
 
     /// Chooses which of the `free` leases the next effect tries to acquire. Normally that is all of them.
     ///
-    /// One contended lease makes the whole effect conflict, and must hold up neither a renewal nor the other leases. So
-    /// after a conflict, an effect that `must_commit` acquires nothing, and other effects try the leases one by one.
+    /// If another process wins just one of them, the whole effect conflicts. That must not hold up renewals, releases
+    /// or the other leases. So after a conflict, an effect that is needed to renew or release (`must_commit`) acquires
+    /// nothing. Any other effect tries a single lease, and moves on to the next one with each further conflict.
     fn choose_names(&self, free: Vec<Arc<str>>, must_commit: bool) -> Vec<Arc<str>> {
         if self.conflicts == 0 {
             return free;
@@ -202,8 +221,8 @@ impl Holder<'_> {
         vec![free[self.conflicts % free.len()].clone()]
     }
 
-    /// Adds a record for each lease of `names`, on condition that the lease is still free. All of these records are
-    /// equal, and one of them is returned.
+    /// Adds a record to `writes` for each lease in `names`, on condition that the lease is still free. All these
+    /// records have the same content, which is returned so that the caller can compute the fencing token.
     async fn add_acquisitions(
         &self,
         names: &[Arc<str>],
@@ -222,7 +241,7 @@ impl Holder<'_> {
         Ok(record)
     }
 
-    /// Removes the grants of the leases that the last effect has `released` from the table.
+    /// Updates the table after an effect has committed: removes the grant of each `released` lease.
     fn finish_releases(&mut self, released: &[Arc<str>]) {
         let host = &*self.node.host;
         for name in released {

@@ -18,8 +18,8 @@ pub(crate) struct BackupSchedule {
 }
 
 impl BackupSchedule {
-    /// Combines the schedule that the program has set, if any, with `settings`. Returns none if neither of them has an
-    /// interval.
+    /// Combines the schedule that the program has set, if any, with `settings`. Returns `None` if neither of them sets
+    /// an interval.
     ///
     /// # Errors
     /// When a setting is invalid, the interval is zero, or there is an interval but no directory.

@@ -3,10 +3,11 @@
 //! In each *round*, the task reads the newest backup in the directory or bucket of the schedule. The leader then makes
 //! a new backup if that one is older than the interval, and if the journal has changed since.
 //!
-//! The time of the last backup is stored nowhere but in the directory. So the interval is kept across restarts and
-//! elections. A record in the journal would be worse: writing it would be a change that needs yet another backup.
+//! The task reads the time of the last backup from the directory itself, so the schedule survives restarts and
+//! elections. The time is not recorded in the journal, because that write would be a change that needs another backup.
 //!
-//! The task also notices when two journals use one directory, such as production and a restored copy for a rehearsal.
+//! The task also notices when two journals use one directory, such as production and a *test copy* that was restored
+//! from production's backup. It tells journals apart by their *incarnation*, an id that changes with each restore.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,21 +38,22 @@ const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(
 /// without ever returning an error.
 const STALL_WAIT: Duration = Duration::from_mins(10);
 
-/// The shortest interval for backups into a directory, as opposed to a bucket, before engine version 6. In that older
-/// format each backup copies the whole growing segment, so frequent backups would fill the volume within a day.
+/// Until engine version 6 is active, backups into a directory are made at most this often; buckets have no such limit.
+/// In the older backup format, each backup copies the whole history file that is still being appended to, so frequent
+/// backups would fill the volume within a day.
 const FORMER_FORMAT_INTERVAL: Duration = Duration::from_hours(1);
 
 /// The task that follows a [`BackupSchedule`].
 pub(super) struct BackupTimer {
     maker: Arc<BackupMaker>,
     schedule: BackupSchedule,
-    /// The time up to which the backups are known to have every effect. While the journal is idle, this time advances
-    /// without new backups.
+    /// A gauge with the latest time at which the backups are known to have contained every effect. While the journal is
+    /// idle, this time advances without new backups.
     current_until: Gauge,
     /// True once this process has seen or made a backup of this journal in the directory.
     had_backups: bool,
-    /// The incarnation of the other journal that this node has last *overtaken*. That journal had the newest backup in
-    /// the directory, and this node then made a newer one.
+    /// The incarnation of the journal that this node last *overtook*. To overtake another journal is to make a backup
+    /// because that journal's backup is the newest in the directory.
     overtaken_journal: Option<u64>,
 }
 
@@ -59,7 +61,7 @@ pub(super) struct BackupTimer {
 struct NewestBackups {
     /// The newest backup of this journal.
     own: Option<Backup>,
-    /// The newest backup of all, if another journal has made it, such as a copy for a rehearsal.
+    /// The newest backup of all, if it was made by another journal, such as a test copy.
     foreign: Option<Backup>,
 }
 
@@ -121,7 +123,7 @@ impl BackupTimer {
             };
 
             // An election ends the pause, since this node may have become the leader. So does a requested backup, since
-            // that is how an operator corrects several of the failures.
+            // several of the failure messages tell the operator to run `backup` once.
             let election = leadership_changed(&*node.journal, leadership_changes);
             let waiting = unless(election, node.host.sleep(pause));
             drop(round);
@@ -137,7 +139,7 @@ impl BackupTimer {
         let node = &maker.commands.node;
 
         let newest = self.read_newest_backups().await;
-        // Only on the leader does this failure prevent a backup.
+        // Count a failed read as a failed backup only on the leader, since a follower would have made no backup anyway.
         if newest.is_err() && node.runs_here() {
             maker.failures.inc();
         }
@@ -169,9 +171,9 @@ impl BackupTimer {
         };
         let time_until_due = own.as_ref().map_or(Duration::ZERO, time_until_due_after);
 
-        // While a copy has the newest backup, `restore` takes that copy for the successor of this journal. So this
-        // journal makes a backup at once, but only once for each other journal. Otherwise two running journals would
-        // overtake each other every minute.
+        // If another journal has made the newest backup, overtake it: make a backup now, even if none is due. Until
+        // then, `restore` would assume that the other journal has replaced this one, although it is usually a test
+        // copy. Overtake each journal only once, or two running journals would overtake each other every minute.
         let must_overtake = foreign_journal.is_some() && foreign_journal != self.overtaken_journal;
         if !must_overtake {
             if !time_until_due.is_zero() {
@@ -196,8 +198,9 @@ impl BackupTimer {
 
     /// Raises the finding `backups-shared` about the backup of another journal.
     ///
-    /// The other journal is usually a copy, but it may also be the successor of this journal. That happens if the
-    /// machines of a lost zone return after their journal was restored elsewhere. The message covers both cases.
+    /// The other journal is usually a test copy, but it may also have replaced this journal. That happens if this
+    /// node's data centre was given up as lost, the journal was restored elsewhere, and the old machines then come
+    /// back. The message covers both cases.
     fn report_foreign_backup(&self, foreign: &Backup) {
         let message = format!(
             "another journal has made backup {} of {} in {}, so `restore` needs `--which`. If that is a copy, remove \
@@ -210,20 +213,21 @@ impl BackupTimer {
         self.maker.commands.node.findings.warn(FindingCode::BackupsShared.finding(message));
     }
 
-    /// Fails unless this journal has the last effect of `backup`.
+    /// Fails unless this journal contains the last effect of `backup`.
     ///
-    /// The same incarnation does not prove that. A copy of a data directory has the incarnation of its original, and
-    /// may have fewer or other effects.
+    /// Comparing incarnations is not enough. A data directory that was copied by hand keeps the original's incarnation,
+    /// but may have fewer effects, or different ones.
     async fn check_journal_continues(&self, backup: &Backup) -> Result<(), String> {
         let node = &self.maker.commands.node;
         let end = backup.position.offset;
         let to_text = |fault: Fault| fault.to_string();
 
-        // This node may only lag: another node may have become the leader, and made that backup. So the cluster is
-        // asked for the end of the journal before the journal counts as too short.
+        // If the backup ends beyond what this node has applied, ask the cluster where the journal ends. This node may
+        // merely be lagging: another node may have become the leader, and made that backup.
         let is_long_enough = node.journal.applied().get() >= end
             || node.confirmed_head(node.limits.deadline).await.map_err(to_text)?.offset >= end;
-        // The stamp identifies the effects up to `end`. A backup without a stamp is checked only by its length.
+        // The backup's *stamp* is a hash of its last effect's id and time, and must match this journal's effect at
+        // `end`. For a backup without a stamp, it is enough that the journal reaches `end`.
         if is_long_enough
             && (backup.stamp.is_none()
                 || backup.stamp == node.journal.stamp(end).map_err(to_text)?)
@@ -278,8 +282,9 @@ impl BackupTimer {
 
         match (&newest.own, &newest.foreign) {
             (Some(own), _) => self.note_own_backup(own),
-            // The nodes may have started without their data. A backup of their empty journal would then become the
-            // newest one, and hide the backups that have the data.
+            // The directory has only another journal's backups, so refuse to add one. The nodes may have started
+            // without their data. A backup of their empty journal would then become the newest one, and hide the
+            // backups that have the data.
             (None, Some(foreign)) => {
                 return Err(format!(
                     "its newest backup, {} of {}, is of another journal. If this journal has replaced that one, as \
@@ -288,7 +293,8 @@ impl BackupTimer {
                     foreign.number, foreign.at
                 ));
             }
-            // The volume may no longer be mounted. A new backup would then land on the wrong disk.
+            // The backups have vanished, so refuse to add one. The volume may no longer be mounted, and a new backup
+            // would then land on the wrong disk.
             (None, None) if self.had_backups && !self.is_bucket() => {
                 let why = "it has lost its backups; mount its volume again, or restart this node if they were \
                            removed on purpose";

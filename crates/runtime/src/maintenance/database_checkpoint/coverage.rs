@@ -1,11 +1,13 @@
 //! Makes retention wait until the views in the database's checkpoint include the events that are to be forgotten.
 //!
-//! A node that starts from the checkpoint first applies the rest of the log, and only then adopts the checkpoint's
-//! views. Suppose that the rest of the log forgets a payment which the checkpoint's view of sales has not folded. That
-//! node could then never fold the payment, and would lack the sale for ever.
+//! A node that starts from the checkpoint first applies the rest of the log, and only then installs the checkpoint's
+//! copies of the views. Suppose that the copy of the view `sales` has not folded a certain payment, and that an effect
+//! in the rest of the log forgets this payment. The node could then never fold the payment, and `sales` would lack it
+//! for ever.
 //!
-//! So two offsets are tracked for each view. Retention raises `wanted` to the events that it wants to forget. The next
-//! accepted checkpoint raises `covered` to that offset, and retention may then forget the events.
+//! So two offsets are tracked for each view. Retention raises `wanted` to the offset up to which it wants to forget.
+//! Once the next checkpoint is written and *accepted* (read back and verified), `covered` rises to that offset, and
+//! retention may forget the events.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,9 +18,9 @@ use catga_journal::Journal;
 use crate::views::provenance::Provenance;
 use crate::views::stored_view::StoredView;
 
-/// Tracks which events the copies of views in the accepted checkpoint include.
+/// Tracks, for each view, how far its copy in the accepted checkpoint has folded.
 pub(crate) struct ViewCoverage {
-    /// The views of this node that a rebuild would leave incomplete once their events are forgotten.
+    /// The views of this node that cannot be rebuilt completely once some of their events are forgotten.
     views: Vec<CoveredView>,
 }
 
@@ -26,24 +28,26 @@ struct CoveredView {
     view: Arc<dyn StoredView>,
     /// The offset of the newest event that retention wants to forget, and that waits for nothing but a checkpoint.
     ///
-    /// Retention has already [released](crate::views::copies) that event. So the copy of the view in any later
-    /// checkpoint includes the event.
+    /// This node has already [released](crate::views::copies) that event, that is, agreed to forget it. A checkpoint is
+    /// written as a backup, which takes only view copies that include all released events. So any later checkpoint
+    /// covers this offset.
     wanted: AtomicU64,
     /// The copy of the view in the accepted checkpoint includes all events up to this offset.
     covered: AtomicU64,
 }
 
-/// The views that a new checkpoint must have, in the order of [`ViewCoverage::views`].
+/// Says which views a new checkpoint must contain. It has one element for each of [`ViewCoverage::views`].
 ///
-/// Each element is the offset that the copy of its view will cover. It is none if the view needs no copy, because a
-/// rebuild from the history would be complete.
+/// An element is the offset that the view's copy will cover. It is `None` if the view needs no copy, because a rebuild
+/// from the history would be complete.
 pub(super) struct NeededViews(Vec<Option<u64>>);
 
 impl ViewCoverage {
     pub(super) fn new(all_views: &[Arc<dyn StoredView>]) -> Self {
         let mut views = Vec::new();
         for view in all_views {
-            // A view without files is a table in a database, and needs no copy in the checkpoint.
+            // Skip the views that need no forgotten events, and those with no files to copy, such as a table in
+            // PostgreSQL or a projection without checkpoints.
             if view.provenance().needs_forgotten && !view.file_names().is_empty() {
                 views.push(CoveredView {
                     view: view.clone(),
@@ -57,8 +61,8 @@ impl ViewCoverage {
 
     /// Asks whether the accepted checkpoint allows the events of `stream` up to `offset` to be forgotten.
     ///
-    /// Returns none if it does. Otherwise this requests a new checkpoint, and returns one of the views whose copy lacks
-    /// these events. Call this only for events that no other reader needs.
+    /// Returns `None` if it does. Otherwise this requests a new checkpoint, and returns one of the views whose copy
+    /// lacks these events. Call this only for events that no other reader needs.
     pub(crate) fn request(&self, stream: &StreamName, offset: Offset) -> Option<&Provenance> {
         let mut behind = None;
         // The loop does not stop at the first view that is behind, since the next checkpoint must cover all of them.
@@ -84,8 +88,8 @@ impl ViewCoverage {
         NeededViews(offsets)
     }
 
-    /// True if retention waits for a new checkpoint, or if the newest checkpoint lacks a needed view. `view_files` are
-    /// the names of the files of views in that checkpoint.
+    /// True if retention waits for a new checkpoint, or if the newest checkpoint lacks a needed view. `view_files`
+    /// names the view files in that checkpoint.
     pub(super) async fn needs_new_checkpoint(
         &self,
         view_files: &[String],
@@ -98,7 +102,7 @@ impl ViewCoverage {
         self.missing_view(&needed, view_files).is_some()
     }
 
-    /// Names the first `needed` view that has a file which is not among `view_files`.
+    /// Names the first `needed` view whose files are not all among `view_files`.
     pub(super) fn missing_view(
         &self,
         needed: &NeededViews,

@@ -1,7 +1,7 @@
-//! The port through which the runtime manages a checkpoint in the database that has the log.
+//! The port through which the runtime manages a checkpoint that is stored in the same database as the log.
 //!
 //! The runtime writes each checkpoint, as a backup. The backend implements the steps that depend on its log: it says
-//! when the log needs a checkpoint, verifies a new checkpoint, and cuts the log.
+//! when the log needs a checkpoint, verifies a new checkpoint, and deletes the log records that it covers.
 
 use std::fmt;
 
@@ -15,8 +15,8 @@ pub trait CheckpointDatabase: fmt::Debug + Send + Sync + 'static {
     /// The destination to which the runtime writes a new checkpoint.
     fn backups(&self) -> Backups;
 
-    /// Removes the records of the log and the older checkpoints that the accepted checkpoint replaces. Returns the
-    /// current state of the checkpoints.
+    /// Removes what the [accepted](Self::accept) checkpoint has made obsolete: old log records and older checkpoints.
+    /// Returns the current state of the checkpoints.
     fn maintain(&self) -> BoxFuture<'static, Result<DatabaseCheckpoint, Fault>>;
 
     /// Verifies the new checkpoint `backup` by reading it back. If that succeeds, the checkpoint is *accepted*, and

@@ -1,8 +1,11 @@
 //! Makes sure that a restore does not undo the erasure of a person.
 //!
-//! If a customer is erased on Tuesday, Monday's backup still has the customer's key. So each backup updates a list of
-//! all erased people, which all backups in the directory share. A restore copies the list into the new data directory,
-//! and the restored node erases these people again before it serves.
+//! Erasing a person destroys the key that encrypts their data. But if a customer is erased on Tuesday, Monday's backup
+//! still has the customer's key. So the backup directory holds one list of all erased people, and each backup updates
+//! it. A restore copies the list into the new data directory, and the restored node erases these people again before it
+//! serves.
+//!
+//! This file also raises a finding if the journal still has the key of a person on that list.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +21,7 @@ use crate::command::people::keys::{RecordedPerson, person_erased};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::people::erasures";
 
-/// The most people that the finding `erasure-missed` names.
+/// The finding `erasure-missed` names at most this many people.
 const NAMED_MAX: usize = 100;
 
 /// Adds the current list of erased people to `into`, so that the next backup stores the list. Blocks the thread.
@@ -29,14 +32,14 @@ pub(crate) async fn with_erased(
     let files = commands.node.host.files();
     let journal = &*commands.node.journal;
 
-    // A journal may have people although this node has no root keys: another member or an earlier release may have had
-    // root keys.
+    // No list is needed if the program stores no personal data. A node without root keys (which encrypt the people's
+    // keys) must still check the journal for people. Another member or an earlier release may have had root keys.
     let has_root_keys = commands.people.person_cipher().is_ok();
     if !has_root_keys && !may_have_people(journal).await {
         return Ok(into);
     }
-    // A copy for a rehearsal runs with its jobs held, and must leave the list of production alone. Otherwise a restore
-    // of production would erase the customers on whom the rehearsal has tried out an erasure.
+    // Leave another journal's list alone if this node runs with `CATGA_HOLD_JOBS`, as a test copy of production does.
+    // Otherwise, a customer who was erased only in the test would also be erased when production is restored.
     if commands.node.supervisor.is_held()
         && into.lists_erasures_of_another(&files, journal.incarnation())?
     {
@@ -49,8 +52,8 @@ pub(crate) async fn with_erased(
 
 /// False only if the journal certainly has no record of a person.
 ///
-/// If the index of records cannot be read, the answer is true. The list of erased people can still be built then, since
-/// it comes from the history, and the backup waits until the index is repaired.
+/// Returns true if the index of records cannot be read. That does no harm: the list of erased people is built from the
+/// history, not from the index, and the backup itself waits until the index is repaired.
 async fn may_have_people(journal: &dyn Journal) -> bool {
     let prefix = person_record("");
     // A backend that implements no journal time cannot list records by their prefix either.
@@ -63,7 +66,7 @@ async fn may_have_people(journal: &dyn Journal) -> bool {
 
 /// Erases the people on the list that a restore has left in the data directory `dir`, and then removes the list.
 ///
-/// Returns the offset of the journal before these erasures; none if no person had to be erased.
+/// Returns the offset of the journal before these erasures; `None` if no person had to be erased.
 pub(crate) async fn erase_again(
     commands: &Commands,
     files: &dyn Files,

@@ -3,8 +3,10 @@
 //! A restore [repeats the erasures](super::erasures) on that list. If only backups updated the list, a customer who is
 //! erased at noon would come back when the journal is lost in the evening and last night's backup is restored.
 //!
-//! So a background task watches the journal for erasures, and writes them to each directory of backups that this node
-//! knows. In this file, a *directory* may also be a bucket.
+//! So a background task watches the journal for erasures, and *lists* them: it adds them to the list in each backup
+//! directory that this node knows. In this file, a *directory* may also be a bucket.
+//!
+//! The task also reports people who are on a list, but whom this journal has not erased.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -34,8 +36,9 @@ const QUIET_RETRY: Duration = Duration::from_secs(10);
 /// How long a shutdown waits for the last write. The wait is limited, since the volume of the backups may hang.
 const FINISH_WAIT: Duration = Duration::from_secs(5);
 
-/// The most directories that are followed without being [configured](BackupDirectory::is_configured). The number is
-/// limited, since a program may make each backup in a new directory.
+/// The task updates at most this many directories that are not [configured](BackupDirectory::is_configured), and drops
+/// the least recently used one beyond that. Without a limit, a program that makes each backup in a new directory would
+/// add directories for ever.
 const UNCONFIGURED_MAX: usize = 8;
 
 /// The handle of the task that lists erasures. The task starts when the node first learns of a directory of backups.
@@ -50,9 +53,9 @@ struct RunningLister {
 /// The state that the task shares with its handle.
 struct ErasureLister {
     commands: Arc<Commands>,
-    /// The directories that get the erasures, beginning with the least recently used one.
+    /// The directories whose lists the task updates, least recently used first.
     directories: Mutex<Vec<BackupDirectory>>,
-    /// Wakes the task after a directory was added, or has got a new backup.
+    /// Wakes the task when a directory is added, or gets a new backup.
     directory_added: Notify,
     /// Set at shutdown. The task then writes once more, and ends.
     stop: SetOnce<()>,
@@ -66,8 +69,8 @@ struct BackupDirectory {
     listed_upto: Offset,
     /// True if the program has named the directory, in its schedule or with `Node::list_erasures_in`.
     ///
-    /// False if this node has only made a backup there. The program may remove such a directory once it has uploaded
-    /// the backup, so a failure to write there raises no finding.
+    /// False if this node has only made a backup there. A failure to write to such a directory raises no finding, since
+    /// the program may have removed the directory on purpose, for example after uploading the backup.
     is_configured: bool,
     /// True once this process has seen or written the list. If the list is missing later, the backups were lost.
     had_list: bool,
@@ -88,7 +91,7 @@ impl LaterErasures {
     /// `is_configured` is true if the program has named the directory, and false if a backup was just made there.
     pub(crate) fn list_in(&self, commands: &Arc<Commands>, backups: Backups, is_configured: bool) {
         let node = &commands.node;
-        // A program without root keys gets no such task, and a node that shuts down must not start one.
+        // Do nothing if the program has no root keys for personal data, or if the node is shutting down.
         if commands.people.person_cipher().is_err() || node.lifecycle.check().is_err() {
             return;
         }
@@ -96,7 +99,7 @@ impl LaterErasures {
             backups: (node.locate)(backups),
             listed_upto: Offset::ZERO,
             is_configured,
-            // The backup that was just made has written the list.
+            // If the directory is not configured, a backup was just made there, and has written the list.
             had_list: !is_configured,
         };
 
@@ -118,8 +121,8 @@ impl LaterErasures {
     pub(crate) async fn finish(&self) {
         let Some(RunningLister { lister, mut task }) = self.0.lock().take() else { return };
 
-        // A bucket may be unreachable, so the shutdown waits for a bucket only if its list lacks an erasure. If the
-        // last erasure cannot be read, each list counts as incomplete.
+        // Skip the last round if every destination is a bucket whose list is already complete: an unreachable bucket
+        // would delay the shutdown for nothing. If the last erasure cannot be read, each list counts as incomplete.
         let last_erasure = lister.last_erasure().await.unwrap_or(Offset(u64::MAX));
         let is_complete_bucket = |directory: &BackupDirectory| {
             directory.backups.objects().is_some() && directory.listed_upto >= last_erasure
@@ -156,7 +159,7 @@ impl ErasureLister {
         self.directory_added.notify_one();
     }
 
-    /// Updates the lists in all directories, in one round after each erasure. Runs until `stop` is set.
+    /// After each erasure, runs a *round* that updates the lists in all directories. Runs until `stop` is set.
     async fn run(self: Arc<Self>) {
         let node = &self.commands.node;
         let erasure_watch = node.journal.watch_records(person_record(ANY_PERSON).as_str());
@@ -224,8 +227,8 @@ impl ErasureLister {
 
     /// Adds the missing erasures to the list in `directory`. Blocks the thread.
     ///
-    /// A list is changed only by the journal that has made the last backup there. So the erasures of a restored copy
-    /// never reach the backups of its original.
+    /// The journal that made the last backup in a directory *owns* the list there, and only the owner changes it. So
+    /// erasing a person in a test copy, restored from production's backup, never changes production's list.
     async fn update_list(&self, directory: &BackupDirectory) -> Result<(), ListingError> {
         let node = &self.commands.node;
         let journal = &*node.journal;
@@ -233,22 +236,26 @@ impl ErasureLister {
         let failed = |why: &dyn Display| ListingError::Failed(why.to_string());
 
         let last_erasure = self.last_erasure().await.map_err(|fault| failed(&fault))?;
-        // The erasures are read from the history. While a node installs a snapshot, the record of the last erasure is
-        // visible before the history is.
+        // Wait until the history reaches the last erasure, since the erased people are read from the history. While a
+        // node installs a snapshot, `last_erasure` can be ahead of the history.
         journal.applied().reach(last_erasure).await;
 
-        // The result is the incarnation of the journal that owns the list, or none if the directory has no list.
+        // `list_owner` is the owning journal's incarnation (an id that changes with each restore), or `None` if the
+        // directory has no list.
         let files = node.host.files();
         let list_owner =
             backups.list_erased_since(&files, node.name.as_str(), (journal, last_erasure)).await;
         if let Ok(Some(incarnation)) = list_owner {
-            // The list may name people whom this journal has not erased. That is checked once after each start. It is
-            // checked in each round while another journal owns the list, since the original of a restored journal may
-            // still erase people.
+            // Report the people who are on the list, but whom this journal has not erased. This runs in two cases:
+            // - Once for a configured directory, when this process first sees its list. A backup that this process
+            //   makes there sets `had_list`, so this case never applies after such a backup, nor to an unconfigured
+            //   directory.
+            // - In every round while another journal owns the list. This journal may have been restored from that one,
+            //   which may still be running and erasing people.
             if !directory.had_list || incarnation != journal.incarnation() {
                 report_missed(&self.commands, backups).await.map_err(|fault| failed(&fault))?;
             }
-            // `directory` is only a clone, and its original may have been removed meanwhile.
+            // `directory` is only a clone, so update the entry in `self.directories`, unless it was removed meanwhile.
             let mut directories = self.directories.lock();
             let known = directories.iter_mut().find(|known| known.backups.dir() == backups.dir());
             if let Some(known) = known {

@@ -1,8 +1,9 @@
-//! Checks at the start of a node that its root keys for personal data are those that the journal uses.
+//! Checks that a starting node has the same root keys as the journal. A *root key* is supplied by the program, and
+//! encrypts the per-person keys that in turn encrypt personal data.
 //!
 //! A node with a wrong root key could not read existing personal data, and would write data that no other node can
-//! read. So the first node records a key for a reserved person, encrypted with its root key. Each node that starts
-//! must be able to decrypt that key.
+//! read. So the first node records a key for a dummy person with a reserved id, encrypted with the node's root key.
+//! Each node that starts must be able to decrypt that key.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use crate::command::people::keys::{RecordedPerson, people_added};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::people::root_key_check";
 
-/// The id of the reserved person whose key each node uses to check its root keys.
+/// The id of the dummy person. Each node checks its root keys by decrypting this person's key.
 pub(super) const CHECK_PERSON: &str = "";
 
 /// Checks that this node can decrypt the data of other nodes. Call this before the node encrypts anything.
@@ -47,7 +48,8 @@ pub(crate) async fn check_root_keys(commands: &Commands) -> Result<(), Fault> {
     // the same time.
     let recorded = commands.people.recorded_person(CHECK_PERSON).await?;
     if let RecordedPerson::Known { key, .. } = recorded {
-        // This rotates nothing, since the result is dropped. It fails if no root key of this node decrypts the key.
+        // `rotate_key` serves only as a test: it fails if none of this node's root keys decrypts the key. Its result is
+        // dropped, so nothing is rotated.
         cipher.rotate_key(CHECK_PERSON, &key).map_err(wrong_keys)?;
     }
     Ok(())

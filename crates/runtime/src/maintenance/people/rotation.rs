@@ -1,7 +1,8 @@
 //! Encrypts the stored keys of all people with the current root key, so that a former root key can be retired.
 //!
-//! The key of a person stays the same, and only its encryption changes. So no event has to be rewritten. An interrupted
-//! rotation can be repeated: it skips the keys that already use the current root key.
+//! Each person's data is encrypted with that person's key, which the journal stores encrypted with a *root key*. A
+//! rotation changes only this outer encryption. The person's key stays the same, so no event has to be rewritten. An
+//! interrupted rotation can be repeated: it skips the keys that already use the current root key.
 
 use catga_core::{Fault, FaultCode, Offset, person_record};
 use catga_engine::Verdict;
@@ -37,7 +38,7 @@ pub(crate) fn rotate_keys(commands: &Commands) -> BoxFuture<'_, Result<u64, Faul
                 format!("the keys are rewritten on the leader: send the request to {leader}");
             return Err(Fault::new(FaultCode::NotLeader, message));
         }
-        // This node must know all people who were added before the request.
+        // Catch up first, so that this node knows all people who were added before the request.
         node.confirmed_head(node.limits.deadline).await?;
 
         let mut after = Offset::ZERO;
@@ -53,8 +54,8 @@ pub(crate) fn rotate_keys(commands: &Commands) -> BoxFuture<'_, Result<u64, Faul
             after = page.upto;
         }
 
-        // The key that each start checks is rotated last. After an interrupted rotation, a node therefore cannot start
-        // without the former root key, which some people still need.
+        // Rotate the key of `CHECK_PERSON` last. A node can start only if it can decrypt that key. So after an
+        // interrupted rotation, no node starts without the former root key, which still encrypts some people's keys.
         if commands.people.person_cipher().is_ok() {
             changed += rotate_batch(commands, &[CHECK_PERSON]).await?;
         }
@@ -75,7 +76,7 @@ async fn rotate_batch(commands: &Commands, ids: &[&str]) -> Result<u64, Fault> {
                 let message = format!("cannot read the key of person `{id}`: {error}");
                 Fault::new(FaultCode::Unreadable, message)
             })?;
-            // There is no result if the key already uses the current root key.
+            // `rotated` is `None` if the key already uses the current root key.
             if let Some(rotated) = rotated {
                 writes.records.push(key_record(id, rotated));
                 // Without this condition, the write could bring back the key of a person who is erased meanwhile.

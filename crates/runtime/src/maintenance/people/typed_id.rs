@@ -15,7 +15,7 @@ use crate::command::people::{is_recorded, unknown_person};
 /// When there is no such person. Also when `typed` fits two people, as `a/b` fits both `"a/b"` and `("a", "b")`. This
 /// function does not guess then, since an erasure cannot be undone.
 pub(crate) async fn find_person(commands: &Commands, typed: &str) -> Result<String, Fault> {
-    // This node must know all people who were added before the request.
+    // Catch up first, so that this node knows all people who were added before the request.
     commands.node.current_journal().await?;
 
     // The three ways to read `typed`, in the order in which they are tried. Each gives a list of stream names.
@@ -44,7 +44,8 @@ pub(crate) async fn find_person(commands: &Commands, typed: &str) -> Result<Stri
                 ))
                 .of_call());
             }
-            // Without a slash, two ids differ only in their escaping. The first is the one that was typed literally.
+            // Usually one id matches. Without a slash, two can match only if `typed` contains an escape: `a%2Fb` may be
+            // meant literally, or as the escaped form of `a/b`. The literal meaning comes first, and wins.
             [id, ..] => return Ok(id.to_owned()),
         }
     }

@@ -1,8 +1,9 @@
 //! Builds and commits the effect that forgets the old events of many streams.
 //!
 //! The effect deletes no event. For each stream it writes a *mark*, a record that names the first event to keep, and
-//! the journal then leaves the earlier events out of all reads. The same effect removes the streams' entries from the
-//! retention queues. [Compaction](super::compaction) frees the disk space later.
+//! the journal then leaves the earlier events out of all reads. A stream with events to forget has an *entry* in a
+//! retention queue, and the same effect removes those entries. [Compaction](super::compaction) frees the disk space
+//! later.
 
 use catga_core::sorted::VecMap;
 use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
@@ -21,20 +22,20 @@ use crate::scheduler::listing::RecordScan;
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::retention::forgetting";
 
-/// The most entries that one effect removes. The same limit applies to the reports of former members.
+/// One effect removes at most this many queue entries, and at most this many progress reports of former members.
 const ENTRIES_MAX: usize = 256;
 
 /// A batch is also full once the keys of its entries have this total size.
 const KEY_BYTES_MAX: usize = 256 << 10;
 
-/// The most receipts that one effect removes. A receipt records that a saga has got an event, and is kept until that
-/// event is forgotten.
+/// One effect removes at most this many receipts. A *receipt* records that a saga has received an event, and is kept
+/// until that event is forgotten.
 const RECEIPTS_MAX: usize = 2048;
 
-/// The due entries that the next effect forgets.
+/// Collects the due entries whose events the next effect will forget.
 #[derive(Default)]
 pub(super) struct ForgetBatch {
-    /// The deletions of the entries, and of the reports of former members.
+    /// The writes that delete the queue entries, and the progress reports of former members.
     writes: Writes,
     /// The first event to keep in each stream.
     marks: VecMap<StreamName, KeptFrom>,
@@ -57,7 +58,7 @@ impl ForgetBatch {
         self.key_bytes += entry.key.as_str().len();
         self.writes.delete(entry.key);
 
-        // A stream that has begun again several times has several entries. The one with the highest version counts.
+        // A stream may have several entries, since each `begin_again` event can add one. Use the highest version.
         let mark = self.marks.entry(entry.stream).or_insert(kept);
         if kept.version > mark.version {
             *mark = kept;
@@ -85,8 +86,8 @@ impl ForgetBatch {
         Ok(())
     }
 
-    /// Commits the batch, on condition that no report has changed since `blockers` was read. If a condition fails, the
-    /// entries stay in their queues for the next round.
+    /// Commits the batch, on condition that no member's progress report has changed since `blockers` was read. If a
+    /// condition of the effect fails, the entries stay in their queues for the next round.
     pub(super) async fn commit(
         self,
         commands: &Commands,
@@ -107,16 +108,16 @@ impl ForgetBatch {
                 writes.require(key, head.map(|head| head.offset));
                 writes.records.push(kept.write(&stream));
             }
-            // The tenant that owns the stream of an aggregate must stay known, and the receipts of its forgotten events
-            // must go.
+            // For an aggregate's stream, do two more things. Preserve which tenant owns the stream, since that is
+            // normally read from its first event. And collect the receipts of the forgotten events for deletion.
             if stream.category() != catga_core::saga::CATEGORY {
                 commands.streams.tenants.keep_owner(&stream, kept, &mut writes).await?;
                 receipts.extend(receipts_before(journal, &stream, kept).await?);
             }
         }
 
-        // The first receipts are deleted together with the marks. The others follow in effects of their own, but only
-        // if the marks have committed.
+        // The effect that writes the marks also deletes the first `RECEIPTS_MAX` receipts. Further effects delete the
+        // rest, but only if that first effect has committed.
         let mut receipt_deletions = receipts.chunks(RECEIPTS_MAX).map(deletions_of);
         writes.append(receipt_deletions.next().unwrap_or_default());
         if !writes.records.is_empty()

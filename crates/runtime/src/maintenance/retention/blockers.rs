@@ -1,7 +1,9 @@
 //! Decides whether the events of a due entry must still be kept, and gives the reason in words for an operator.
 //!
-//! For example, the events of a closed order are kept while a subscriber has a dead letter for one of them, or while a
-//! table on some member has not stored them. [`Blockers`] has the facts that the leader reads once for all entries.
+//! An *entry* of a retention queue names a stream with old events, and is *due* once their retention period is over.
+//!
+//! A due entry may still be blocked. For example, a subscriber has a dead letter for one of its events, or a table on
+//! some member has not stored them. [`Blockers`] has the facts that the leader reads once for all entries.
 //! [`blocked_by_saga`] and [`blocked_by_database`] are the two checks that need a lookup for each entry.
 
 use catga_core::sorted::{VecMap, VecSet};
@@ -20,21 +22,24 @@ use crate::scheduler::Scheduler;
 use crate::scheduler::held_time::HeldTime;
 use crate::subscribers::{recorded_subscribers, streams_with_dead_letters};
 
-/// The facts about the cluster that may keep a due entry from being forgotten, as they were at the start of a pass.
+/// The facts about the cluster that may block a due entry. The leader reads them before each pass over the entries.
 pub(super) struct Blockers {
     /// True if the active engine version can forget events.
     can_forget: bool,
-    /// True if jobs may be held, as after a restore. That blocks all entries: a saga protects an event only by waiting
-    /// for it, and a held saga cannot begin its next wait.
+    /// True if jobs may be *held*: kept from running until an operator allows it, as after a restore. That blocks all
+    /// entries. Retention knows that a saga needs an event only once the saga waits for it, and a held saga cannot
+    /// advance to its next wait.
     has_held_jobs: bool,
-    /// For how long jobs were held in the past. Entries wait that much longer.
+    /// The past periods in which jobs were held. If jobs were held for two days after an entry was added, the entry's
+    /// events are kept two days longer.
     held_time: HeldTime,
     /// All members, beginning with this node.
     members: Vec<MemberProgress>,
-    /// The conditions that the reports of the other members are unchanged. An effect that forgets events needs them,
-    /// since a member that restarts withdraws its report and may need old events again.
+    /// Conditions that make an effect fail if another member's progress report has changed. Every effect that forgets
+    /// events carries them, since a member that restarts withdraws its report and may need old events again.
     pub(super) reports_unchanged: Writes,
-    /// The streams with a dead letter or a parked event, each with the name of one subscriber that has such an event.
+    /// The streams in which a subscriber has a failed event, or later events queued ("parked") behind one. Each stream
+    /// maps to the name of one such subscriber.
     dead_letters: VecMap<StreamName, String>,
 }
 
@@ -45,7 +50,7 @@ struct MemberProgress {
 }
 
 impl Blockers {
-    /// Reads the facts from the journal. `own_progress` takes the place of a report of this node.
+    /// Reads the facts from the journal. For this node, `own_progress` is used instead of a recorded report.
     pub(super) async fn read(
         scheduler: &Scheduler,
         own_progress: &ReaderProgress,
@@ -65,8 +70,9 @@ impl Blockers {
             members.push(MemberProgress { name: member.name.to_string(), progress });
         }
 
-        // The dead letters are read after the progress. The effect that moves a cursor past a failed event also records
-        // the dead letter, so each failed event that the progress has passed is found here.
+        // Read the dead letters after the progress. A subscriber moves its cursor past a failed event and records the
+        // dead letter in one effect. So if the progress says that such an event was read, its dead letter is found
+        // here.
         let recorded = recorded_subscribers(journal).await?;
         let reported = members.iter().flat_map(|member| &member.progress.subscribers);
         let subscribers: VecSet<_> = reported.chain(&recorded).collect();
@@ -91,7 +97,7 @@ impl Blockers {
         self.members.iter().any(|member| member.name == node)
     }
 
-    /// Returns why `entry` must wait at the journal time `now_ms`; none if these facts do not block the entry.
+    /// Returns why `entry` must wait at the journal time `now_ms`; `None` if these facts do not block the entry.
     pub(super) fn why_blocked(&self, entry: &RetentionEntry, now_ms: u64) -> Option<String> {
         if !self.can_forget {
             return Some(format!(
@@ -116,7 +122,7 @@ impl Blockers {
 }
 
 impl MemberProgress {
-    /// Returns why `entry` must wait for this member; none if the member's readers no longer need its events.
+    /// Returns why `entry` must wait for this member; `None` if the member's readers no longer need its events.
     fn why_blocking(&self, entry: &RetentionEntry) -> Option<String> {
         let Self { name: node, progress } = self;
         // A report counts only if it was made after the entry became due.
@@ -126,7 +132,8 @@ impl MemberProgress {
             return None;
         }
 
-        // If a report is behind and names no slow reader, the member's check has not included this entry.
+        // A report that is behind but names no slow reader was made before the member saw this entry. Treat it like a
+        // report that is too old.
         if is_too_old || progress.slowest.is_empty() {
             return Some(format!(
                 "node {node} has not reported how far it has read; start it or remove it"
@@ -139,12 +146,13 @@ impl MemberProgress {
     }
 }
 
-/// Returns why `entry` must wait for a saga; none if no saga waits for one of the events that would be forgotten.
+/// Returns why `entry` must wait for a saga; `None` if no saga waits for one of the events that would be forgotten.
 pub(super) async fn blocked_by_saga(
     sagas: &SagaRuntime,
     entry: &RetentionEntry,
 ) -> Result<Option<String>, Fault> {
-    // The other queue has the streams of ended sagas, and their answers are kept anyway.
+    // There are two queues: streams and ended sagas. An ended saga is never blocked here, since its answer is kept
+    // anyway.
     if entry.queue != RetentionQueue::Streams {
         return Ok(None);
     }
@@ -155,8 +163,8 @@ pub(super) async fn blocked_by_saga(
     }))
 }
 
-/// Returns why `entry` must wait for the checkpoint in the database; none if it need not. If it must wait, this also
-/// requests a new checkpoint.
+/// Returns why `entry` must wait for a newer checkpoint in the log's database, and requests that checkpoint. Returns
+/// `None` if the database keeps no checkpoint, or if the views in its checkpoint already include the entry's events.
 pub(super) fn blocked_by_database(readers: &Readers, entry: &RetentionEntry) -> Option<String> {
     let coverage = readers.checkpoint_coverage.as_ref()?;
     let view = coverage.request(&entry.stream, entry.offset)?;

@@ -1,8 +1,9 @@
 //! Finds the segments of the history that are worth compacting, and asks all nodes to rewrite them.
 //!
-//! Forgotten events and overwritten records take disk space until their segment is rewritten. So the leader makes a
-//! *pass* over all sealed segments, and waits `limits.compaction_interval` before the next pass. For each segment that
-//! would shrink enough, the leader commits a request, and each node then rewrites its own copy of the segment.
+//! The history is stored in files called *segments*. Forgotten events and overwritten records take disk space until
+//! their segment is rewritten. So the leader makes a *pass* over all sealed (finished) segments, and waits
+//! `limits.compaction_interval` before the next pass. For each segment that would shrink enough, the leader commits a
+//! request, and each node then rewrites its own copy of the segment.
 
 use std::mem;
 use std::sync::Arc;
@@ -19,10 +20,10 @@ use crate::maintenance::own_effect;
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::compaction";
 
-/// How long a node waits before its first pass, and between two checks whether it has become the leader.
+/// How long a node waits before its first pass, and how often a follower checks whether it has become the leader.
 const START_DELAY: Duration = Duration::from_secs(60);
 
-/// Replaces [`START_DELAY`] during the first minute of a node that starts with forgotten events. A program that never
+/// Replaces [`START_DELAY`] in a node's first minute, if its journal already has forgotten events. A program that never
 /// runs for a whole minute would otherwise never compact its history.
 const EARLY_START_DELAY: Duration = Duration::from_secs(5);
 
@@ -40,7 +41,7 @@ pub(crate) struct Compactions(pub(crate) Arc<Commands>);
 
 impl Compactions {
     /// Makes passes over the history while this node leads, until the future is dropped. `readers` says which parts of
-    /// old effects a compaction must keep.
+    /// old effects are still read, and must therefore survive a compaction.
     pub(crate) async fn run(self, readers: HistoryReaders) {
         let node = &self.0.node;
         let host = &node.host;
@@ -106,14 +107,15 @@ impl Compactions {
         self.capped(REQUEST_PAUSE)
     }
 
-    /// Limits `pause` to the interval between two passes, so that a short interval also speeds up each pass.
+    /// Caps `pause` at `limits.compaction_interval`, so that a short interval also shortens the pauses within a pass.
     fn capped(&self, pause: Duration) -> Duration {
         pause.min(self.0.node.limits.compaction_interval)
     }
 
     /// Commits two empty effects, so that idle nodes can delete the segment files that a compaction has replaced.
     ///
-    /// A node deletes such a file only after two more checkpoints, and each checkpoint needs a new offset.
+    /// A node deletes such a file only after two more checkpoints, and it writes a new checkpoint only if the journal
+    /// has advanced. On an idle journal, the empty effects provide that advance.
     async fn allow_checkpoints(&self) {
         for _ in 0..2 {
             self.0.node.host.sleep(self.capped(CHECKPOINT_PAUSE)).await;

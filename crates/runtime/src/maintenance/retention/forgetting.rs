@@ -1,8 +1,9 @@
 //! The leader's part of retention: goes through the due entries, and forgets the events that no reader needs.
 //!
-//! Each entry names a stream with old events. If [nothing blocks](super::blockers) the entry, it joins a
-//! [batch](super::batch), whose effect forgets these events. A blocked entry stays in its queue for the next round, and
-//! raises the finding `forgetting-overdue` a week after it became due.
+//! Each entry of a retention queue names a stream with old events, and is *due* once their retention period is over. If
+//! [nothing blocks](super::blockers) the entry, it joins a [batch](super::batch), whose effect forgets these events. A
+//! blocked entry stays in its queue for the next round. If it is still blocked a week after it became due, the leader
+//! raises the finding `forgetting-overdue`.
 
 use std::mem;
 use std::time::Duration;
@@ -34,7 +35,8 @@ impl Retention {
         let commands = &*self.scheduler.commands;
         let journal = &*commands.node.journal;
         let blockers = Blockers::read(&self.scheduler, own_progress).await?;
-        // Not the current time, since this node has checked its readers only for the entries that were due then.
+        // Take only the entries that were due when this node checked its readers. That check says nothing about entries
+        // that have become due since.
         let checked_at_ms = own_progress.at_ms;
 
         let mut entries = queues.due(commands, checked_at_ms);
@@ -47,8 +49,8 @@ impl Retention {
             if why_blocked.is_none() {
                 why_blocked = blocked_by_saga(&self.sagas, &entry).await?;
             }
-            // The database comes last, since this check also requests a new checkpoint. That request must be made only
-            // for events that no other reader needs.
+            // Check the database's checkpoint last. If it blocks the entry, the check also requests a new checkpoint,
+            // which is allowed only when nothing else blocks the entry.
             if why_blocked.is_none() {
                 why_blocked = blocked_by_database(&self.readers, &entry);
             }

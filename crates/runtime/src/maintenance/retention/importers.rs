@@ -1,8 +1,11 @@
-//! Records in the journal of a source how far each importer has copied.
+//! Records how far other applications have copied this journal's events, so that retention keeps the rest for them.
 //!
-//! The source forgets no event after the lowest of these cursors. It learns of an importer at the importer's first
-//! read, and keeps the cursor until an operator removes the importer. For a copy with `from_now`, the source also
-//! records where the copy has started.
+//! Suppose that `billing` imports the events of `shop`. Then `billing` is an *importer*, and `shop` is its *source*.
+//! This code runs in the source. An importer's *cursor* is the offset up to which it has stored the source's events.
+//!
+//! The source forgets no event after the lowest cursor. It learns of an importer at the importer's first read, and
+//! keeps the cursor until an operator removes the importer. An importer that is declared with `from_now` skips the
+//! events from before its first read. The source then also records where that importer's copy of the events starts.
 
 use std::time::Duration;
 
@@ -23,18 +26,18 @@ const CURSORS: &str = "catga.agenda/importer/";
 /// The prefix of the records that hold a [`Start`].
 const STARTS: &str = "catga.agenda/copy-start/";
 
-/// How often a cursor that advances is recorded, since each record costs an effect.
+/// An advancing cursor is recorded at most this often, since each write costs an effect.
 pub(crate) const RECORD_INTERVAL: Duration = Duration::from_secs(60);
 
-/// For each importer, the time at which this node last recorded its cursor. The map needs no limit, since only the
-/// callers that the program names can be importers.
+/// For each importer, the time at which this node last recorded its cursor. The map needs no size limit, since the
+/// program lists the callers that may import.
 #[derive(Debug, Default)]
 pub(crate) struct Importers(Mutex<VecMap<String, Duration>>);
 
-/// Where a copy with `from_now` has started.
+/// Where an importer that is declared with `from_now` has started to copy events.
 #[derive(Clone, PartialEq, Message)]
 struct Start {
-    /// The id of the copy; zero if the importer has sent none.
+    /// The id that the importer has given to its copy of the events; zero if it has sent no id.
     #[prost(fixed64, tag = "1")]
     copy: u64,
     /// The offset after which the copy begins.
@@ -50,11 +53,11 @@ fn start_key(importer: &str) -> StreamName {
     StreamName::from_stored([STARTS, importer].concat())
 }
 
-/// Returns the offset after which the copy with `copy_id` begins. That is the `head` of the journal at the first read
-/// of the copy, which this function records.
+/// Returns the offset after which a `from_now` importer begins to copy. The first call for a `copy_id` records and
+/// returns `head`, the current end of the journal. Later calls with the same nonzero id return the recorded offset.
 ///
 /// An importer repeats its first read if it is restored from a backup that was made before that read. It must then get
-/// the same offset, or it would miss the events of the steps that it has sent since.
+/// the same offset, or it would miss the events that its own saga steps have caused in the source since then.
 pub(crate) async fn start_of(
     commands: &Commands,
     importer: &str,
@@ -77,10 +80,10 @@ pub(crate) async fn start_of(
 }
 
 impl Importers {
-    /// Notes that `importer` has `stored` its cursor at this offset.
+    /// Notes that `importer` has stored this journal's events up to the offset `stored`.
     ///
-    /// A cursor that advances is recorded at most once in [`RECORD_INTERVAL`], since an old record only keeps events
-    /// for longer. The cursor of a new importer, or a cursor that has moved back, is recorded at once.
+    /// A cursor that advances is recorded at most once in [`RECORD_INTERVAL`], since a stale record is harmless: events
+    /// are merely kept longer. The cursor of a new importer, or a cursor that has moved back, is recorded at once.
     pub(crate) async fn note(
         &self,
         commands: &Commands,

@@ -1,7 +1,8 @@
 //! The report in which a member tells the leader how far its views and subscribers have read.
 //!
-//! Each follower has one record in the journal, and updates that record while entries of the retention queues are due.
-//! The leader forgets an event only if the reports of all members cover it. A node withdraws its report when it starts.
+//! Each follower has one record in the journal, and updates that record while entries of the retention queues are
+//! *due*, that is, while some events have outlived their retention period. The leader forgets an event only if every
+//! member has reported that it no longer needs the event. A node withdraws its report when it starts.
 
 use catga_core::{Fault, Offset, StreamName};
 use prost::Message;
@@ -14,7 +15,7 @@ use crate::command::stored::{encode, read};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::retention::progress";
 
-/// The prefix of the keys of the reports. The name of the member follows.
+/// A report's key is this prefix, followed by the member's name.
 pub(super) const REPORTS: &str = "catga.agenda/progress/";
 
 /// How far the projections, tables and subscribers of one member have read. Only progress that survives a restart
@@ -23,14 +24,15 @@ pub(super) const REPORTS: &str = "catga.agenda/progress/";
 pub(crate) struct ReaderProgress {
     /// The journal time at which the member checked its readers.
     ///
-    /// The report covers only the entries that were due by then. It proves nothing about later entries, since the
-    /// member may meanwhile run a new release that reads the whole history again.
+    /// The report covers only the entries that were due by then. It says nothing about entries that become due later:
+    /// by that time, the member may run a new release that reads the whole history again.
     #[prost(uint64, tag = "1")]
     pub(super) at_ms: u64,
     /// No reader of the member needs an event up to this offset.
     #[prost(uint64, tag = "2")]
     pub(super) upto: u64,
-    /// The slowest reader as messages name it, such as "table `sales`". Empty if all readers have read the due events.
+    /// The name of the slowest reader, for messages to operators, such as "table `sales`". Empty if all readers have
+    /// read the due events.
     #[prost(string, tag = "3")]
     pub(super) slowest: String,
     /// The names of the member's subscribers that may have dead letters. The leader looks up the dead letters itself.
@@ -43,7 +45,7 @@ pub(super) fn report_key(node: &str) -> StreamName {
     StreamName::from_stored([REPORTS, node].concat())
 }
 
-/// Removes the report that the former process of this node has left. Call this before any reader begins.
+/// Removes the report that this node made before it restarted. Call this before any view or subscriber begins to read.
 ///
 /// A reader of the new process may start again from the first event, and must then get either all old events of a
 /// stream or none of them. With the old report, the leader could forget these events halfway through that read.
@@ -66,8 +68,8 @@ pub(crate) async fn withdraw_report(commands: &Commands) {
 }
 
 impl ReaderProgress {
-    /// Returns the offset at which `node` wrote its last report, and that report. A node without a report has no offset
-    /// and zero progress.
+    /// Returns the offset at which `node` wrote its last report, and that report. If `node` has no report, returns
+    /// `None` and a report of zero progress.
     pub(super) async fn reported_by(
         commands: &Commands,
         node: &str,

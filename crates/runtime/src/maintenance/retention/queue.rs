@@ -1,8 +1,8 @@
 //! Reads the due entries of the two [retention queues](RetentionQueue), one page at a time.
 //!
-//! An entry is a record in the journal that names a stream with events to forget. The keys of a queue sort by the time
-//! at which the entries are due, so a read begins at the front of the queue and stops at the first entry that is not
-//! due.
+//! An entry is a record in the journal that names a stream with events to forget. It is *due* once the retention period
+//! of these events is over. The keys of a queue sort by due time, so a read begins at the front of the queue and stops
+//! at the first entry that is not due.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(super) struct RetentionEntry {
     /// The key of the entry's record.
     pub(super) key: StreamName,
     pub(super) stream: StreamName,
-    /// The version of the event that ends the stream or begins it again.
+    /// The stream version of the event that ends the stream or begins it again. The events to forget come before it.
     pub(super) version: u64,
     /// The offset of the effect that has recorded both that event and this entry.
     pub(super) offset: Offset,
@@ -34,7 +34,7 @@ pub(super) struct RetentionEntry {
 }
 
 impl RetentionEntry {
-    /// Returns the entry that the record `key` stands for; none if `key` is not a valid key of `queue`.
+    /// Returns the entry that the record `key` stands for; `None` if `key` is not a valid key of `queue`.
     fn parse(
         queue: RetentionQueue,
         commands: &Commands,
@@ -43,9 +43,9 @@ impl RetentionEntry {
     ) -> Option<Self> {
         let EntryKey { time_ms, version, stream } = queue.parse(key.as_str())?;
         let delay_ms = match queue {
-            // The key has the time at which the entry is due.
+            // The time in the key is already the due time.
             RetentionQueue::Streams => 0,
-            // The key has the time at which the saga ended.
+            // The time in the key is when the saga ended, so the retention period must be added.
             RetentionQueue::Sagas => {
                 u64::try_from(commands.node.limits.ended_sagas.as_millis()).unwrap_or(u64::MAX)
             }
@@ -58,8 +58,8 @@ impl RetentionEntry {
 
 /// The reader of both queues.
 ///
-/// It remembers the first key of each queue. A read that began at the prefix of a queue would have to scan past all
-/// entries that have been deleted.
+/// It remembers the first key of each queue, and begins its reads there. Starting from the queue's key prefix would be
+/// slow, since each read would have to scan past all deleted entries.
 pub(super) struct RetentionQueues {
     fronts: [QueueFront; 2],
 }
@@ -69,7 +69,8 @@ struct QueueFront {
     queue: RetentionQueue,
     /// Reports the lowest key that was written since the last read. A new entry may be due before all others.
     watch: Arc<RecordWatch>,
-    /// No entry had a lower key at the last read. None if the queue was empty then.
+    /// The key of the first entry at the last read; `None` if the queue was empty then. Before the first read, this is
+    /// the queue's key prefix.
     key: Option<String>,
 }
 
@@ -84,7 +85,7 @@ impl RetentionQueues {
     }
 
     /// Finds the first entry of each queue, and returns the time until the earlier one is due. Returns zero if an entry
-    /// is due already, and none if both queues are empty.
+    /// is due already, and `None` if both queues are empty.
     pub(super) async fn time_until_due(
         &mut self,
         commands: &Commands,
@@ -92,10 +93,10 @@ impl RetentionQueues {
         let mut earliest_ms: Option<u64> = None;
         for front in &mut self.fronts {
             let lower_bounds = [front.key.clone(), front.watch.take_lowest()];
-            // Without a bound, the queue was empty and no entry has been added.
+            // If both bounds are `None`, skip the queue: it was empty, and no entry has been added since.
             let Some(from) = lower_bounds.into_iter().flatten().min() else { continue };
 
-            // The time `u64::MAX` selects all entries, since the first one may not be due yet.
+            // Pass `u64::MAX` as the time, to get the first entry even if it is not due yet.
             let cursor = QueueCursor { queue: front.queue, from };
             let mut entries = DueEntries::new(commands, vec![cursor], u64::MAX);
             let first = entries.next().await?;
@@ -144,7 +145,7 @@ impl<'a> DueEntries<'a> {
         Self { commands, at_ms, cursors, page: Vec::new().into_iter() }
     }
 
-    /// Returns the next due entry; none once no queue has another one.
+    /// Returns the next due entry; `None` once no queue has another one.
     pub(super) async fn next(&mut self) -> Result<Option<RetentionEntry>, Fault> {
         loop {
             if let Some(entry) = self.page.next() {

@@ -23,13 +23,15 @@ pub(crate) struct Readers {
     pub(crate) projectors: Vec<Projector>,
     pub(crate) tables: Vec<Arc<TableState>>,
     pub(crate) subscriptions: Vec<Arc<Subscription>>,
-    /// Which events the views in the database's checkpoint include. None unless the database keeps a checkpoint.
+    /// If the log's database also keeps a checkpoint, this tracks how far the views in that checkpoint have folded.
+    /// Otherwise it is `None`.
     pub(crate) checkpoint_coverage: Option<Arc<ViewCoverage>>,
 }
 
 impl Readers {
-    /// Returns the offset up to which all readers have durably read the `due` events, and names the slowest reader. A
-    /// view first stores its state if that helps.
+    /// Returns the offset up to which all readers have durably read, and names the slowest reader. The offset is at
+    /// most `due.last_offset`, up to which retention wants to forget. A view whose stored state is behind that offset
+    /// is asked to store its current state.
     ///
     /// Each failpoint leaves out one kind of reader. These are deliberate bugs, which the simulator must detect.
     pub(super) async fn progress(
@@ -44,8 +46,9 @@ impl Readers {
             ReaderProgress { at_ms: due.read_at_ms, upto: needed.0, ..ReaderProgress::default() };
         let subscribers = self.cluster_wide_cursor_names();
 
-        // A handover moves the cursor of an ownerless subscriber to its successor. So the ownerless cursors are read
-        // first: in the other order, a cursor that moves between the two reads would be missed by both.
+        // An *ownerless* cursor belongs to a subscriber that no node runs, as after a rename. An operator can hand such
+        // a cursor over to a running subscriber. Read the ownerless cursors before those of the running subscribers: in
+        // the other order, both reads would miss a cursor that is handed over between them.
         if commands.node.runs_here() {
             for (name, upto) in ownerless_cursors(commands, &subscribers).await? {
                 progress.add_reader("subscriber without an owner", &name, upto);
@@ -80,7 +83,8 @@ impl Readers {
         Ok(progress)
     }
 
-    /// The current and the past names of this node's subscribers that run once in the cluster, and not on each node.
+    /// The current and past names of this node's cluster-wide subscribers. Such a subscriber runs once in the whole
+    /// cluster, rather than on each node.
     fn cluster_wide_cursor_names(&self) -> Vec<String> {
         self.subscriptions
             .iter()

@@ -12,8 +12,8 @@ const NAME: &str = "unknown-events";
 /// A file with an offset up to which the history has no unknown event.
 ///
 /// The header of the file has the offset. The content is `program_hash`, followed by the
-/// [stamp](crate::base::stamp::stamp) of the history at that offset. Another executable ignores the file, so a release
-/// may change this layout.
+/// [stamp](crate::base::stamp::stamp) of the history at that offset (a hash that identifies the effect there). A new
+/// release may change this layout freely, since an executable ignores a file with another `program_hash`.
 pub(super) struct Bookmark {
     pub(super) files: NamedFiles,
     /// A hash of this executable and of the event types that it declares.
@@ -21,7 +21,7 @@ pub(super) struct Bookmark {
 }
 
 impl Bookmark {
-    /// Returns the stored offset and stamp; none if the file is missing, is corrupt, or has another `program_hash`.
+    /// Returns the stored offset and stamp; `None` if the file is missing, is corrupt, or has another `program_hash`.
     /// Blocks the thread.
     pub(super) fn read(&self) -> Option<(Offset, u64)> {
         let path = self.files.path(NAME);

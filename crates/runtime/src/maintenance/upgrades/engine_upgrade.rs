@@ -1,11 +1,14 @@
-//! The leader's task that keeps the engine in step with the members of the cluster.
+//! The leader's task that activates newer engine versions, and closes the sessions of removed nodes.
 //!
-//! Once a second, the leader looks at the members, and commits at most one directive to the engine:
+//! Once a second, the leader looks at the members, and commits at most one *directive* (an instruction to the engine
+//! itself):
 //!
 //! - If all members support a newer engine version, the leader activates that version. In a rolling upgrade, this
 //!   happens when the last member runs the new build.
-//! - Otherwise, if a node has a session and is no longer a member, the leader closes that session. A session is the
-//!   state in which the engine recognizes the repeated effects of one node.
+//! - Otherwise, if a node has a session and is no longer a member, the leader closes that session. A *session* is the
+//!   state that the engine keeps for each node, in order to recognize an effect that the node proposes twice.
+//!
+//! At the first start after a restore, this file also closes the sessions of the nodes that ran at the backup.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -71,17 +74,18 @@ impl EngineUpgrade {
     /// Closes the sessions of the nodes that ran when the backup was made, if this is the first start after a restore
     /// into the data directory `dir`.
     ///
-    /// With a backend on servers, a node with an open session counts as a member. The nodes of the backup would
-    /// therefore stay members, although none of them can return with its data.
+    /// If the log is kept on a server such as PostgreSQL, every node with an open session counts as a member. Without
+    /// this step, the nodes from the backup would stay members, although none of them can return with its data.
     pub(crate) async fn close_restored_sessions(&self, dir: Option<&Path>) -> Result<(), Fault> {
         let node = &self.0.node;
         let Some(peers) = &node.peers else { return Ok(()) };
         let Some(dir) = dir else { return Ok(()) };
 
-        // A restore leaves a file with the restore point, which the first start removes.
+        // A restore leaves a `RestorePoint` file in the data directory. The first start removes that file.
         let is_restored = match RestorePoint::read(&*node.host.files(), dir) {
             Ok(restore_point) => restore_point.is_some(),
-            // The file may be intact, so the start fails and can be repeated.
+            // The error may be temporary and the file intact. Fail this start, so that the next one reads the file
+            // again.
             Err(error) if may_be_temporary(&error) => {
                 return Err(Fault::new(FaultCode::Unreadable, error.to_string()));
             }

@@ -1,10 +1,11 @@
 //! Activates the engine version of a new journal while the node starts, before the first command runs.
 //!
-//! Each journal begins with engine version 1, whose history does not keep the whole metadata of a command. If the
+//! Each journal begins with engine version 1, under which the history keeps only part of a command's metadata. If the
 //! activation were left to the background tasks, the first commands would lose their metadata.
 //!
-//! The effect that activates the version also records two random values: the salt for the ids that `saga.id` makes, and
-//! the secret of the journal. They share one effect, so that no crash can leave the version active without them.
+//! The effect that activates the version also records two random values: the *salt* that is mixed into the ids from
+//! `saga.id`, and the journal's *secret*, a key for ids and hashes that callers must not be able to compute. All three
+//! share one effect, so that no crash can leave the version active without them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,17 +29,18 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// reported that yet.
 const UNREACHABLE_WAIT: Duration = Duration::from_secs(6);
 
-/// The first engine version with which a new journal gets a salt. A journal that begins with a lower version must stay
-/// usable for older builds, which know no salt.
+/// A new journal gets a salt only if it activates at least this engine version. With a lower version, the journal must
+/// stay usable for older builds, which do not support salts.
 const HAS_SALT: u32 = 5;
 
-/// True if the journal has the first engine version, and has recorded nothing but the opening of sessions.
+/// True if the journal has the first engine version, and has recorded nothing but the effect with which each starting
+/// node opens its session (the sequence of that node's message ids).
 pub(crate) async fn is_new(journal: &dyn Journal) -> bool {
     if journal.engine().active != FIRST_ENGINE_VERSION {
         return false;
     }
     for offset in 1..=journal.applied().get().0 {
-        // An effect that opens a session does not belong to a session itself.
+        // An effect that opens a session has the default session id, since it belongs to no session itself.
         let outcome = journal.outcome(Offset(offset)).await;
         let opens_session =
             outcome.is_ok_and(|outcome| outcome.message_id.session == SessionId::default());
@@ -59,12 +61,14 @@ pub(super) async fn activation_writes(commands: &Commands, version: u32) -> Resu
 
 /// Returns the writes that record the salt of `saga.id`. They are empty unless the journal is new.
 ///
-/// A journal in memory gets no salt, since it is new at each start. With a new salt, a client that repeats its order
-/// after a restart would be charged again, under a second id.
+/// A journal in memory gets no salt, since it is new at each start. Each start would draw another salt, and so change
+/// the ids from `saga.id`. A client that repeats its order after a restart would then be charged again, under a second
+/// payment id.
 async fn salt_writes(commands: &Commands, version: u32) -> Writes {
     let journal = &*commands.node.journal;
     // `Survives::Nothing` alone does not mean memory. A Redis server that does not sync gives the same guarantee, but
-    // its journal outlasts a restart of the nodes. Such a backend has peers.
+    // its journal outlasts a restart of the nodes. `peers` tells the two apart: it is `Some` for Redis, and `None` for
+    // memory.
     let is_in_memory =
         journal.guarantees().survives == Survives::Nothing && commands.node.peers.is_none();
     if version >= HAS_SALT && !is_in_memory && is_new(journal).await {
@@ -106,7 +110,7 @@ pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fau
             && engine.supported > engine.active
             && !peers.members().iter().any(runs_old_build)
     };
-    // A node has no session if the journal is full. Such a node serves only reads, so it need not wait.
+    // A node without a session need not wait. It could not open one because the journal is full, and serves only reads.
     if !commands.ids.has_session() || !expects_activation() || !is_new(journal).await {
         return Ok(());
     }
@@ -119,8 +123,9 @@ pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fau
 
         let waited = node.host.now().saturating_sub(began);
         match next_version(&peers.members(), journal.engine()) {
-            // A member stays unreachable, so this node starts with the first version. The leader records the salt
-            // before that, since the journal will no longer be new when the member returns.
+            // A member stays unreachable, so this node starts with the first version. Before that, the leader records
+            // the salt, without an activation. Only a new journal gets a salt, and this one will no longer be new when
+            // the member returns.
             None if waited >= UNREACHABLE_WAIT => {
                 let writes = salt_writes(commands, journal.engine().supported).await;
                 if !node.leads() || writes.records.is_empty() {
@@ -147,8 +152,8 @@ pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fau
             _ => {}
         }
 
-        // The next effect may be the activation. The wait has a limit, since the members and the leader can also change
-        // without an effect.
+        // Wait for the next effect, which may be the activation. Wait at most `CHECK_INTERVAL`, since the members and
+        // the leader can also change without an effect.
         let applied = journal.applied();
         let until = node.host.now() + CHECK_INTERVAL;
         let next_offset = applied.get().next();

@@ -1,11 +1,12 @@
 //! Activates a newer engine version on a node without peers, once the new build has run for a day.
 //!
-//! After the activation, the former build cannot open the data. So the new build first runs a *trial* with the former
-//! version, during which an operator can still roll back. A record in the journal lets the trial go on across restarts.
+//! After the activation, the former build cannot open the data. So the new build first runs for a *trial* period in
+//! which the former engine version stays active, and an operator can still roll back. A record in the journal lets the
+//! trial go on across restarts.
 //!
 //! | state | what the task finds | next state |
 //! |---|---|---|
-//! | no trial | the journal is new, so it has no former build | active |
+//! | no trial | the journal is new, so there is no build to roll back to | active |
 //! | no trial | the journal is not new | trial |
 //! | trial | the record is for another version, or was not updated for a day | trial, from its beginning |
 //! | trial | a day has passed since the trial began | active |
@@ -52,7 +53,7 @@ pub(crate) struct SingleNodeUpgrade {
 }
 
 impl SingleNodeUpgrade {
-    /// Returns the task; none if the node has peers, or if the newest version that this build supports is active.
+    /// Returns the task; `None` if the node has peers, or if the newest version that this build supports is active.
     pub(crate) fn of(commands: &Arc<Commands>) -> Option<Self> {
         let engine = commands.node.journal.engine();
         let is_needed = commands.node.peers.is_none() && engine.supported > engine.active;
@@ -96,8 +97,8 @@ impl SingleNodeUpgrade {
 
         let record = node.journal.record(&key).await?;
         let recorded_trial = record.and_then(|head| TrialRecord::decode(head.value).ok());
-        // A trial without a check for a whole day does not count. The node may have been rolled back to the former
-        // build meanwhile, or the clock may have been wrong.
+        // Start the trial over if its record was not updated for a whole day. The node may have been rolled back to the
+        // former build meanwhile, or the clock may have been wrong.
         let running_trial = recorded_trial.filter(|trial| {
             trial.engine_version == supported && elapsed_since(trial.seen_ms) < TRIAL
         });
@@ -116,8 +117,9 @@ impl SingleNodeUpgrade {
         let remaining = TRIAL.saturating_sub(elapsed_since(since_ms));
         if !remaining.is_zero() {
             let trial = TrialRecord { engine_version: supported, since_ms, seen_ms: now_ms };
-            // The secret of the journal is recorded already during the trial, so that the ids of subscribers can use
-            // the secret at once. That is safe on a single node, since no older build runs at the same time.
+            // Record the journal's secret key now rather than at the activation, so that `tx.new_id()` in subscribers
+            // can use the key during the trial. That is safe on a single node, since no older build runs at the same
+            // time.
             let mut writes = self.commands.secrets.writes(supported).await?;
             writes.put(key, Bytes::from(trial.encode_to_vec()));
             self.commit(writes, None).await?;

@@ -22,13 +22,13 @@ pub trait OpenListener: fmt::Debug + Send + Sync + 'static {
         true
     }
 
-    /// Sets or clears the reason why the start is waiting. Health probes at this port get the reason, so any client can
-    /// read it.
+    /// Sets or clears the reason why the start is waiting. The reason is public, since any client that sends a health
+    /// probe to this port gets it.
     fn set_reason(&self, reason: Option<&'static str>) {
         let _ = reason;
     }
 
-    /// Gives the listener to the caller; none if it was taken before.
+    /// Gives the listener to the caller; `None` if it was taken before.
     ///
     /// # Cancel safety
     /// Dropping the future may close the listener.

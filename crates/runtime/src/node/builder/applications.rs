@@ -19,7 +19,7 @@ use crate::calls::Calls;
 use crate::calls::description::MessageDescription;
 use crate::{Backend, Export, Import, StartFault};
 
-/// The placeholder that an imported message has in `Assembly::handled_by`, in place of the name of a service.
+/// Stands in for the service name of an imported message in `Assembly::handled_by`.
 const AN_IMPORT: &str = "an import";
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
@@ -51,7 +51,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn export(mut self, export: Export) -> Self {
         self.options.exports.push(export);
-        // Only imports and exports set this pointer, so other programs do not contain the code of their tasks.
+        // `start_tasks` is reached only through this function pointer, so that the linker drops its code from programs
+        // without imports and exports.
         self.steps.push(Box::new(|assembly| assembly.applications.start = Some(start_tasks)));
         self
     }
@@ -80,7 +81,7 @@ impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
         assembly.wiring.inventory.add_request::<M>("import", Some(application));
         descriptions.push(MessageDescription::of::<M>());
         assembly.applications.imported.insert(TypeId::of::<M>());
-        // Jobs run only commands, so the catalog needs no queries.
+        // Add only commands to the catalog. Jobs look up their handlers there, and no job runs a query.
         if const { is_command::<M>() } {
             assembly.catalog.add_imported::<M>(application.to_owned());
         }
@@ -92,7 +93,8 @@ impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
                 let own_shard = None;
                 assembly.add_sharded::<M, E>(shards, own_shard, edge_layers);
             }
-            // The links to other applications are created together with the jobs, so the handler is registered then.
+            // The handler needs the link to the other application, which is created together with the scheduler. So
+            // register it later, along with the sagas.
             None => assembly.sagas.push(Box::new(move |registry, jobs, metrics| {
                 let handler = dispatch_to::<M, E>(&application, &edge_layers, &jobs.calls, metrics);
                 registry.insert::<M>(handler);
@@ -120,7 +122,7 @@ pub(super) fn dispatch_to<M: Request, E>(
 impl Assembly {
     /// Checks `options`, and adds an import for each application that they name: one application, or several shards.
     ///
-    /// If this node belongs to one of those shards, `own_shard` is the number of that shard, which is not imported.
+    /// If this node belongs to one of those shards, `own_shard` is that shard's number, and that shard gets no import.
     pub(super) fn add_imports(
         &mut self,
         options: ImportOptions,
@@ -206,7 +208,8 @@ impl Assembly {
         self.applications.set_exports(exports);
     }
 
-    /// Claims the name of each exported message. Adds a fault for a message that has no handler, or is only imported.
+    /// Reserves each exported message's name for its Rust type. Adds a fault for a message that has no handler, or is
+    /// only imported.
     fn check_exported_messages(&mut self, export: &Export) {
         for message in export.messages.0.iter().map(|exported| exported.message) {
             self.wiring.claim_name(message);

@@ -58,12 +58,12 @@ pub(crate) struct Assembly {
     /// The views, tables and other dependencies of the services, and all configuration errors so far.
     pub(crate) wiring: Wiring,
     /// For each message type, the name of the service that handles it. A remote or an imported message has a
-    /// placeholder in place of that name.
+    /// placeholder instead, such as "another node".
     pub(super) handled_by: HashMap<TypeId, &'static str>,
     /// For each message type, the views that its service reads.
     pub(crate) views: HashMap<TypeId, Views>,
     pub(crate) modules: Vec<ModuleParts>,
-    /// The settings of the configuration, if the node has one.
+    /// The settings from the node's configuration; `None` without a configuration.
     pub(crate) settings: Option<Arc<Settings>>,
     /// The names that subscribers and bridges have claimed, including the past names of renamed subscribers.
     pub(super) subscriber_names: HashSet<&'static str>,
@@ -72,13 +72,14 @@ pub(crate) struct Assembly {
     /// The crates that declare the subscribers with `each = "cluster"`. If a node has nothing but subscribers, its
     /// peers recognize its program by these crates.
     subscriber_crates: Vec<&'static str>,
-    /// The handler of each message type. Until the journal is open, it has only the plain handlers.
+    /// The handler of each message type. Until the journal is open, it has only the plain handlers, that is, those that
+    /// take no `Tx` and are not sagas.
     pub(crate) registry: Registry,
     /// Registers the handlers that take a `Tx`, once the journal is open.
     pub(crate) durable: Vec<RegisterDurable>,
     /// Registers the sagas and all else that needs the scheduler, once the scheduler exists.
     pub(crate) sagas: Vec<RegisterSaga>,
-    /// The outline of the function of each saga.
+    /// The structure of each saga's function, which the dashboard draws as a diagram.
     pub(crate) outlines: Vec<crate::SagaOutline>,
     /// Registers the subscribers of ephemeral events, once the node has its context.
     pub(crate) ephemeral: Vec<RegisterEphemeral>,
@@ -90,7 +91,7 @@ pub(crate) struct Assembly {
     pub(crate) singletons: Vec<Singleton>,
     /// Lets a test inject faults into sagas.
     pub(crate) saga_hook: Option<Arc<dyn SagaHook>>,
-    /// Set once the databases of the tables are open.
+    /// The projectors that write events into the tables. Empty until the tables' databases are open.
     pub(crate) table_projectors: Vec<TableProjector>,
     pub(crate) person_cipher: Option<Arc<dyn PersonCipher>>,
     pub(crate) person_ids_are_global: bool,
@@ -98,7 +99,7 @@ pub(crate) struct Assembly {
     pub(crate) checks: Checks,
     /// The imports and the exports.
     pub(crate) applications: Applications,
-    /// The work that a shard adds to the start of the node; none if the application is not a shard.
+    /// The work that a shard adds to the start of the node; `None` if the application is not a shard.
     pub(crate) shard: Option<Arc<dyn ShardStart>>,
     /// The streams that are copies from other applications, or belong to other shards.
     pub(crate) copied: CopiedStreams,
@@ -107,7 +108,8 @@ pub(crate) struct Assembly {
     pub(crate) profiler: Arc<Profiler>,
 }
 
-/// Registers a handler that takes a `Tx`, for the calls of this node, of its peers and of jobs.
+/// Registers a handler that takes a `Tx` in three places: in `Registry` for calls on this node, in `RemoteHandlers` for
+/// commands that peers forward, and in `JoinedHandlers` for jobs.
 type RegisterDurable = Box<
     dyn FnOnce(&mut Registry, &mut RemoteHandlers, &mut JoinedHandlers, &Arc<Commands>, &Metrics)
         + Send,
@@ -127,8 +129,9 @@ impl Assembly {
         edge_layers: Arc<E>,
         handler_layers: Arc<H>,
     ) {
-        // A job that another shard has passed to this one must skip the edge layers. `E` has the size zero if there are
-        // no edge layers. The condition is constant, so the code for skipping is then not even generated.
+        // Wrap the edge layers in `UnlessPassedJob`, so that a job from another shard skips them as a local job does.
+        // Without edge layers, `E` is zero-sized and needs no wrapper. The condition is constant, so the wrapper's code
+        // is then not even generated.
         if const { size_of::<E>() == 0 } {
             self.make_and_register(make, edge_layers, handler_layers);
         } else {
@@ -144,7 +147,8 @@ impl Assembly {
     ) {
         let made = make(&mut self.wiring);
         self.wiring.dependencies.check(&mut self.wiring.faults);
-        // The views are taken even if the constructor has failed, since the next service would get them otherwise.
+        // Take the views that the constructor has asked for, even if it has failed. Otherwise they would count as views
+        // of the next service.
         let views = self.wiring.views.take_views();
 
         match made {
@@ -166,8 +170,8 @@ impl Assembly {
 
     /// Adds a subscriber of one type of event.
     ///
-    /// `first_of_service` is the index in `subscriptions` at which the subscriptions of the subscriber's service begin.
-    /// All earlier subscriptions belong to other services.
+    /// The entries of `subscriptions` from the index `first_of_service` on belong to the same service as this
+    /// subscriber. All earlier entries belong to other services.
     pub(super) fn add_subscriber<T: Subscriber, L: Layer>(
         &mut self,
         subscriber: T,
@@ -192,7 +196,8 @@ impl Assembly {
         self.wiring.name_collisions.add::<T::Event>();
         self.wiring.inventory.reader("subscriber", T::NAME).add::<T::Event>();
 
-        // For a recorded event, `add_subscriber_method` claims the name, since several methods may share one name.
+        // Reserve the subscriber's name here only for an ephemeral event. For a recorded event, several methods may
+        // share one name, so `add_subscriber_method` reserves it.
         if <T::Event as Event>::EPHEMERAL {
             self.claim_subscriber_name(T::NAME);
         }
@@ -257,7 +262,8 @@ impl Assembly {
         self.remote.push(M::NAME);
         self.wiring.inventory.add_request::<M>("remote", None);
 
-        // No service of this node declares which views the callers of `M` read, so its dispatch gets all views.
+        // A command is answered once the views of its service show its events. `M` has no service on this node, so wait
+        // for all views instead.
         let views = self.wiring.all_views();
         self.sagas.push(Box::new(move |registry, jobs, metrics| {
             let sagas = jobs.sagas.clone();

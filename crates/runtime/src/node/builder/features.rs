@@ -18,11 +18,11 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         &self.backend
     }
 
-    /// Keeps each tenant out of the streams that other tenants have begun. A call that reads or writes such a stream
+    /// Keeps each tenant out of the streams that other tenants have created. A call that reads or writes such a stream
     /// fails with the fault `denied`. Without this option, the call succeeds, and the node reports the finding
     /// `stream-shared`.
     ///
-    /// A call without a tenant may use all streams, and all tenants may use the streams that such a call begins. Views
+    /// A call without a tenant may use all streams, and all tenants may use the streams that such a call creates. Views
     /// and tables are not separated.
     #[must_use]
     pub fn separate_tenants(mut self) -> Self {
@@ -41,10 +41,11 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// As [`index`](Self::index), for an index whose values have different numbers of parts on purpose.
+    /// As [`index`](Self::index), for an index that deliberately mixes values with different numbers of parts, such as
+    /// `address` and `(tenant, address)`.
     ///
-    /// In any other index, the node reports such a mix as the finding `index-mixed`. For example, the value
-    /// `(tenant, address)` matches no value in an index of plain addresses.
+    /// In any other index, the node reports such a mix as the finding `index-mixed`. The mix is usually a mistake,
+    /// since `(tenant, address)` never matches a value that was indexed as `address` alone.
     #[must_use]
     pub fn mixed_index(self, index: impl Into<IndexName>) -> Self {
         self.index(index.into().mixed())
@@ -87,9 +88,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Lets nodes without data found an empty journal, even if the store of their
-    /// [scheduled backups](Self::backup_every) has backups or cannot be read. The setting `backup.found_anyway`
-    /// (`BACKUP_FOUND_ANYWAY`) overrides this option.
+    /// Lets nodes without data create ("found") an empty journal, even if the store for their
+    /// [scheduled backups](Self::backup_every) already contains backups, or cannot be read. The setting
+    /// `backup.found_anyway` (`BACKUP_FOUND_ANYWAY`) overrides this option.
     ///
     /// The new journal knows no earlier idempotency key, so a command that a client retries runs again.
     ///
@@ -155,7 +156,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self.schedule_with(Schedule::new(name, cron, move |_| command()))
     }
 
-    /// Adds a [`Schedule`] that has options, or whose command needs the time of the occurrence.
+    /// Adds a [`Schedule`]. Use this if the schedule has options, or if its command needs the time at which it is due.
     #[must_use]
     pub fn schedule_with(mut self, schedule: Schedule) -> Self {
         self.options.schedules.push(schedule);

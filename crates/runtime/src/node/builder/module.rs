@@ -1,7 +1,8 @@
 //! [`Module`], a named part of a program with its own services, subscribers, schedules and layers.
 //!
-//! A module is a second builder that begins with the layers of the main builder. When the module is complete, its steps
-//! and schedules move to the main builder, and its layers do not. So a layer of a module applies only inside it.
+//! A module is a second builder that begins with the layers of the main builder. Like any builder, it queues *steps*,
+//! which add its services and subscribers to the node's `Assembly` later. When the module is complete, its steps and
+//! schedules move to the main builder, and its layers do not. So a layer of a module applies only inside it.
 
 use std::fmt;
 use std::sync::Arc;

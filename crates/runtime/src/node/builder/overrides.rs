@@ -35,8 +35,8 @@ pub struct Overridable {
 pub(super) type ConfigOverride = Box<dyn FnOnce(&mut Overridable) + Send>;
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Runs `change` when the node starts. A rehearsal does not run `change`, since a rehearsal must use only its copy
-    /// of the data.
+    /// Runs `change` when the node starts. `Builder::rehearse` does not run it: a rehearsal must open only a copy of
+    /// the data, and `change` could point it at the real data.
     #[doc(hidden)]
     #[must_use]
     pub fn override_at_start(
@@ -57,7 +57,8 @@ impl UntypedBuilder {
     /// Applies the configuration to the name, the backend and the other options. Without a configuration, some
     /// environment variables for backups still apply.
     ///
-    /// An invalid setting does not fail here. A queued step adds its fault to the other errors of the start.
+    /// An invalid setting causes no error yet. This queues a build step that adds the setting's fault, so that the
+    /// start reports it together with all other errors.
     pub(super) fn apply_config(self) -> Self {
         let Self { mut options, backend, steps } = self;
         let has_calls = options.has_imports || !options.exports.is_empty();
@@ -86,8 +87,9 @@ impl UntypedBuilder {
         let mut builder = Self { options, backend, steps };
         builder.apply_backup_settings(settings.as_deref(), &mut faults);
 
-        // The limits are checked before any step runs. So this step finds their faults, and can add to each the file or
-        // the variable from which the bad value came.
+        // Queue a step that reports the faults found above. It also extends each fault about a limit with the file or
+        // variable that set the bad value. Those faults exist by then, since the limits are checked before any step
+        // runs.
         builder.steps.push(Box::new(|assembly| {
             assembly.wiring.faults.extend(faults);
             if let Some(settings) = &settings {
@@ -103,9 +105,10 @@ impl UntypedBuilder {
         let Self { options, backend, steps } = self;
         let backup_settings = match (settings, &options.backups) {
             (Some(settings), _) => settings.backup.clone(),
-            // The environment alone can ask for backups, just as a server reads BACKUP_DIR without a configuration.
+            // With neither a configuration nor a schedule in code, read the backup settings from the environment. A
+            // server without a configuration reads BACKUP_DIR in the same way.
             (None, None) => SETTINGS.backup.read(&Environment::of_process()),
-            // These settings are all unset, so the schedule of the program stays as it is.
+            // Keep the program's schedule as it is, by using settings that are all unset.
             (None, Some(_)) => SETTINGS.backup.clone(),
         };
         match BackupSchedule::configured(options.backups.take(), &backup_settings) {
@@ -131,8 +134,8 @@ impl UntypedBuilder {
 
 /// Overwrites `option` with the setting `backup.found_anyway`, if that is set.
 ///
-/// A node without a configuration reads BACKUP_FOUND_ANYWAY from the environment. A node that refuses to found a
-/// journal names this variable in its log, so the variable must work on every node.
+/// A node without a configuration reads BACKUP_FOUND_ANYWAY from the environment. The variable must work there too,
+/// since a node that refuses to create an empty journal names it in its log as the way out.
 fn assign_found_anyway(settings: Option<&Settings>, option: &mut bool) -> Result<(), StartFault> {
     let assigned = match settings {
         Some(settings) => settings.backup.found_anyway.assign(option),

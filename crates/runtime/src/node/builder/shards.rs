@@ -2,7 +2,7 @@
 //!
 //! Shards are applications that run the same program, and the key of a message chooses among them. On a node that only
 //! imports the shards, every message goes to another application. [`Builder::shard`] makes the node's own application
-//! one of the shards. A message with a key of that shard then goes to a service of the node.
+//! one of the shards. A message whose key belongs to that shard then goes to a local service.
 
 use std::any::TypeId;
 use std::sync::Arc;
@@ -50,8 +50,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             assembly.applications.shard = Some(own.clone());
             assembly.shard = Some(own.clone());
 
-            // The encryption key of a person may be on another shard. Fetching it needs the links to the shards, which
-            // are created together with the jobs.
+            // Let the node fetch a person's encryption key from another shard. That needs the links to the shards, so
+            // it is set up later, once the jobs and their links exist.
             let shard = own.clone();
             assembly.sagas.push(Box::new(move |_, jobs, _| {
                 let people = ShardPeople(shard, Late::of(&jobs.calls));
@@ -100,8 +100,9 @@ impl RequestVisitor for ShardMessages<'_> {
     fn visit<M: Request>(&mut self) {
         let OwnShard { shards, number, .. } = self.own;
         self.descriptions.push(MessageDescription::of::<M>());
-        // A call to another shard gets no edge layers here, since they run once, on the shard that has the key. Nothing
-        // checks here that a service handles `M`, since the check of the export to the other shards does so.
+        // Pass `Identity` as the edge layers of calls to other shards: the real ones run once, on the shard that owns
+        // the key. There is no need to check that a service handles `M`, since `M` must be exported to the other
+        // shards, and `add_exports` checks that.
         self.assembly.add_sharded::<M, _>(shards, Some(*number), Arc::new(Identity));
     }
 }
@@ -109,8 +110,8 @@ impl RequestVisitor for ShardMessages<'_> {
 impl Assembly {
     /// Routes each `M` to the shard of its key, both for direct calls and for jobs.
     ///
-    /// `own_shard` is the number of this node's shard, or none if the node only imports the shards. The own shard is
-    /// served by the handler of this node. All other shards are called through their imports, inside `edge_layers`.
+    /// `own_shard` is the number of this node's shard, or `None` if the node only imports the shards. Messages for this
+    /// node's shard go to the local handler. All other shards are called through their imports, inside `edge_layers`.
     pub(super) fn add_sharded<M: Request, E: Layer>(
         &mut self,
         shards: &Shards,
@@ -156,8 +157,9 @@ impl Assembly {
                 .collect();
             let incarnation = jobs.scheduler.journal().incarnation();
 
-            // A witness is another shard that knows the journal of this shard. If a witness knows a different journal,
-            // this shard refuses calls. The own shard has no link, so it is never its own witness.
+            // Take the first `NEXT_ASKED` other shards as witnesses. A witness remembers which journal this shard had
+            // when the witness called it. If that differs from the current journal, this shard refuses calls. A shard
+            // has no link to itself, so the `filter_map` leaves it out.
             let witness_count = if own_shard.is_some() { NEXT_ASKED } else { 0 };
             let links = applications.iter().filter_map(|name| jobs.calls.links.get(name).ok());
             let witnesses = links.take(witness_count).cloned().collect();
@@ -190,14 +192,14 @@ impl Assembly {
     }
 }
 
-/// The application that runs a job whose key belongs to the shard `owner`; none if the job runs on this node's shard.
+/// The application that runs a job whose key belongs to the shard `owner`; `None` if the job runs on this node's shard.
 fn callee_of_job(
     shards: &Shards,
     owner: Option<usize>,
     own_shard: Option<usize>,
 ) -> Option<String> {
-    // A job whose key has no owner goes to the first shard that is not this one. That shard refuses the key and records
-    // its answer, which ends the job.
+    // If no shard owns the key, send the job to the first shard other than this one. That shard refuses the key and
+    // records its answer, which ends the job.
     let first_other_shard = if own_shard == Some(0) { 1 } else { 0 };
     let number = owner.unwrap_or(first_other_shard);
     if Some(number) == own_shard {
@@ -206,7 +208,8 @@ fn callee_of_job(
     shards.applications().get(number).cloned()
 }
 
-/// Adds a fault for work that no key assigns to one shard, unless the program has declared that work as `local`.
+/// Adds a fault for work that is not routed to a single shard by a key, unless the program has declared that work as
+/// `local`.
 ///
 /// There are two kinds of such work. A message outside the contract runs on whichever shard it reaches. And a
 /// subscriber or an outbox of an imported event runs on every shard, since each shard has a copy of the event.

@@ -1,7 +1,8 @@
 //! The methods that consume a [`Builder`]: `start`, and those that use its services or options without starting a node.
 //!
-//! A start applies the configuration, runs the steps of the builder, and fails with all errors that these have found.
-//! If there are none, it opens the journal. [`Starting`] then starts the node on that journal.
+//! The builder's methods queue their work, such as constructing a service, as *steps*. A start applies the
+//! configuration and runs these steps. It fails with all errors found, or else opens the journal. [`Starting`] then
+//! starts the node on that journal.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -33,12 +34,12 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// - Later, an error of the journal or a stop [signal](Self::signals).
     ///
     /// # Cancel safety
-    /// Dropping the future stops the node. A session may have been opened in the journal.
+    /// Dropping the future stops the node. The node may already have opened its session in the journal.
     pub async fn start(self) -> Result<Node, StartError> {
         self.into_untyped().start().await
     }
 
-    /// Opens the journal and replays its open sagas with the services of this builder, without starting a node. No
+    /// Opens the journal and replays its open sagas with the services of this builder, without starting a node. No saga
     /// step, send, schedule or subscriber runs.
     ///
     /// ```
@@ -55,7 +56,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let has_config = self.options.config_override.is_some();
         help::check_arguments(has_config)?;
 
-        // The configuration is not applied, since a rehearsal must open only its copy of the data.
+        // Do not apply the configuration. It may name the real journal, and a rehearsal must open only a copy.
         let Starting { assembly, parts: Parts { journal, .. }, .. } =
             self.into_untyped().open().await?;
 
@@ -71,8 +72,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         rehearsal.map_err(journal_fault)
     }
 
-    /// For `catga-testkit`: replays an exported run with the services of this builder. Returns the warnings, or the
-    /// reason for which the saga would pause.
+    /// For `catga-testkit`: replays the exported run of a saga with the services of this builder. Returns the warnings,
+    /// or the reason why the saga would pause.
     ///
     /// # Errors
     /// As [`start`](Self::start), and if the run cannot be decoded.
@@ -88,7 +89,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// configuration. This opens nothing, and constructs no service.
     #[doc(hidden)]
     pub fn option_faults(mut self) -> Vec<StartFault> {
-        // The steps of the program would construct its services.
+        // Drop the program's steps, since running them would construct its services.
         self.steps.clear();
         let mut builder = self.into_untyped().apply_config();
         let mut assembly = Assembly::default();
@@ -124,8 +125,8 @@ impl UntypedBuilder {
                     if program_handles_signals {
                         return Err(StartError::new(vec![StartFault::Stopped]));
                     }
-                    // This process is PID 1 of a container. The signal would end any other process by default, so this
-                    // process exits too.
+                    // The program handles no signals. The listener above was installed only because this process is
+                    // PID 1 of a container. Exit, as any other process would by default on this signal.
                     std::process::exit(0);
                 }
             };
@@ -153,8 +154,8 @@ impl UntypedBuilder {
         self.backend.check(faults);
     }
 
-    /// Boxes [`check_and_open`](Self::check_and_open), so that its future is compiled in this crate, even for the
-    /// generic callers.
+    /// Boxes [`check_and_open`](Self::check_and_open), so that its future is compiled once in this crate, and not again
+    /// in each program that uses a generic caller such as `rehearse`.
     fn open(self) -> BoxFuture<'static, Result<Starting, StartError>> {
         Box::pin(self.check_and_open())
     }
@@ -166,7 +167,7 @@ impl UntypedBuilder {
         let Self { options, backend, steps } = self;
         let name = options.name.unwrap_or_else(|| NodeName::new(DEFAULT_NAME));
 
-        // The steps need to know whether there is a database for tables, so the options come first.
+        // Set these options before the steps run, since the steps need to know whether there is a database for tables.
         assembly.wiring.table_backend = options.tables;
         assembly.person_cipher = options.person_cipher;
         assembly.person_ids_are_global = options.person_ids_are_global;
@@ -191,7 +192,8 @@ impl UntypedBuilder {
         let handled_by = std::mem::take(&mut assembly.handled_by);
         assembly.wiring.check_contracts(|message| handled_by.contains_key(&message));
 
-        // With CATGA_HOLD_JOBS, an operator starts a node that runs no jobs, in order to repair a job.
+        // An operator sets CATGA_HOLD_JOBS to start a "held" node, which runs no jobs, so that a broken job can be
+        // repaired.
         let is_held = is_hold_requested(&Environment::of_process()).unwrap_or_else(|fault| {
             assembly.wiring.faults.push(fault);
             false
@@ -204,7 +206,7 @@ impl UntypedBuilder {
 
         let host = options.host.unwrap_or_else(|| Arc::new(TokioHost::current()));
         let mut parts = backend.open(host.clone(), name.clone()).await.map_err(journal_fault)?;
-        // Some backends are always balanced, whatever the program has chosen.
+        // Some backends are always balanced (followers run handlers too), whatever the program has chosen.
         parts.is_balanced |= options.is_balanced;
 
         let Options { limits, saga_id_salt, backups, .. } = options;

@@ -15,9 +15,9 @@ pub(super) struct UnusedLayers {
     /// Layers that are added before then are never reported. A program may give the same layers to all its nodes, even
     /// to those that have no services.
     has_services: bool,
-    /// The edge layers that wrap nothing so far.
+    /// The edge layers (added by `.edge(…)`) that wrap nothing so far.
     edge_layers: Vec<&'static str>,
-    /// The handler layers that wrap nothing so far.
+    /// The handler layers (added by `.layer(…)`) that wrap nothing so far.
     handler_layers: Vec<&'static str>,
     /// The layers that wrapped nothing when their module ended. They stay unused, since the layers of a module do not
     /// apply outside it.
@@ -37,25 +37,26 @@ impl UnusedLayers {
         }
     }
 
-    /// Notes that all edge layers so far wrap something, such as an import.
+    /// Marks all edge layers so far as used, because something that they wrap was added, such as an import.
     pub(super) fn use_edge_layers(&mut self) {
         self.has_services = true;
         self.edge_layers.clear();
     }
 
-    /// Notes that all handler layers so far wrap something, such as a subscriber.
+    /// Marks all handler layers so far as used, because something that they wrap was added, such as a subscriber.
     pub(super) fn use_handler_layers(&mut self) {
         self.has_services = true;
         self.handler_layers.clear();
     }
 
-    /// Notes a service, which all layers so far wrap.
+    /// Marks all layers so far as used, because a service was added.
     pub(super) fn add_service(&mut self) {
         self.use_edge_layers();
         self.use_handler_layers();
     }
 
-    /// Notes a finished module, and takes over its unused layers. The layers so far wrap the services of the module.
+    /// Takes over the unused layers of a finished module. If the module has services, this builder's layers wrap them,
+    /// and so count as used.
     pub(super) fn add_module(&mut self, module: Self) {
         if module.has_services {
             self.add_service();

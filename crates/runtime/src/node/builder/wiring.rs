@@ -33,18 +33,18 @@ use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault};
 ///
 /// The node folds each projection once, for all services that read it.
 pub struct Wiring {
-    /// The state of each projection and table by its type, so that all services that ask for one share it.
+    /// The state of each projection and table, keyed by its type. All services that ask for the same type share it.
     shared_views: TypeMap,
     /// One for each projection. A projector folds the events of the journal into the view.
     pub(crate) projectors: Vec<Projector>,
     pub(crate) tables: Vec<Arc<TableState>>,
-    /// Stores the tables; none if the program has chosen no database.
+    /// Stores the tables; `None` if the program has chosen no database.
     pub(crate) table_backend: Option<Arc<dyn TableBackend>>,
     /// The external systems that services call through an [`Outside`].
     pub(crate) dependencies: Dependencies,
     /// The event types that the node reads.
     pub(crate) schemas: EventSchemas,
-    /// The declared event types and aggregates, for the checks that a name does not stand for two different things.
+    /// The declared event types and aggregates, collected to detect a name that is used for two different things.
     pub(crate) name_collisions: NameCollisions,
     /// What the program declares, for the dashboard.
     pub(crate) inventory: Inventory,
@@ -55,7 +55,7 @@ pub struct Wiring {
     message_types: VecMap<&'static str, MessageType>,
     /// The contracts of all clients, and those of [`Builder::requires`](crate::Builder::requires).
     required_contracts: Vec<RequiredContract>,
-    /// Tracks which views each service can reach.
+    /// Tracks which views each service can read, either directly or by querying other services.
     pub(crate) views: ViewReach,
     /// The node that is being built. It is unset until that node exists, so clients and handles work only from then on.
     pub(crate) node: Late<NodeInner>,
@@ -147,7 +147,8 @@ impl Wiring {
     /// has applied. The query fails with `position-not-reached` if those events cannot be written.
     pub fn deferred_table<T: TableProjection>(&mut self) -> Table<T> {
         let table = self.shared_table::<T>();
-        // Each read catches up by itself, so commands and their guards may treat the table as always current.
+        // Give commands and their guards a watermark at the maximum offset, so that they never wait for this table.
+        // That is safe, since each read of the table first waits for it to catch up.
         let always_current = Arc::new(Watermark::new(Offset(u64::MAX)));
         let set = self.add_table::<T>(&table, &always_current);
         self.views.add_deferred_table();
@@ -184,8 +185,11 @@ impl Wiring {
         table
     }
 
-    /// Gives `table` to the service that is being built. The commands of that service wait for the watermark `folded`.
-    /// Returns the set that each read of the table must note.
+    /// Gives `table` to the service that is being built. That service's commands wait for `folded`, the offset up to
+    /// which the table counts as current.
+    ///
+    /// Returns the `ViewSet` that stands for this table. The caller must pass it to `Table::noted_as`, so that the node
+    /// can tell which handlers have read the table.
     fn add_table<T: TableProjection>(
         &mut self,
         table: &Arc<TableState>,
@@ -199,9 +203,9 @@ impl Wiring {
 
     /// Declares that handlers load the aggregate `A`, so that its events can change in a rolling upgrade.
     ///
-    /// A node does not record an event while a member with an older release cannot read that event. The node
-    /// knows the events of its projections, tables and subscribers by itself. The events of an aggregate must be
-    /// declared with this call.
+    /// A node does not record an event while a member with an older release cannot read that event. For this check,
+    /// each node must know which events it reads. It finds those of its projections, tables and subscribers by itself,
+    /// but those of an aggregate only through this call.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -302,7 +306,7 @@ impl Wiring {
         for contract in &self.required_contracts {
             for (message_type, message) in contract.messages.iter() {
                 let fault = StartFault::NoHandler { message, referred_by: contract.name };
-                // Several clients may have the same contract, and each missing handler is reported once for it.
+                // Skip duplicate faults, which arise if several clients have the same contract.
                 if !has_handler(message_type) && !self.faults.contains(&fault) {
                     self.faults.push(fault);
                 }

@@ -12,17 +12,18 @@ use crate::CallOptions;
 use crate::command::direct_append::DirectAppend;
 use crate::node::NodeInner;
 
-/// Events for one stream of the aggregate `S` that are not recorded yet, from [`Node::append`](crate::Node::append).
+/// A pending append of events to one stream of the aggregate `S`, returned by [`Node::append`](crate::Node::append).
 /// Set [options](CallOptions) such as a key, and await it.
 ///
-/// After dropping the future, the events may be recorded. Retry it with the same key to find out.
+/// If the future is dropped, the events may still be recorded. Retry the append with the same key to find out.
 #[must_use = "events that are not awaited are not recorded"]
 pub struct Appending<'a, S> {
     node: &'a NodeInner,
-    /// The fault of an event that could not be added is kept here, and returned when the call is awaited.
+    /// The events so far; `Err` if an event could not be added. That fault is returned when the call is awaited.
     append: Result<DirectAppend, Fault>,
     context: Context,
-    /// False once the caller has replaced the context, which then takes nothing from a calling handler.
+    /// True if the unset fields of `context` are to be filled from the calling handler's context. False once the caller
+    /// has replaced the whole context.
     inherits: bool,
     stream: PhantomData<fn(S)>,
 }
@@ -44,7 +45,7 @@ impl<'a, S> Appending<'a, S> {
         Self { node, append, context, inherits: true, stream: PhantomData }
     }
 
-    /// Adds `events`, which may have another type than those before.
+    /// Adds `events`. Their type may differ from that of the earlier events.
     pub fn and<E: StreamEvent<Stream = S>>(mut self, events: impl IntoIterator<Item = E>) -> Self {
         self.node.commands.streams.note_appended(EventIdentity::of::<E>());
         self.append = self.append.and_then(|mut append| {
@@ -121,7 +122,8 @@ fn run(
             crate::base::context::check_incarnation(&*node.context.journal, seen)?;
         }
 
-        // A calling handler must know of this side effect: after a conflict, it would run again and append again.
+        // If the caller is a handler, note that it has made an append without a key or an id. Such an append is not
+        // deduplicated, so it would be recorded twice if the handler ran again after a conflict.
         if context.key.is_none() && context.message_id.is_none() {
             HandlerScope::note_publication();
         }

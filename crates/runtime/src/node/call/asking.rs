@@ -13,7 +13,7 @@ pin_project_lite::pin_project! {
     /// A query that is not sent yet: set [options](CallOptions) and await it for the answer.
     #[must_use = "a query that is not awaited is not asked"]
     pub struct Asking<'a, M: Query> {
-        // Taken at the first poll if the query must wait for this level.
+        // The read level. If the query has to wait before it runs, the first poll takes the level and leaves `None`.
         level: Option<ReadLevel>,
         #[pin]
         call: CallFuture<'a, M>,

@@ -6,10 +6,10 @@ use catga_core::{Answer, Command, Contract, Failure, Fault, FaultCode, Offers, Q
 
 use crate::{Node, NodeHandle};
 
-/// A client of one contract. Only the messages of the contract compile.
+/// A client of one contract. Sending a message that is not in the contract is a compile error.
 ///
-/// `Client<Orders>` is a client of the service `Orders`. Callers that do not depend on the service's crate
-/// use a contract in a crate of its own.
+/// `Client<Orders>` is a client of the service `Orders`. If callers should not depend on the service's crate, declare a
+/// contract in a separate crate and use that instead.
 pub struct Client<C> {
     node: NodeRef,
     contract: PhantomData<fn(C)>,

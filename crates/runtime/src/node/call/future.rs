@@ -1,7 +1,7 @@
 //! The future of one command or query: it starts the handler at its first poll, and then polls that handler.
 //!
-//! The handler's future lives in a [`Slot`] within this one, so a plain local call allocates nothing. A call that must
-//! first wait for a position or a read level puts [`limited::run`] into the slot instead.
+//! The handler's future lives in a [`Slot`] within this one, so a local call without options allocates nothing. A call
+//! that must first wait for a position or a read level puts [`limited::run`] into the slot instead.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -22,10 +22,10 @@ pin_project_lite::pin_project! {
         node: &'a NodeInner,
         // Taken at the first poll.
         message: Option<M>,
-        // The options of the call, if it has any. Taken at the first poll. `poll_limited` then leaves an empty envelope
-        // here, which tells `poll_command` that later polls belong to `poll_limited` too.
+        // The options of the call, if it has any. Taken at the first poll. `poll_limited` then puts back an empty
+        // envelope as a marker, so that `poll_command` passes the later polls to `poll_limited` too.
         envelope: Option<Box<Envelope>>,
-        // Set at the first poll, if the call has a context.
+        // What the handler's nested calls inherit. Set at the first poll, if the call has a context.
         current: CurrentCall,
         #[pin]
         slot: Slot<'a, Answer<M::Reply, M::Error>>,
@@ -53,7 +53,7 @@ impl<'a, M: Request> CallFuture<'a, M> {
         self.envelope.get_or_insert_default()
     }
 
-    /// Replaces the context, which then inherits nothing.
+    /// Replaces the context. The call then inherits nothing from a calling handler.
     pub(crate) fn set_context(&mut self, context: Context) {
         let envelope = self.envelope_mut();
         replace_context(&mut envelope.context, context);
@@ -62,8 +62,9 @@ impl<'a, M: Request> CallFuture<'a, M> {
 
     /// Polls a query, whose handler may run once this node has reached the read `level`.
     ///
-    /// If the query must wait, this takes `level` and leaves none, so that later polls go directly to the slot. The slot
-    /// then holds a second `CallFuture`, and the call is counted by that one alone.
+    /// If the query must wait, this sets `level` to `None`, so that later polls go directly to the slot. The slot then
+    /// holds [`limited::run`], which awaits an inner `CallFuture` after the wait. Only the inner future goes through
+    /// `Future::poll`, so the bookkeeping there happens once per call.
     #[inline]
     pub(crate) fn poll_at(
         self: Pin<&mut Self>,
@@ -89,7 +90,7 @@ impl<'a, M: Request> CallFuture<'a, M> {
                 let node = *this.node;
                 let mut envelope = this.envelope.take();
                 if CurrentCall::is_set() {
-                    // Inherit now, so that the inherited deadline limits the wait.
+                    // Inherit the calling handler's context before the wait, so that its deadline limits the wait too.
                     envelope = Some(inherit(envelope));
                 }
                 this.slot.start(cx, || limited::run(node, message, envelope, level))
@@ -98,7 +99,8 @@ impl<'a, M: Request> CallFuture<'a, M> {
         }
     }
 
-    /// Polls a command. A handler with a `Tx` applies the deadline and the position itself; any other needs [`limited`].
+    /// Polls a command. If the caller has set a deadline or a position to wait for, a handler without a `Tx` is run
+    /// through [`limited`]. A handler with a `Tx` does not need that, since the command path applies those options.
     #[inline]
     pub(crate) fn poll_command(
         self: Pin<&mut Self>,
@@ -137,7 +139,7 @@ impl<M: Request> Future for CallFuture<'_, M> {
             HandlerScope::note_call::<M>(this.envelope.as_ref().map(|envelope| &envelope.context));
         }
         let mut polled = match this.message.take() {
-            // The fast path: the call has no options, and no calling handler passes any on.
+            // The fast path: the call has no options, and there is no calling handler to inherit options from.
             Some(message) if this.envelope.is_none() && !CurrentCall::is_set() => {
                 this.node.start(message, None, this.slot, cx)
             }
@@ -166,7 +168,7 @@ fn inherit(envelope: Option<Box<Envelope>>) -> Box<Envelope> {
     envelope
 }
 
-/// What the nested calls of the handler inherit. They get only the rest of the deadline.
+/// Returns what the handler's nested calls inherit. Their deadline is the time that is left of this call's deadline.
 fn current_call(node: &NodeInner, context: &Context) -> CurrentCall {
     let Some(deadline) = context.deadline else { return CurrentCall::of(context) };
     let host = Arc::clone(&node.context.host);

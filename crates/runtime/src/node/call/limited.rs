@@ -1,7 +1,7 @@
-//! Applies the deadline, the position and the read level of a call to a query, or to a command without a `Tx`.
+//! Enforces a call's deadline, position and read level, if the call is a query or a command without a `Tx`.
 //!
-//! For example, `node.ask(query).after(position)` waits here until the views have reached that position. A command with a
-//! `Tx` does not come here, since its path applies those options itself.
+//! For example, `node.ask(query).after(position)` waits here until the views have reached that position. A command with
+//! a `Tx` does not come here, since the command path applies those options itself.
 
 use std::any::TypeId;
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub(crate) async fn run<M: Request>(
     }
 }
 
-/// The time after which the handler of `message` is dropped; none if it may run for as long as it needs.
+/// The time after which the handler of `message` is dropped; `None` if it may run for as long as it needs.
 fn deadline_of(
     node: &NodeInner,
     message: TypeId,
@@ -60,7 +60,7 @@ fn deadline_of(
         return None;
     }
     let deadline = envelope.context.deadline?;
-    // The call of another application keeps its deadline itself.
+    // Do not time out an imported message here, since the call to the other application enforces the deadline.
     if node.applications.imported.contains(&message) {
         return None;
     }
@@ -69,7 +69,8 @@ fn deadline_of(
 
 #[cold]
 fn too_late(name: &str, is_command: bool, deadline: Duration) -> Fault {
-    // A query has no effect. The handler of a command may have had one.
+    // A query changes nothing, so it counts as not executed. A command's handler may already have changed something, so
+    // its outcome is unknown.
     let code = if is_command { FaultCode::DeadlineInDoubt } else { FaultCode::DeadlineBeforeStart };
     Fault::new(code, format!("the handler of `{name}` did not return within {deadline:?}"))
         .of_call()

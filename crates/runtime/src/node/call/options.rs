@@ -12,7 +12,7 @@ pub trait CallOptions: Sized {
     /// The context of the call, created if there is none.
     fn context_mut(&mut self) -> &mut Context;
 
-    /// Retries the command with this id.
+    /// Sets the command's message id. To retry a command, pass the id of the earlier call.
     #[must_use]
     fn id(mut self, id: MessageId) -> Self {
         self.context_mut().message_id = Some(id);
@@ -28,8 +28,9 @@ pub trait CallOptions: Sized {
         self
     }
 
-    /// Sets how long the [`key`](Self::key) is remembered: a day by default, and 30 days at most. The call that takes
-    /// effect determines the retention. Downtime does not count towards it. It has no effect on a call without a key.
+    /// Sets how long the [`key`](Self::key) is remembered: a day by default, and 30 days at most. Downtime does not
+    /// count. If several calls use the key, only the setting of the call that gets recorded applies. A call without a
+    /// key ignores this option.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -66,7 +67,8 @@ pub trait CallOptions: Sized {
         self
     }
 
-    /// Sets the tenant. It does not scope the [`key`](Self::key): a principal cannot use one key in two tenants.
+    /// Sets the tenant. The tenant is not part of the scope of the [`key`](Self::key), so a principal must not reuse a
+    /// key in another tenant.
     #[must_use]
     fn tenant(mut self, tenant: impl Into<Arc<str>>) -> Self {
         self.context_mut().tenant = Some(tenant.into());
@@ -97,15 +99,15 @@ pub trait CallOptions: Sized {
         self
     }
 
-    /// Reads no state older than `position`, which the caller has seen.
+    /// Makes the call read no state older than `position`, such as the position of the caller's last write.
     #[must_use]
     fn after(mut self, position: Position) -> Self {
         self.context_mut().after = Some(position);
         self
     }
 
-    /// Replaces the context. The call then inherits nothing. An id, a key, its retention, a deadline and a position
-    /// that are already set stay, unless `context` has its own.
+    /// Replaces the context, so that the call inherits nothing from a calling handler. These options keep their earlier
+    /// values unless `context` sets them: the id, the key, the key's retention, the deadline and the position.
     #[must_use]
     fn context(mut self, context: Context) -> Self {
         replace_context(self.context_mut(), context);

@@ -1,5 +1,7 @@
-//! The health warnings of a balanced cluster, whose nodes may have different services. They report a saga that the node
-//! which runs all sagas lacks, and a remote command for which no running node has a handler.
+//! The health warnings of a balanced cluster, whose nodes may have different services. There are two:
+//!
+//! - The node that runs all sagas of the cluster lacks a saga of this node.
+//! - No running node has a handler for a command that this node declares with `Builder::remote`.
 
 use crate::{Finding, FindingCode, Node};
 
@@ -13,7 +15,7 @@ pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {
         found.push(FindingCode::SagaMissing.finding(why));
     }
 
-    // If the leader has not announced its handlers, it may have any of them, so no handler is known to be missing.
+    // Report no missing handlers until the leader has announced its handlers, since a missing one may be among them.
     if leader != context.name && !directory.knows(&leader) {
         return;
     }

@@ -1,5 +1,5 @@
-//! The state that the health keeps between two calls: the checks that the program has registered, and the time at which
-//! each finding began.
+//! The state that is kept between two calls of `Node::health`: the checks that the program has registered, and the time
+//! at which each finding began.
 //!
 //! Most findings are computed anew for each call. To tell an operator that the disk has been nearly full since 10:00,
 //! the node must remember when it first saw that finding.
@@ -60,8 +60,8 @@ impl Checks {
         findings
     }
 
-    /// Gives a start time to each of the current `findings` that has none: the time at which the finding was first
-    /// seen, or `now` if it is new. The start times of findings that have ended are forgotten.
+    /// Fills in the missing start times of `findings`. Each gets the time at which it was first seen, or `now` if it is
+    /// new. The start times of findings that have ended are forgotten.
     pub(crate) fn set_start_times(&self, findings: &mut [Finding], now: Timestamp) {
         let mut start_times = self.start_times.lock();
         let earlier = std::mem::take(&mut *start_times);

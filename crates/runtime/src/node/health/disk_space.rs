@@ -5,8 +5,8 @@ use crate::{Finding, FindingCode, Node};
 /// Health is degraded below this much free space. A busy node writes this much within a minute.
 const LOW_BYTES: u64 = 256 << 20;
 
-/// The free bytes on the disk of the data directory. None if the node has no data directory, or if the file system does
-/// not report its free space.
+/// The free bytes on the disk of the data directory. `None` if the node has no data directory, or if the file system
+/// does not report its free space.
 pub(crate) fn free_disk_bytes(node: &Node) -> Option<u64> {
     let files = node.0.context.host.files();
     files.space(node.data_dir()?).ok()

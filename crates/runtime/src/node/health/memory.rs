@@ -17,10 +17,11 @@ pub(crate) struct ProcessMemory {
 }
 
 impl ProcessMemory {
-    /// Measures the process of `node`. None in a simulation, and on systems other than Linux.
+    /// Measures the process of `node`. `None` in a simulation, and on systems other than Linux.
     pub(crate) fn of(node: &Node) -> Option<Self> {
         let files = node.0.context.host.files();
-        // The files of the kernel report no length, which the host's `Files` needs for a read. So `std` reads them.
+        // Read with `std`: the host's `Files` needs a file's length to read it, and the kernel's files report no
+        // length.
         Self::read(&|path| std::fs::read_to_string(files.real_path(path)?).ok())
     }
 
@@ -40,7 +41,7 @@ impl ProcessMemory {
         Some(Self { resident, limit })
     }
 
-    /// The warning of a process that uses at least four fifths of its limit.
+    /// Returns a warning if the process uses at least four fifths of its limit.
     fn finding(self) -> Option<Finding> {
         if self.resident < self.limit / 5 * 4 {
             return None;

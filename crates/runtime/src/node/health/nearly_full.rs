@@ -28,10 +28,10 @@ pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {
     }
 }
 
-/// The warning for the subscriber or the table with the most failed events, if their number is near the limit.
+/// The warning for the subscriber or the SQL table with the most failed events, if their number is near the limit.
 ///
-/// All callers share the dead letters of a subscriber. So the events of one caller can fill them, and the subscriber
-/// then stops for all callers.
+/// The limit applies per subscriber, and not per caller. So the failed events of a single caller can reach it, and the
+/// subscriber then stops for all callers.
 fn dead_letters_warning(node: &Node) -> Option<String> {
     let most = node.0.context.limits.dead_letters;
 
@@ -74,7 +74,8 @@ fn warning(level: &FillLevel) -> Option<String> {
 
     // What happens at the limit.
     let then = match what {
-        // Keys have `keys_warning`. The log entries in flight reach their limit under any load, which is no problem.
+        // No warning for these two. `keys_warning` covers the keys, and it is normal under load for the log entries in
+        // flight to reach their limit.
         "keys" | "entries under way" => return None,
         "commands" => "commands wait and are then rejected: the node has reached its capacity",
         "queued effects" => {

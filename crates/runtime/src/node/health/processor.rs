@@ -12,7 +12,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 const USER_TICKS_INDEX: usize = 11;
 const SYSTEM_TICKS_INDEX: usize = 12;
 
-/// Totals of processor time, in seconds. Both are none in a simulation, and on systems other than Linux.
+/// Totals of processor time, in seconds. Both are `None` in a simulation, and on systems other than Linux.
 pub(crate) struct ProcessorSeconds {
     /// The time that the process has used.
     pub(crate) used: Option<f64>,

@@ -16,18 +16,18 @@ use crate::{Finding, FindingCode, Node};
 /// How long a rolling release may take to reach the leader. A record must be missing this long before the warning.
 const RELEASE_WAIT: Duration = Duration::from_mins(2);
 
-/// Watches for the records of all work of this program that runs on only one node of the cluster.
+/// Watches whether the schedules, cluster-wide subscribers and bridges of this program have their records.
 pub(super) struct UnstartedWork {
     expected: Vec<ExpectedRecord>,
 }
 
-/// The record that exists once some node has started one schedule, subscriber or bridge.
+/// The record of one schedule, subscriber or bridge. It exists once some node has started that work.
 struct ExpectedRecord {
     kind: WorkKind,
     /// The name of the schedule, the subscriber or the bridge.
     name: String,
     key: StreamName,
-    /// Since when the checks have found no record, on the clock of the host.
+    /// Since when the record has been missing, on the host's clock; `None` if the last check did not find it missing.
     missing_since: Option<Duration>,
 }
 
@@ -48,7 +48,8 @@ impl UnstartedWork {
 
     /// Looks for each record, and replaces the findings of the previous check.
     pub(super) async fn check(&mut self, node: &NodeContext) {
-        // A leader starts the work itself, and a node whose jobs are held does not expect any work to start.
+        // Check only on a follower, since a leader starts the work itself. Also skip a node that was started with
+        // CATGA_HOLD_JOBS, which does not expect any work to start.
         let relies_on_leader = !node.runs_here() && !node.supervisor.is_held();
         let now = node.host.now();
 

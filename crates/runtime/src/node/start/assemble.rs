@@ -1,5 +1,5 @@
-//! Makes the `Node` from what its builder has collected. This registers the handlers, and spawns the tasks that keep
-//! the session open and the tasks that read the journal.
+//! Makes the `Node` from what its builder has collected. This registers the handlers, and spawns the tasks that
+//! maintain the journal and those that read it.
 
 use std::mem::take;
 use std::sync::{Arc, OnceLock};
@@ -37,7 +37,7 @@ use crate::{Node, OpenListener};
 const LOG_TARGET: &str = "catga_runtime::node::builder::assembly";
 
 impl Assembly {
-    /// Makes the node, which takes over `tasks`. Its new subscribers begin after the offset `now`.
+    /// Makes the node, which takes over `tasks`. A subscriber that has no cursor yet begins after the offset `now`.
     pub(super) fn into_node(
         mut self,
         now: Offset,
@@ -104,8 +104,8 @@ impl Assembly {
         Node(node)
     }
 
-    /// Passes the declarations of the services to `commands`, and starts the dependencies of the services. Returns the
-    /// metrics of the node.
+    /// Passes the declarations of the services to `commands`. Also connects the `dependencies` (the outside systems
+    /// that the services call) to the node. Returns the metrics of the node.
     fn connect(&mut self, commands: &Commands, now: Offset) -> Arc<Metrics> {
         let context = &commands.node;
         commands.streams.tenants.rules.get_or_init(|| take(&mut self.wiring.tenants));
@@ -146,7 +146,8 @@ impl Assembly {
         jobs
     }
 
-    /// Spawns the projections, the tables and the subscribers. Returns the watch of the tables.
+    /// Spawns the projections, the tables and the subscribers. Returns the `TableWatch`, which takes this node out of
+    /// service while it cannot write a table that a peer can write.
     fn spawn_readers(
         &mut self,
         commands: &Arc<Commands>,
@@ -172,8 +173,8 @@ impl Assembly {
     }
 }
 
-/// Spawns the tasks that keep the session open, compact the journal and upgrade its engine. In a cluster, further tasks
-/// compare the releases of the members and exchange the announcements of balanced nodes.
+/// Spawns the tasks that keep the session open, compact the journal and upgrade its engine. In a cluster, a further
+/// task compares the releases of the members. Under balanced execution, another one tracks what each peer can run.
 fn spawn_journal_tasks(commands: &Arc<Commands>, tasks: &mut Vec<Task>) {
     let host = &commands.node.host;
     tasks.push(host.spawn("session", Box::pin(commands.ids.clone().keep_session_open())));

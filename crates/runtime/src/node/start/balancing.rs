@@ -1,11 +1,15 @@
 //! The steps and the errors of the start that concern only balanced nodes and their remote commands.
+//!
+//! With *balanced* nodes, any node runs handlers, and not just the leader. A command is *remote* if the program
+//! declares that other nodes have its handler.
 
 use crate::{Node, StartError, StartFault};
 
-/// Fetches the announcements of the peers of a balanced node, and then announces the node.
+/// Fetches each peer's announcement, which lists the work that the peer can run, and then announces this node. Does
+/// nothing unless the node is balanced.
 ///
 /// # Errors
-/// When no single node could run all sagas.
+/// When this node and a peer both have sagas, but none in common. One node must be able to run all sagas.
 pub(super) async fn join_peers(node: &Node) -> Result<(), StartError> {
     let commands = &node.0.commands;
     let Some(balance) = &commands.balancer.balance else { return Ok(()) };

@@ -41,16 +41,18 @@ impl Starting {
             let task = unknown_events::search(node.0.commands.clone(), bookmarks).await;
             node.0.tasks.lock().extend(task);
         }
-        // After the views, since peers send work to a node that has announced itself.
+        // Join the peers only now that the views have caught up, since peers send work to a node as soon as it has
+        // announced itself.
         if let Err(error) = join(&node, shard.as_deref()).await {
             stop_launched(&node).await;
             return Err(error);
         }
-        // Before the first command of the program, so that a new subscriber gets its events even if this node fails.
+        // Wait until each new subscriber has a cursor in the journal, before the program can send its first command.
+        // The subscriber then gets that command's events even if this node fails.
         node.0.subscriptions.wait_for_cursors(&node.0.commands).await;
         if let Some(hashing) = hashing {
-            // A snapshot is checked against the hash of the executable. Wait for that hash, so that even the first load
-            // of an aggregate can use its snapshot.
+            // An aggregate's snapshot is used only if this executable has written it, which is checked by the
+            // executable's hash. Wait for that hash, so that even the first load of an aggregate can use its snapshot.
             let _ = hashing.await;
         }
 
@@ -76,7 +78,8 @@ impl Starting {
     }
 }
 
-/// Records which shard the node is, and announces a balanced node to its peers. No later step can fail.
+/// Records in the journal which shard this node belongs to, if any, and announces a balanced node to its peers. This is
+/// the last step of the start that can fail.
 async fn join(node: &Node, shard: Option<&dyn ShardStart>) -> Result<(), StartError> {
     if let Some(shard) = shard {
         shard.record(&node.0.jobs.calls).await.map_err(journal_fault)?;
@@ -86,7 +89,7 @@ async fn join(node: &Node, shard: Option<&dyn ShardStart>) -> Result<(), StartEr
 
 /// Stops a node whose start fails after its launch.
 async fn stop_launched(node: &Node) {
-    // The scheduler does not run yet, and the shutdown waits for it.
+    // Start the scheduler just so that it can stop: the shutdown waits for the scheduler to report that it has ended.
     let scheduler = node.0.jobs.spawn_scheduler();
     node.shutdown().await;
     scheduler.await;
@@ -102,7 +105,8 @@ async fn start_jobs(
     let host = &inner.context.host;
     let jobs = &inner.jobs;
 
-    // Before the scheduler, so that the health names the jobs that this build cannot run as soon as the node serves.
+    // Rehearse the open sagas and sends, to find those that this build cannot run. Do so before the scheduler starts,
+    // so that the health reports them as soon as the node serves.
     let rehearsals = rehearse_at_start(&jobs.scheduler).await;
     inner.subscriptions.start_inboxes(&jobs.scheduler.handlers());
     let scheduler = jobs.spawn_scheduler();
@@ -120,7 +124,8 @@ async fn start_jobs(
     };
     let retention = host.spawn("retention", Box::pin(retention.run()));
 
-    // The test of a saga reads no health, and the checks would be most of the cost of its virtual time.
+    // Skip the periodic health checks in a saga test, which is recognized by its hook. Such a test does not read the
+    // health, and when it skips ahead in virtual time, the checks would take most of its running time.
     let checks = jobs.sagas.hook.is_none().then(|| {
         let checks = keep_checking(host.clone(), Arc::downgrade(inner));
         host.spawn("health", Box::pin(checks))

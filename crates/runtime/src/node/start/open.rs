@@ -1,4 +1,5 @@
-//! The first stage of the start: opens the databases of the tables, and this node's session in the journal.
+//! The first stage of the start. It starts the supervisor, opens the databases of the tables, makes the node's context,
+//! and opens the node's session in the journal.
 
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ impl Starting {
             self.is_held,
             self.assembly.profiler.clone(),
         );
-        // Before the session, so that a node whose tables cannot be opened has written nothing to the journal.
+        // Open the tables before the session, so that a node that fails here has written nothing to the journal.
         self.open_tables(&supervisor).await?;
 
         let context = self.context(supervisor);

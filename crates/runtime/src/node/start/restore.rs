@@ -1,7 +1,8 @@
 //! The second stage of the start: checks that this program may use the journal, and completes the restore of a backup.
 //!
-//! A restore leaves a restore point in the data directory. No other node can join until the last step of this stage has
-//! removed it. So no peer gets a journal in which an erased person is back.
+//! A backup still has the people who were erased after it was made, so this stage erases them again. Until then, no
+//! peer may copy the journal. A restore therefore leaves a file in the data directory, the *restore point*. No other
+//! node can join while that file exists, and the last step of this stage removes it.
 
 use std::sync::Arc;
 
@@ -17,10 +18,10 @@ use crate::maintenance::upgrades::engine_upgrade::EngineUpgrade;
 use crate::maintenance::upgrades::new_journal::activate_version;
 use crate::views::copies::Recovery;
 
-/// What the next stage needs from this one.
+/// What the next stage, `resume`, needs from this one.
 pub(super) struct Restored {
     pub(super) recovery: Recovery,
-    /// The offset before the erasures that this start has repeated, if there were any.
+    /// The journal's offset just before this start erased people again; `None` if nobody had to be erased.
     pub(super) before_erasures: Option<Offset>,
 }
 
@@ -38,8 +39,9 @@ impl Starting {
             &wiring.tables,
             wiring.table_backend.as_ref(),
         );
-        // Adopt the views of the backup while the restore point still keeps other nodes from joining. A node that joins
-        // asks for copies of these views.
+        // Install the views that came with the backup as this node's own, unless this release is too old to read the
+        // journal. Do so while the restore point still keeps other nodes from joining, since a joining node asks for
+        // copies of these views.
         if commands.releases.outdated().is_none() {
             let adopted = recovery.adopt_restored(&mut self.assembly.table_projectors).await;
             adopted.map_err(StartError::new)?;
@@ -49,33 +51,43 @@ impl Starting {
         Ok(Restored { recovery, before_erasures })
     }
 
-    /// Returns the offset before the repeated erasures, if there were any.
+    /// Checks that this program may use the journal, and makes the changes that a new or a restored journal needs.
+    /// Returns the value for [`Restored::before_erasures`].
     async fn prepare_journal(&mut self, commands: &Arc<Commands>) -> Result<Option<Offset>, Fault> {
         let journal = &*self.parts.journal;
         let data_dir = self.parts.data_dir.as_deref();
         let catalog = &self.assembly.catalog;
 
-        // First, since the engine version decides which records the later steps may write.
+        // On a new journal, activate a newer engine version if all members support one. This comes first, since the
+        // engine version decides which records the later steps may write.
         Box::pin(activate_version(commands)).await?;
-        // Before this node encrypts anything, and so before the erasures.
+        // Fail if this node's root keys cannot decrypt the personal data in the journal. This must happen before the
+        // node encrypts anything, and so before the erasures below.
         check_root_keys(commands).await?;
-        // A program on the wrong journal must fail before the steps that change that journal.
+        // Fail if the program is on the wrong journal, before the steps below change that journal. The first check
+        // fails if the journal belongs to another shard than the program. The second fails if the program has a module
+        // that has moved from this journal to another application.
         Box::pin(identity::check(journal, self.assembly.shard.as_deref())).await?;
         Box::pin(check_not_handed_over(journal, catalog)).await?;
-        // Before any command or subscriber runs. Unlike jobs, these do not wait until an operator resumes a restored
-        // journal.
+        // This step matters only while the move of a module to another application is incomplete. If the program from
+        // before the move is starting, record that. Its new work makes the data of the move stale, so the move must not
+        // be completed with that data. Record it before any command or subscriber runs: unlike jobs, they do not wait
+        // until an operator resumes a restored journal.
         Box::pin(note_former_program(commands, catalog)).await?;
 
-        // Before the restore point is removed, since only the restore point shows that this step is needed.
+        // After a restore, close the sessions of the nodes that ran when the backup was made, so that they no longer
+        // count as members. Do so while the restore point exists, since nothing else shows that this step is needed.
         let upgrade = EngineUpgrade(commands.clone());
         Box::pin(upgrade.close_restored_sessions(data_dir)).await?;
-        // Before any view or subscriber reads the journal, and before any peer can copy it.
+        // After a restore, erase the people who were erased since the backup was made. Do so before any view or
+        // subscriber reads the journal, and before any peer can copy it.
         let mut before_erasures = None;
         if let Some(dir) = data_dir {
             before_erasures = erase_again(commands, &*self.host.files(), dir).await?;
         }
 
-        // Last, since it removes the restore point, and other nodes can join then.
+        // Add the restore, if there was one, to the journal's list of restores (its lineage), and give that list to the
+        // subscribers. This comes last, since it removes the restore point, which lets other nodes join.
         Box::pin(self.assembly.subscriptions.resume_lineage(commands, data_dir)).await?;
         Ok(before_erasures)
     }

@@ -23,16 +23,17 @@ use crate::{StartError, ViewStore};
 /// What the launch needs from the earlier stages.
 pub(super) struct Resumed {
     pub(super) commands: Arc<Commands>,
-    /// False if a newer release has outdated this one.
+    /// False if this release is outdated: the journal has an event schema from a newer release that it cannot read.
     pub(super) is_current: bool,
     /// The offset after which a new subscriber begins.
     pub(super) now: Offset,
-    /// The reading of the clocks before this process, by which the scheduler counts a downtime.
+    /// The journal time and the wall time as last recorded before this process started. The scheduler compares them
+    /// with the current clocks to find out how long no node was running.
     pub(super) last_reading: Option<LastReading>,
     pub(super) stored_views: Vec<Arc<dyn StoredView>>,
-    /// Where the search for unknown events notes how far it has come.
+    /// The files in which the search for events with unknown names (`unknown_events::search`) saves its progress.
     pub(super) bookmarks: Option<NamedFiles>,
-    /// Hashes the executable, by which the snapshots of aggregates are checked.
+    /// The task that hashes the executable. The hash tells whether this build has written an aggregate's snapshot.
     pub(super) hashing: Option<Task>,
 }
 
@@ -43,11 +44,12 @@ impl Starting {
         restored: Restored,
     ) -> Result<Resumed, StartError> {
         let Restored { recovery, before_erasures } = restored;
-        // Before any handler runs, since its timers would replace the reading.
+        // Read the last recorded clock times before any handler runs, since each effect that sets a timer overwrites
+        // them.
         let last_reading = Box::pin(LastReading::read(&commands.node, &Jobs::queues())).await;
         let is_current = commands.releases.outdated().is_none();
-        // Before any view is loaded. A view may have to begin again at the first event, so retention must not forget
-        // any further events.
+        // Delete this node's report of how far it has read the journal. Without that report, retention forgets no
+        // further events. Do so before any view is loaded, since a view may have to be rebuilt from the first event.
         Box::pin(withdraw_report(&commands)).await;
 
         let bookmarks = self.parts.views.as_ref().map(ViewStore::bookmark_files);
@@ -57,7 +59,8 @@ impl Starting {
             hashing = self.resume_views(&commands, &recovery).await?;
         }
 
-        // New subscribers get the repeated erasures, since they may delete copies outside of the journal.
+        // After a restore, this start may have erased people again. Let new subscribers begin before those erasures: a
+        // subscriber may need them to delete personal data that it has copied out of the journal.
         let journal = &self.parts.journal;
         let now = before_erasures.unwrap_or_else(|| journal.applied().get());
         if let Some(cursors) = self.parts.cursors.take() {
@@ -80,7 +83,8 @@ impl Starting {
         let journal = &self.parts.journal;
         let tables = &mut self.assembly.table_projectors;
 
-        // First, since a copy from another member replaces the files that the next steps read.
+        // Download the view copies that this node needs from other members. This comes first, since a copy replaces the
+        // files that the next steps read.
         let peers = commands.node.peers.as_deref();
         let fetched = without_leading(recovery.fetch(tables), &**host, &self.name, peers).await;
         fetched.map_err(StartError::new)?;
@@ -92,7 +96,8 @@ impl Starting {
         let projectors = &self.assembly.wiring.projectors;
         projections::resume(projectors, host, &store, journal).await.map_err(journal_fault)?;
 
-        // A snapshot is valid only for the build that has written it.
+        // Use no aggregate snapshots if the host cannot identify the build, since a snapshot is valid only for the
+        // build that has written it.
         if host.build_id().is_none() {
             return Ok(None);
         }

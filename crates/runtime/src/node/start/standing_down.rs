@@ -39,7 +39,7 @@ pub(super) async fn without_leading<T>(
     }
 }
 
-/// The voter that should lead in place of the node `own`; none unless `own` leads.
+/// The voter that should lead in place of the node `own`; `None` unless `own` leads.
 ///
 /// The successor is the next available voter by name, and after the last name comes the first. So the leadership goes
 /// round the cluster, and does not bounce between two nodes that both wait for their views.

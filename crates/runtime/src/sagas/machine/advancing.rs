@@ -14,7 +14,7 @@ use crate::sagas::records::event::SagaChange;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::replay::function::Function;
 
-/// The size of pending events above which an effect is committed before the saga continues.
+/// Once the pending events exceed this size, the worker commits them before the saga continues.
 const BATCH_BYTES: usize = 1 << 20;
 
 impl Machine {
@@ -29,7 +29,7 @@ impl Machine {
             match self.advance_once() {
                 Ok(true) => {}
                 Ok(false) => break,
-                // The loop goes on, since a saga that is cancelled ends although it is blocked.
+                // Keep looping after the block: a saga that is also cancelled must still end.
                 Err(blocker) => self.block(blocker),
             }
         }
@@ -40,8 +40,8 @@ impl Machine {
         self.set_alarms();
     }
 
-    /// Ends the function, moves the saga towards its end, or records one result. Returns false if none of these is
-    /// possible.
+    /// Makes one move: records the function's outcome, moves the saga towards its end, or records one result. Returns
+    /// false if none of these is possible.
     fn advance_once(&mut self) -> Result<bool, Blocker> {
         let has_outcome = self.run.saga.history.outcome.is_some();
         self.check_for_unread_signals();
@@ -54,7 +54,8 @@ impl Machine {
             self.run.cancel_reason = Some(BY_DEADLINE.to_owned());
         }
 
-        // A cancel unblocks a paused saga. Its function might block it again, so the saga ends without the function.
+        // Cancelling a paused saga unblocks it. The saga then ends without running its function, which might only block
+        // it again.
         let is_cancelled = self.run.cancel_reason.is_some();
         if is_cancelled && !has_outcome {
             self.has_lost_function |= self.run.saga.record.block.take().is_some();
@@ -72,7 +73,8 @@ impl Machine {
         } else if self.has_lost_function {
             self.cancel_if_idle()
         } else {
-            // The function still gets the results of running steps, since a `keep` or its answer may follow them.
+            // Although the saga is cancelled, the function still gets the results of its running steps. It may then
+            // answer, or call `saga.keep()`, which exempts the steps that have succeeded so far from compensation.
             self.run_function()? || self.cancel_if_idle()
         };
         if has_advanced {
@@ -103,8 +105,8 @@ impl Machine {
 
     /// The next result to record, from an attempt on this node, a wait or a timer.
     ///
-    /// Timers come last. The exception is a timer that was due before the next event happened, or before the awaited
-    /// stream ended: of an event and a timer that are both ready, the earlier one completes first.
+    /// Timers come last, unless the next result is an event (or the end of an awaited stream) and a timer was due
+    /// before it. For example, a timer that was due at 10:00 completes before an event from 10:05.
     fn next_result(&mut self) -> Option<UnrecordedResult> {
         let run = &self.run;
         let signal_time = self.attempts.results.front().and_then(|next| match &next.result {
@@ -119,7 +121,8 @@ impl Machine {
             .or_else(|| run.next_timer(None, self.function.as_deref()))
     }
 
-    /// Asks for a read of the signals if the saga needs one although it has had no wake-up.
+    /// Asks for a read of the signals (awaited events and the ends of children) if the saga needs one even without a
+    /// wake-up. `Signals::needs_read` lists the cases.
     fn check_for_unread_signals(&mut self) {
         let run = &mut self.run;
         if let Some(function) = self.function.as_deref()
@@ -140,8 +143,9 @@ impl Machine {
         };
         let replayed = function.replay(&self.run.saga.history);
 
-        // If the function fails while it is matched to recorded steps, nothing that it asks for is planned. Its release
-        // may be wrong and can be rolled back, but a recorded `keep` cannot.
+        // If the function fails, `plan_before_pause` still records its last `keep`, compensation and deadline requests.
+        // Skip that if the failure came while the requests were being matched to the recorded steps. Such a failure
+        // suggests a wrong release, and rolling the release back would not undo a recorded `keep`.
         let is_mismatch = replayed.as_ref().is_err_and(|blocker| blocker.step.is_some());
         let fits_history =
             (was_started && !is_mismatch) || replayed.is_ok() || function.has_claimed_all();
@@ -155,8 +159,8 @@ impl Machine {
         }
         let (answer, next_input) = planned?;
 
-        // The function has ended without asking for some recorded step. A release may have run that step a second time
-        // under another name.
+        // If the function has ended without asking for some recorded step, check whether a release has renamed that
+        // step and so run it twice.
         let has_ended = answer.is_some() || next_input.is_some();
         if has_ended && !function.has_claimed_all() {
             function.report_repeated(&self.run.scheduler.node, &self.run.saga.history);
@@ -184,8 +188,8 @@ impl Machine {
     /// Records the answer of a cancelled saga, unless its function may still get a result. Returns true if it has
     /// recorded the answer.
     ///
-    /// Such a result can come from a running attempt, from a deferred step, or from another application whose step
-    /// cannot be compensated.
+    /// Such a result can come from a running attempt, from a deferred step (whose result is stored but not delivered
+    /// yet), or from a step that runs in another application and has no compensation.
     fn cancel_if_idle(&mut self) -> bool {
         let run = &self.run;
         let function = self.function.as_deref();

@@ -1,8 +1,9 @@
-//! Sets the alarms of a saga: the times at which the scheduler must give it a worker. The next effect writes a pointer
-//! for each alarm.
+//! Sets the alarms of a saga: the times at which the scheduler must give it a worker. For each alarm, the next effect
+//! writes a *pointer*: a record that tells the scheduler when the saga is due.
 //!
-//! A saga with work to do has one `ready` alarm, so that the next owner continues it after a crash. A waiting saga has
-//! at most one alarm on each clock, for its next timer, deadline or retry.
+//! A saga with work to do has one `ready` alarm, which is due at once, so that another node continues the saga after a
+//! crash. A waiting saga has at most one alarm on each clock (journal time and wall time), for its next timer, deadline
+//! or retry.
 
 use super::Machine;
 use crate::scheduler::time::{Clock, Time};
@@ -13,11 +14,12 @@ impl Machine {
         if self.run.saga.has_ended() {
             self.run.saga.record.alarms.clear();
         } else if !self.has_work() {
-            // The saga has come to rest, so a later block is a new one, and gets its own time.
+            // The saga waits, so forget when it was last blocked (paused or stuck). A later block counts as a new one.
             self.run.saga.record.retried_block_ms = 0;
             self.run.saga.record.alarms = self.next_due_times();
         } else if !self.run.saga.record.is_running() {
-            // A running saga keeps its `ready` alarm, so that its pointer is not rewritten by each effect.
+            // The saga starts running. One that runs already keeps its `ready` alarm, so that its pointer is not
+            // rewritten by each effect.
             self.run.saga.record.alarms = vec![self.run.now.ready()];
         }
     }

@@ -1,4 +1,5 @@
-//! Starts and polls the attempts that a saga makes on this node, both at steps and at compensations.
+//! Starts and polls the attempts that a saga makes on this node, both at steps and at compensations. Also watches them
+//! for stalls and timeouts, and chooses which result is recorded next.
 //!
 //! | the step is | its attempt runs |
 //! |---|---|
@@ -32,7 +33,8 @@ pub(super) const PARALLEL_MAX: usize = 256;
 /// The attempts of one saga that run on this node, and the results that wait to be recorded.
 #[derive(Default)]
 pub(super) struct Attempts {
-    /// The attempts at calls and at commands without a `Tx`, by step. An attempt stays until its end is recorded.
+    /// The attempts at `saga.run` calls and at commands without a `Tx`, by step. An attempt stays until its end is
+    /// recorded.
     running: VecMap<u32, StepAttempt>,
     /// The results of handlers and of waits, in the order in which they are to be recorded.
     pub(super) results: VecDeque<UnrecordedResult>,
@@ -66,8 +68,8 @@ impl Attempts {
         self.results.clear();
     }
 
-    /// The steps for which a first attempt or a retry is due. Once the run has an outcome, that is at most the step
-    /// whose compensation comes next.
+    /// The steps for which a first attempt or a retry is due. Once the run has an outcome (its function has ended or
+    /// was cancelled), this yields at most one step: the next one to compensate.
     pub(super) fn runnable(
         &self,
         run: &Run,
@@ -105,7 +107,8 @@ impl Attempts {
     ) -> Option<TxCommand> {
         let mut tx_command = None;
         for step in self.runnable(run, function.as_deref()).collect::<Vec<_>>() {
-            // `runnable` knows only that the function has polled the step. A probe shows whether it still awaits it.
+            // Skip the step if the function no longer awaits it, as after it has lost a `select`. `runnable` only knows
+            // that the step was polled earlier; `probe` polls the function again to find out.
             if let Some(function) = &mut function {
                 self.has_polled_function = true;
                 if !function.probe(step) {
@@ -163,8 +166,9 @@ impl Attempts {
             run.dequeue(step, function.as_deref());
         }
 
-        // `dequeue` may have added events, and the effect of a command with a `Tx` cannot carry them. So the worker
-        // commits them first, and gets the command in its next pass.
+        // Return no command if events are pending, as when `dequeue` has just started a step's time limit. The
+        // command's effect cannot carry those events, so the worker commits them first, and gets the command in its
+        // next pass.
         if run.saga.pending.events.is_empty() { tx_command } else { None }
     }
 
@@ -206,8 +210,8 @@ impl Attempts {
 
     /// Lets the supervisor watch each awaited attempt for a stall.
     ///
-    /// An attempt at a step with a `within` may be long on purpose. It counts as stalled only after
-    /// `limits.attempt_timeout`, when any other attempt would time out.
+    /// If a step has its own time limit (`.within(…)`), its attempts may be long on purpose. Such an attempt counts as
+    /// stalled only after `limits.attempt_timeout`, the time after which other attempts time out.
     pub(super) fn watch(&mut self, run: &Run, function: Option<&Function>, work: &Work) {
         let attempt_timeout = run.scheduler.node.limits.attempt_timeout;
         for (step, attempt) in self.running.iter_mut() {
@@ -220,7 +224,8 @@ impl Attempts {
         }
     }
 
-    /// The steps whose running attempts the saga waits for. That leaves out a step which the function only holds.
+    /// The steps whose running attempts the saga waits for. That leaves out a step whose future the function keeps but
+    /// does not poll.
     pub(super) fn awaited(&self, function: Option<&Function>) -> impl Iterator<Item = u32> {
         let steps = self.running.keys().copied();
         steps.filter(move |step| function.is_none_or(|function| function.awaits(*step)))
@@ -231,8 +236,13 @@ impl Attempts {
         self.awaited(function).filter_map(|step| self.running[&step].timeout)
     }
 
-    /// Takes the next result, in this order: an ended call, a deferred step that the function awaits, a queued result
-    /// of a handler or a wait, and an attempt that has timed out.
+    /// Takes the next result. The sources are tried in this order:
+    ///
+    /// 1. A `saga.run` call that has ended.
+    /// 2. A *deferred* step that the function now awaits. Its result was stored, since it came while the function was
+    ///    not awaiting the step.
+    /// 3. The queued result of a handler or a wait.
+    /// 4. An attempt that has timed out.
     pub(super) fn next_ended(
         &mut self,
         run: &Run,

@@ -1,16 +1,17 @@
 //! Records what the compensation of a step has done, and sends a second compensation where one is needed.
 //!
-//! Compensations begin once the run has an outcome. They run one at a time, the last step first, and without the saga's
-//! function. An attempt at a compensation starts and ends like an attempt at a step, under the number of that step.
+//! A *compensation* is the command that undoes a step. Compensations begin once the run has an outcome: its function
+//! has ended, or the saga was cancelled. They run one at a time, the last step first, and without the saga's function.
+//! An attempt at a compensation starts and ends like an attempt at a step, under the number of that step.
 //!
 //! | the attempt | then | in |
 //! |---|---|---|
 //! | replies | the step is compensated | [`Run::change_for_compensation`] |
-//! | fails, or times out | **it is retried like a step**, but without a policy | [`retries`](super::retries) |
+//! | fails, or times out | **it is retried like a step**, but without a retry policy | [`retries`](super::retries) |
 //! | has failed for `limits.retry_period` | the saga is stuck | [`retries`](super::retries) |
 //! | is rejected, or ends with a permanent fault | the saga is stuck | [`Run::change_for_compensation`] |
 //!
-//! A stuck saga goes on when an operator retries, skips or replaces the compensation. Apart from all retries, a
+//! A stuck saga goes on when an operator retries, skips or replaces the compensation. Independently of any retries, a
 //! successful compensation may be [sent once more](Run::repeat_compensation_later) a day later.
 
 use std::time::Duration;
@@ -26,11 +27,11 @@ use crate::command::stored::StoredCommand;
 use crate::sagas::records::event::{SagaChange, StepKind};
 use crate::sagas::records::record::Blocker;
 
-/// The delay before the compensation of an external step that did not succeed is sent once more.
+/// How long to wait before a compensation is sent a second time; see [`Run::repeat_compensation_later`].
 const REPEAT_AFTER: Duration = Duration::from_hours(24);
 
 impl Run {
-    /// The step whose compensation comes next. None if the saga is stuck, or if another application runs that
+    /// The step whose compensation comes next. `None` if the saga is stuck, or if another application runs that
     /// compensation.
     pub(super) fn next_local_compensation(&self) -> Option<u32> {
         let (step, _) = self.saga.history.next_compensation()?;
@@ -45,7 +46,8 @@ impl Run {
             Ok((entry, payload)) => {
                 StoredCommand { schema: entry.schemas.version, payload, ..stored }
             }
-            // A compensation that this build cannot read makes the saga stuck, so this command never runs.
+            // Return an unreadable compensation unchanged. It never runs, since `end_if_compensated` blocks the saga
+            // first.
             Err(_) => stored,
         })
     }
@@ -76,7 +78,8 @@ impl Run {
         Ok(SagaChange::Compensated(()))
     }
 
-    /// Sends the compensation of `step` once more after [`REPEAT_AFTER`], if the step is external and did not succeed.
+    /// Sends the compensation of `step` once more after [`REPEAT_AFTER`], if the step did not succeed and is
+    /// *external*. An external step acts outside of the journal, so it may take effect although no success is recorded.
     ///
     /// Suppose a request to charge a card times out, and reaches the bank only after the refund. The second refund then
     /// undoes the charge. It is an ordinary send, so the saga does not wait for it.
@@ -102,7 +105,8 @@ impl Run {
         }
         let Some(command) = &step.plan.compensation else { return };
 
-        // Only the program's own compensation is written to be repeated, not one that an operator has put in its place.
+        // Do not repeat a compensation that an operator has substituted. Only the program's own is written to be safe
+        // to repeat.
         if step.planned_compensation.as_ref().is_some_and(|planned| *planned != command.name) {
             return;
         }
@@ -125,7 +129,7 @@ impl Machine {
     pub(super) fn block_at_result(&mut self, step: u32, blocker: Blocker) {
         self.block(blocker);
 
-        // The reason is read back from the record, since `block` has cleaned it.
+        // Read the reason back from the record, where `block` has stored it with any personal data protected.
         let saga = &mut self.run.saga;
         if saga.history.outcome.is_some()
             && let Some(blocker) = &saga.record.block

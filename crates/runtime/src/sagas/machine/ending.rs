@@ -25,14 +25,15 @@ use crate::sagas::replay::function::Function;
 use crate::sagas::waits::cursors::CursorRecords;
 
 impl Run {
-    /// The event that records the `answer` of the function. Returns a blocker if the answer is too large.
+    /// The event that records the `answer` of the function. If the answer is too large, returns a `Blocker`: the reason
+    /// why the saga cannot go on.
     pub(super) fn answer_event(
         &self,
         mut answer: StepResult,
         watch: ErrorWatch,
     ) -> Result<SagaChange, Blocker> {
-        // Each fault becomes `saga-failed`. Its original code could wrongly tell the caller that nothing was executed,
-        // or that a retry helps.
+        // Replace the code of any fault with `saga-failed`. The original code could wrongly tell the caller that
+        // nothing was executed, or that a retry helps.
         if let StepResult::Fault(fault) = &mut answer {
             let text = self.scheduler.node.error_texts.clean(watch, &*fault);
             let message = format!("saga {} has failed: {}", self.saga.id, shortened(&text));
@@ -62,7 +63,8 @@ impl Run {
     pub(super) fn close(&mut self, outcome: SagaChange, attempts: &mut Attempts) {
         attempts.results.clear();
         self.signals.stream_ends.clear();
-        // A compensation counts its failures under the number of its step, and must begin without those of the step.
+        // Clear the steps' failures. A compensation's failures are stored under its step's number, and must start at
+        // zero.
         self.saga.failures.clear();
 
         for step in 0..self.saga.history.steps.len() as u32 {
@@ -71,7 +73,7 @@ impl Run {
             }
         }
 
-        // A child may have ended already, and then sends no further wake-up.
+        // If there are children, read their state now: a child that has already ended sends no further wake-up.
         self.signals.is_unread = !self.saga.history.children.is_empty();
         self.push(0, outcome);
     }
@@ -87,7 +89,8 @@ impl Run {
             let checked = self.scheduler.catalog.check_compensation(command);
             checked.map_err(|why| Blocker::by_code(why).at(step))?;
 
-            // If another application runs the compensation, that must be recorded before the first attempt.
+            // If another application runs the compensation, record which one (the `Called` event) before the first
+            // attempt.
             let may_need_callee = self.has_links() && !history.step(step).has_remote_compensation();
             let is_detached = false;
             return Ok(may_need_callee && self.bind_if_imported(step, command.clone(), is_detached));
@@ -107,7 +110,9 @@ impl Run {
             return Ok(true);
         }
 
-        // The saga must not leave records of event cursors behind. The next read of its signals removes them.
+        // Do not end while there may be cursor records, which say what events the saga and its children have received.
+        // Ask for another read of the saga's *signals* (awaited events and ends of children), which removes such
+        // records.
         if self.saga.cursor_records != CursorRecords::Absent {
             self.signals.is_unread = true;
             return Ok(false);
@@ -127,7 +132,8 @@ impl Run {
         self.saga.begin_run(self.now, start);
         self.open = OpenSteps::default();
         self.signals = Signals::of(&self.saga.history, self.now);
-        // The worker commits first. Otherwise `advance` would loop forever for a function that only calls `again`.
+        // Let the worker commit before the next run starts. Otherwise `advance` would loop forever for a function that
+        // only calls `again`.
         self.must_advance_again = true;
     }
 }

@@ -32,7 +32,7 @@ pub(super) struct EventWait<'a> {
     pub(super) stream: StreamName,
     /// True for an event of the awaited type.
     pub(super) matches: fn(&RecordedEvent) -> bool,
-    /// The wait sees only the events after this cursor.
+    /// The wait sees only the events after this position. Usually it is the last matching event that the saga received.
     pub(super) cursor: EventCursor,
 }
 
@@ -81,14 +81,15 @@ impl EventWait<'_> {
             limit = READ_MAX.min(2 * limit);
             let is_done = found.is_some() || scan.at >= end;
 
-            // A stretch without a match is shared with other waits, unless it is too short to save a read.
+            // Note a stretch without a match in `searched`, so that other waits can skip it. A stretch of fewer than
+            // `READ_MIN` events is not noted, since skipping it would save no read.
             if let Some(first_version) = first_passed
                 && let Some(last) = passed.last()
                 && last.meta.version + 1 >= first_version + READ_MIN as u64
             {
                 let last = EventCursor::of(&last.meta);
                 let known_upto = searched.add(self.search_key(), first_version, last);
-                // Another wait has searched further, so this one continues from there.
+                // If another wait has searched further, continue from there.
                 if known_upto.version > last.version {
                     scan.at = Offset(known_upto.offset - 1);
                     scan.index = None;
@@ -104,7 +105,7 @@ impl EventWait<'_> {
         }
     }
 
-    /// The end of the awaited stream. None unless the stream has ended at the offset `end` or before.
+    /// The end of the awaited stream. `None` unless the stream has ended at the offset `end` or before.
     pub(super) async fn stream_end(&self, end: Offset) -> Result<Option<StreamEnd>, Fault> {
         let journal = &*self.node.journal;
         let stream = &self.stream;
@@ -113,7 +114,8 @@ impl EventWait<'_> {
         let ending = last.filter(|event| event.boundary() == Some(Boundary::End));
         let place = ending.map(|event| (event.meta.position.offset, event.meta.at));
         let Some((offset, at)) = place else { return Ok(None) };
-        // The search has stopped at `end`, so the awaited event may still lie between there and the stream's end.
+        // Ignore a stream end that lies after the offset `end`. The search stopped there, so the awaited event may
+        // still lie in between.
         if offset > end {
             return Ok(None);
         }
@@ -131,7 +133,7 @@ impl EventWait<'_> {
     ///
     /// That cannot happen afterwards, since a recorded wait keeps retention from forgetting its events.
     pub(super) async fn began_too_late(&self) -> Result<bool, Fault> {
-        // This check needs no read, and usually decides: no stream has forgotten anything since the cursor.
+        // The usual case, which needs no read: all forgotten events of the journal lie before the cursor.
         if self.node.journal.forgotten_upto().0 < self.cursor.offset.max(1) {
             return Ok(false);
         }
@@ -145,7 +147,8 @@ impl EventWait<'_> {
         Ok(waits_since > forgotten_at.0)
     }
 
-    /// The offset of the effect by which the stream has forgotten events after the cursor. None if it has all of them.
+    /// If retention has forgotten some of the stream's events after the cursor, returns the offset of the effect that
+    /// did so. Otherwise returns `None`.
     async fn forgotten_at(&self) -> Result<Option<Offset>, Fault> {
         let Some(mark) = self.node.journal.record(&KeptFrom::key(&self.stream)).await? else {
             return Ok(None);

@@ -1,4 +1,5 @@
-//! Handles the end of an attempt on this node, of a wait, or of a timer.
+//! Handles the end of a saga's local attempt, wait or timer. What is recorded depends on whether the saga's function
+//! still awaits the step:
 //!
 //! | the end is | and the function | then |
 //! |---|---|---|
@@ -7,8 +8,10 @@
 //! | an error | awaits or holds the step | [`Machine::schedule_retry`] records the failed attempt |
 //! | either | has dropped the step | nothing is recorded |
 //!
-//! A result is a reply, a rejection, an event, or a fault that ends the step. A compensation runs without the function,
-//! and counts as awaited. [`remote_answers`](super::remote_answers) handles the attempts in other applications.
+//! The function *only holds* a step if it keeps the step's future without polling it, as with the pinned loser of a
+//! `select`. A result is a reply, a rejection, an event, or a fault that ends the step. A compensation runs without the
+//! function, and counts as awaited. [`remote_answers`](super::remote_answers) handles the attempts in other
+//! applications.
 
 use catga_core::saga::StepResult;
 
@@ -27,7 +30,7 @@ impl Machine {
         }
 
         if let Some(function) = &mut self.function {
-            // A step that the function has dropped is no longer among its open steps.
+            // Record nothing if the function has dropped the step, which is then missing from `function.open`.
             let Some(&OpenRequest { id: request_id, .. }) = function.open.get(&step) else {
                 return;
             };
@@ -36,7 +39,7 @@ impl Machine {
             {
                 return self.defer(step, result);
             }
-            // After a timeout, the call is still running within the function.
+            // Abort the step's `saga.run` call, if any. After a timeout, it is still running within the function.
             function.driver.abort_call(request_id);
         }
 
@@ -66,7 +69,8 @@ impl Machine {
             Ok(StepResult::Fault(fault)) if self.attempts.get(step).is_some() => {
                 Ok(StepResult::Fault(texts.clean_fault(self.error_watch, fault)))
             }
-            // A fault that comes from no running attempt is already recorded, or was cleaned where it arose.
+            // A fault of a step without a running attempt needs no cleaning. It was either read from the journal, or
+            // cleaned where it arose.
             Ok(result) => Ok(result),
             Err(error) => Err(error.cleaned(texts, self.error_watch)),
         }
@@ -92,10 +96,11 @@ impl Machine {
 
     /// Withholds the result of a step that the function holds but does not await.
     ///
-    /// The step must not complete, since the function may never see the result. A success that it has not seen must be
-    /// compensated, and an event that it has not seen must not be consumed.
+    /// The step must not count as completed, since the function may never see the result. If it never does, a
+    /// successful step must be compensated, and an event must stay available for a later wait.
     fn defer(&mut self, step: u32, result: StepResult) {
-        // An event, the answer of a child and a timeout need no record, since they are found again later.
+        // An event, a child's answer and a timeout are not recorded, since they can be found again later. If the step
+        // waits for an event or a child, ask for another read of the journal to find its result again.
         self.run.signals.is_unread |= self.run.step(step).plan.kind().is_wait();
 
         // The result of an attempt is recorded, so that the attempt is not repeated.

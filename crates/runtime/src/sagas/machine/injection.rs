@@ -17,9 +17,9 @@ use crate::sagas::replay::function::Function;
 use crate::scheduler::Scheduler;
 use crate::{AttemptFuture, DueAttempt, SagaHook};
 
-/// The future that `hook` runs in place of the attempt at `step`. None if the real attempt is to run.
+/// The future that `hook` runs in place of the attempt at `step`. `None` if the real attempt is to run.
 ///
-/// `command` is the command of the attempt, and none for a `saga.run` call.
+/// `command` is the command of the attempt, or `None` for a `saga.run` call.
 #[cold]
 pub(super) fn injected_attempt(
     scheduler: &Scheduler,
@@ -61,8 +61,8 @@ pub(super) fn injected_attempt(
     Some(Box::pin(injected.err_into()))
 }
 
-/// Runs the call of `step` in a second replay of the saga's function. A deposed leader that still runs the saga has the
-/// same effect.
+/// Runs the call of `step` in a second replay of the saga's function. This imitates a deposed leader that still runs
+/// its own copy of the saga.
 fn detached_call(scheduler: &Scheduler, saga: &Instance, step: u32) -> Option<AttemptFuture> {
     let build = scheduler.node.host.build_id();
     let mut function = Function::start(&scheduler.catalog, saga, build).ok()?;

@@ -16,10 +16,11 @@ use crate::sagas::replay::unclaimed::kind_of;
 use crate::scheduler::stored_command::check_size;
 use crate::scheduler::time::{Clock, Time};
 
-/// The maximum size of a command whose payload is kept in its plan, where operators can see it.
+/// A command's payload is kept in its plan, where operators can see it, if it has at most this many bytes.
 const INPUT_BYTES_MAX: usize = 512;
 
-/// The size of the pending effect from which no further step is planned. The log accepts entries of up to 16 MiB.
+/// No further step is planned once the saga's uncommitted writes (its *pending effect*) have this size. The log accepts
+/// entries of up to 16 MiB.
 const EFFECT_BYTES_MAX: usize = 7 << 20;
 
 impl Run {
@@ -29,8 +30,9 @@ impl Run {
         request: &StepRequest,
         function: &Function,
     ) -> Result<Plan, String> {
-        // A `keep` that removes a compensation is exempt from the limits. That is bounded, since each compensation can
-        // be removed only once.
+        // `saga.keep()` cancels the compensations of the steps that have succeeded. If it cancels at least one, skip
+        // the limits on the run's size. The run still cannot grow without end, since each compensation can be cancelled
+        // only once.
         if !self.removes_compensation(request, function) {
             self.check_limits()?;
         }
@@ -57,7 +59,8 @@ impl Run {
                     plan.order = order_of(&command.payload);
                 }
             }
-            // A date in the past is stored unchanged, so that the events since that date are ordered after the timer.
+            // Store the date unchanged, even if it is in the past. The timer then wins against any event that came
+            // after that date.
             Action::Timer(Due::At(at)) => plan.due = Some(Time::new(Clock::Wall, at.as_millis())),
             Action::Timer(due) | Action::Deadline(due) => plan.due = Some(self.now.time_of(*due)),
             Action::Event(matcher) => plan.target = matcher.stream.to_string(),
@@ -106,7 +109,8 @@ impl Run {
                 "step `{}` is a saga, which runs once; give the `retry` to its own steps",
                 request.label()
             )),
-            // Another shard is another application, so the command is planned like an imported one.
+            // Another shard is another application, so the command is planned like any command that another application
+            // runs.
             _ if runs_in_other_shard() => Ok(StepKind::Command),
             Handler::Plain(_) => Ok(StepKind::PlainCommand),
             Handler::Saga(_) => Ok(StepKind::Child),
@@ -123,8 +127,8 @@ impl Run {
         })
     }
 
-    /// True if a new step may have to wait for its first attempt. It may wait behind other steps, or for the next owner
-    /// if this node drains.
+    /// True if a new step may have to wait for its first attempt. It may wait behind other steps or, if this node is
+    /// shutting down, for the node that takes over.
     fn may_be_queued(&self, kind: StepKind, operation: &str) -> bool {
         let catalog = &self.scheduler.catalog;
         let open = &self.open;
@@ -136,7 +140,7 @@ impl Run {
             StepKind::Command if are_remote_slots_full && catalog.is_sharded(operation) => true,
             // Commands with a `Tx` run one at a time.
             StepKind::Command => !open.commands.is_empty() || !open.retries.is_empty(),
-            // The `+ 1` is for a command with a `Tx`, which may take a slot too.
+            // At most `PARALLEL_MAX` steps run at once. The `+ 1` allows for a running command with a `Tx`.
             _ if kind.is_external() => open.external.len() + open.retries.len() + 1 >= PARALLEL_MAX,
             // The other kinds have no attempts.
             _ => return false,

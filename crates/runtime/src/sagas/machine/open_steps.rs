@@ -9,9 +9,11 @@ use crate::sagas::records::run_history::{RecordedStep, RunHistory};
 use crate::sagas::replay::function::Function;
 use crate::scheduler::time::Clock;
 
-/// The numbers of the steps that the function may hold. [`awaited_in`] selects those that it awaits.
+/// The numbers of the steps that are not completed yet, in groups. [`awaited_in`] selects those that the function is
+/// currently awaiting.
 ///
-/// The groups have no waits for events or children, and no steps that wait for another application.
+/// A step that waits for an event, a child or another application is in no group. It appears in `timers` if it has a
+/// time limit.
 #[derive(Debug, Default)]
 pub(super) struct OpenSteps {
     /// The steps that need an attempt at a `saga.run` call, or at a command without a `Tx`.
@@ -21,7 +23,8 @@ pub(super) struct OpenSteps {
     /// The failed steps, as `(journal time of the retry in ms, step)`. At that time, a step returns to `external` or
     /// `commands`.
     pub(super) retries: VecSet<(u64, u32)>,
-    /// The steps whose result is recorded as deferred. They complete once the function awaits them.
+    /// The steps whose result arrived while the function was not awaiting them, and was stored in a `Deferred` event.
+    /// They complete once the function awaits them.
     pub(super) deferred: VecSet<u32>,
     /// For each [`Clock`], the timers and the running time limits, as `(due time in ms, step)`.
     pub(super) timers: [VecSet<(i128, u32)>; Clock::ALL.len()],
@@ -44,7 +47,8 @@ impl OpenSteps {
         if let Some(group) = self.group_of(step) {
             group.insert(number);
         }
-        // The time limit of a queued step begins only with its first attempt.
+        // A *queued* step, one that waits for its first attempt, gets no timer yet: its time limit begins with that
+        // attempt.
         if let Some(due) = step.plan.due
             && !step.plan.is_queued
         {
@@ -101,7 +105,8 @@ impl OpenSteps {
     }
 }
 
-/// The steps of `group` that the function awaits. Without a function there are none.
+/// The steps of `group` that the saga's function awaits. There are none if `function` is `None`: it has not started, it
+/// has ended, or the saga is blocked.
 pub(super) fn awaited_in(
     group: &VecSet<u32>,
     function: Option<&Function>,

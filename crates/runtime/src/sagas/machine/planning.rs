@@ -31,8 +31,8 @@ impl Run {
         function: &mut Function,
         attempts: &mut Attempts,
     ) -> Result<Option<StoredCommand>, Blocker> {
-        // A replay treats steps that were planned at the same time as parallel. So these plans may get a slightly
-        // later time, which sets them apart from the steps of another release.
+        // A replay assumes that steps with the same wall time were planned together. So if another release has planned
+        // an open step at the current time, move the time of the new plans a few milliseconds ahead.
         let actual_wall = self.now.wall;
         if !function.new.is_empty() {
             self.now.wall = function.time_of_batch(actual_wall, &self.saga.history);
@@ -49,7 +49,7 @@ impl Run {
     ) -> Result<Option<StoredCommand>, Blocker> {
         for step in std::mem::take(&mut function.dropped) {
             if self.step(step).is_open() {
-                // The note is made from the step's failures, which `release` removes.
+                // Make the note for operators first: it summarizes the step's failures, which `release` removes.
                 let note = self.note_of(step);
                 self.release(step, attempts);
                 self.push_noted(step, SagaChange::Abandoned(()), note);
@@ -80,7 +80,7 @@ impl Run {
         Ok(None)
     }
 
-    /// Records the `keep`, compensation and deadline requests of a function that is about to pause.
+    /// Records the function's calls of `saga.keep`, `saga.compensate` and `saga.deadline` before the saga pauses.
     ///
     /// If a paused saga is cancelled, its function does not run again. So its history must say what to compensate.
     pub(super) fn plan_before_pause(&mut self, function: &mut Function) {
@@ -89,12 +89,13 @@ impl Run {
                 let keeps_unplanned_steps = matches!(&request.action, Action::Keep(kept)
                     if kept.iter().any(|id| !function.numbers.contains_key(id)));
 
-                // The saga pauses with the error that it already has. The next replay finds an error of this plan
-                // again.
+                // Ignore an error: the saga is about to pause for another error anyway, and the next replay will run
+                // into this one again.
                 let _ = self.plan_request(function, id, request);
 
-                // The next replay records this `keep` again, with all its steps. If the record still named this build,
-                // that difference would count as a nondeterministic function.
+                // A `keep` that names steps without a plan is recorded without them. The next replay then records it
+                // again, with all its steps. So clear the record's build id: if the same build appeared to ask for two
+                // different `keep`s, its function would count as nondeterministic.
                 if keeps_unplanned_steps {
                     self.saga.record.build = None;
                 }
@@ -113,7 +114,7 @@ impl Run {
         plan.ids = function.ids.take_new();
         self.check_repeated_wait(&plan, function);
 
-        // The record names a build only as long as that one build has planned all steps of the run.
+        // Name this build in the saga's record if it has planned all steps of the run. Otherwise name no build.
         let step = self.saga.history.steps.len() as u32;
         let build = self.scheduler.node.host.build_id();
         self.saga.record.build = if step == 0 || self.is_same_build() { build } else { None };
@@ -124,7 +125,7 @@ impl Run {
         Ok(())
     }
 
-    /// Checks for a lost event if `plan` repeats an earlier wait whose result the function may have dropped.
+    /// Checks for a lost event if `plan` repeats an earlier wait, and the function may have dropped that wait's result.
     ///
     /// For example, a `join` receives `Paid` and then loses a `select`. A second wait for `Paid` does not get that
     /// event.
@@ -135,7 +136,8 @@ impl Run {
             if plan.kind() == StepKind::Event {
                 function.report_dropped(&self.scheduler.node, &self.saga.history, earlier);
             } else {
-                // Only the history of the earlier child shows whether it had received an event. That takes a read.
+                // Only the earlier child's history shows whether it had received an event. Loading that history is
+                // async, so leave the check to `Machine::read_signals`.
                 self.signals.doubted_children.push(earlier);
                 self.signals.is_unread = true;
             }
@@ -168,17 +170,17 @@ impl Run {
         }
     }
 
-    /// Continues a recorded step without a result, which a replay of the function has matched to `request`.
+    /// Continues a recorded step that has no result yet. A replay has matched the function's `request` to this step.
     ///
     /// The step is planned again in two cases. A new release may ask for a step that was abandoned, or it may have
     /// another kind of handler for the step's command.
     fn resume(&mut self, step: u32, request: &StepRequest) -> Result<(), String> {
         let recorded = self.saga.history.step(step);
         let kind = match recorded.plan.kind() {
-            // The child has begun, whatever handler its command has in this release.
+            // A child saga that has begun stays a child, whatever handler its command has in this release.
             StepKind::Child => StepKind::Child,
             // The handler takes a `Tx` in this release. But an earlier attempt without one may have had its effect, so
-            // the step must still be compensated as an external one.
+            // the step must still be compensated as one that acts outside of the journal.
             StepKind::PlainCommand if self.step_kind_of(request)? == StepKind::Command => {
                 StepKind::PlainCommand
             }
@@ -187,8 +189,8 @@ impl Run {
         self.signals.is_unread |= kind.is_wait();
 
         if recorded.is_abandoned || kind != recorded.plan.kind() {
-            // The time limit of a queued step begins with its first attempt. A child has no attempts, so it must not
-            // stay queued.
+            // Clear `is_queued` for a child. The flag delays the time limit until the first attempt, and a child has no
+            // attempts, so its limit would never begin.
             let is_queued = recorded.plan.is_queued && kind != StepKind::Child;
             let plan = Plan { kind: kind.into(), is_queued, ..recorded.plan.clone() };
             self.record_plan(step, plan, request);
@@ -199,9 +201,11 @@ impl Run {
         Ok(())
     }
 
-    /// Binds an open step to the application that runs its command, if the command is imported.
+    /// If another application runs the step's command, *binds* the step to it: records a `Called` event that names that
+    /// application.
     ///
-    /// A step stays as it is if it is bound already, has begun a child, or has a deferred result.
+    /// A step stays as it is if it is bound already, has begun a child, or has a deferred result (one that arrived
+    /// while the function did not await the step).
     fn bind_step(&mut self, step: u32, request: &StepRequest) {
         let recorded = self.step(step);
         if let Action::Command(command) = &request.action
@@ -227,7 +231,8 @@ impl Run {
             return false;
         };
 
-        // A compensation that was rejected or withdrawn is bound again. The next round gives it a new idempotency key.
+        // A compensation that was rejected or withdrawn gets here again. `round` counts those earlier calls, so that
+        // each new call has a new idempotency key.
         let round = self.step(step).remote.as_ref().map_or(0, |remote| remote.compensation_rounds);
         let job = RemoteJob {
             application,
@@ -248,10 +253,11 @@ impl Run {
             Action::Event(matcher) => {
                 let key = wait_key(&plan.target, step, &saga.id);
                 saga.pending.put(key, wait_value(&self.sagas, matcher));
-                // The event may have happened already, and then causes no wake-up.
+                // Ask for a search of the stream. The event may have happened already, and would then cause no wake-up.
                 self.signals.is_unread = true;
             }
-            // If the plan has a target, the step is being planned again, and its child exists.
+            // Begin the child, unless the plan already names one as its `target`. That happens when a step is planned
+            // again.
             Action::Command(input) if plan.kind() == StepKind::Child && plan.target.is_empty() => {
                 let child_id = saga.id.child(&input.name, &saga.origin(step, plan.identity()));
                 child_id.job().clone_into(&mut plan.target);

@@ -8,7 +8,9 @@
 //! | may have forgotten the idempotency key | is blocked until an operator settles the step |
 //! | gives no answer, or an error | [retries](super::retries) the attempt |
 //!
-//! The event `Settled` says whether the command has run, and so whether it may need a compensation.
+//! The event `Settled` says whether the command has run, and so whether it may need a compensation. A step is
+//! *unsettled* until it has that event. A command is *withdrawn* if the callee has promised, at the saga's request,
+//! never to run it.
 
 use std::time::Duration;
 
@@ -35,7 +37,7 @@ impl Machine {
         purpose: Purpose,
         answer: RemoteResult,
     ) -> Result<(), Blocker> {
-        // If the job was settled meanwhile, the answer says nothing new.
+        // Ignore the answer if the call was settled meanwhile.
         let Some(job) = purpose.job(&self.run, step).cloned() else { return Ok(()) };
 
         let (result, settlement) = match answer {
@@ -78,9 +80,10 @@ impl Machine {
         }
     }
 
-    /// Records the answer to the call of `step` or to its withdrawal, and passes it on if the function holds the step.
+    /// Records the answer to the call of `step`, or to the withdrawal of that call. The saga's function gets the
+    /// result, unless it has dropped the step.
     ///
-    /// `result` is none if the callee has withdrawn the command.
+    /// `result` is `None` if the callee has withdrawn the command.
     fn settle_step(
         &mut self,
         step: u32,
@@ -90,8 +93,9 @@ impl Machine {
     ) -> Result<(), Blocker> {
         let is_held = self.run.step(step).is_open() && self.function.is_some();
 
-        // A withdrawn step normally times out. If only a cancel has withdrawn it, the function gets no result. The same
-        // goes for a timeout from the callee. That is its answer to a withdrawal if a handler without a `Tx` had begun.
+        // A withdrawn step normally ends with a timeout. But if it was withdrawn only because the saga was cancelled,
+        // the function gets no result. In that case a timeout from the callee is discarded too: it is how the callee
+        // answers a withdrawal when a handler without a `Tx` has already begun.
         let may_time_out = self.run.cancel_reason.is_none() || self.run.is_late(step);
         let result = match result {
             Some(result) if may_time_out || !is_timeout(&result) => Some(result),
@@ -117,7 +121,8 @@ impl Machine {
             Some((_, SagaChange::Completed(stored))) => {
                 self.run.push(step, SagaChange::Deferred(stored))
             }
-            // The function gets no result. But the callee has answered, which ends the step's streak of failures.
+            // The function gets no result. The callee has answered, though, so tell the supervisor that the step is no
+            // longer failing.
             _ => streaks::note_result(&self.run, step, &StepResult::Reply(Bytes::new())),
         }
         Ok(())
@@ -136,7 +141,7 @@ impl Machine {
 
     /// Records the answer to the compensation of `step`, or to the withdrawal of that compensation.
     ///
-    /// `result` is none if the callee has withdrawn the compensation.
+    /// `result` is `None` if the callee has withdrawn the compensation.
     fn settle_compensation(
         &mut self,
         step: u32,
@@ -156,8 +161,8 @@ impl Machine {
             Some(result) if has_succeeded || !purpose.is_withdrawal => {
                 self.record_result(step, result)
             }
-            // The compensation was withdrawn, or it was rejected but an operator has replaced it. The next one starts
-            // without failures.
+            // The compensation was withdrawn, or it was rejected but an operator has already replaced it. Clear its
+            // failures, so that the next compensation starts without any.
             _ => drop(self.run.saga.failures.remove(step)),
         }
     }
@@ -170,7 +175,7 @@ fn expiry_blocker(step: u32, purpose: Purpose, job: &RemoteJob) -> Blocker {
          say so with `sagas settle`",
         job.command, job.application
     );
-    // An operator may skip a compensation. A step may have run, so it must be settled instead.
+    // Let an operator skip only a compensation. For a step, the operator must say whether it has run instead.
     let skippable_step = purpose.is_compensation.then_some(step);
     Blocker { step: skippable_step, ..Blocker::by_step(step, &reason) }
 }

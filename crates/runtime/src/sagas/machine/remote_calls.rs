@@ -1,8 +1,8 @@
 //! Starts and polls a saga's attempts in other applications. The application that runs a command is its *callee*.
 //!
-//! A step is bound to its callee in the effect that has its plan. It is then *unsettled* until the callee has recorded
-//! an answer, since only the callee knows whether the command has run. The state of the step decides the [`Purpose`] of
-//! its next attempt:
+//! The effect that plans a step also *binds* it to its callee, by a `Called` event. The step is then *unsettled* until
+//! the callee has recorded an answer, since only the callee knows whether the command has run. The state of the step
+//! decides the [`Purpose`] of its next attempt:
 //!
 //! | state of the step | the next attempt |
 //! |---|---|
@@ -50,8 +50,8 @@ pub(super) struct Purpose {
 pub(super) struct RemoteCalls {
     running: VecMap<u32, RunningCall>,
     ended: VecMap<u32, EndedCall>,
-    /// The steps whose withdrawal this machine has tried. The first withdrawal of a step ignores the recorded time of
-    /// its next attempt, since that time may stem from a failure of the call.
+    /// The steps whose withdrawal this machine has tried. A step's first withdrawal is sent at once, even if a later
+    /// retry time is recorded, since that time may belong to the failed call and not to the withdrawal.
     tried_withdrawals: VecSet<u32>,
 }
 
@@ -117,8 +117,8 @@ impl RemoteCalls {
         }
     }
 
-    /// Drops each running attempt whose step needs another purpose by now, such as the call of a step that has timed
-    /// out.
+    /// Drops each running attempt whose [`Purpose`] is out of date. For example, once a step has timed out, its call is
+    /// dropped so that a withdrawal can begin.
     pub(super) fn drop_stale(&mut self, run: &Run) {
         self.running.retain(|step, call| Purpose::of(run, *step) == Some(call.purpose));
     }
@@ -129,7 +129,8 @@ impl RemoteCalls {
         for step in self.due(run, function.as_deref()).collect::<Vec<_>>() {
             let Some(purpose) = Purpose::of(run, step) else { continue };
 
-            // `due` knows only that the function has polled the step. A probe shows whether it still awaits it.
+            // Skip the step if the function no longer awaits it, as after it has lost a `select`. `due` only knows that
+            // the step was polled earlier; `probe` polls the function again to find out.
             if purpose.is_step_call() {
                 has_polled_function = true;
                 if !function.as_mut().is_some_and(|function| function.probe(step)) {
@@ -150,8 +151,8 @@ impl RemoteCalls {
 }
 
 impl Purpose {
-    /// The purpose that an attempt at the step `number` would have now. None if the step needs no remote attempt, or if
-    /// the saga is blocked.
+    /// The purpose that an attempt at the step `number` would have now. `None` if the step needs no remote attempt, or
+    /// if the saga is blocked.
     pub(super) fn of(run: &Run, number: u32) -> Option<Self> {
         if run.saga.record.block.is_some() {
             return None;
@@ -183,7 +184,8 @@ impl Purpose {
         !self.is_compensation && !self.is_withdrawal
     }
 
-    /// The recorded job that an attempt with this purpose is about. None if that job is already settled.
+    /// The recorded call that an attempt with this purpose is about: the step's own, or its compensation's. `None` if
+    /// that call is already settled.
     pub(super) fn job(self, run: &Run, step: u32) -> Option<&RemoteJob> {
         let remote = run.saga.history.steps.get(step as usize)?.remote.as_ref()?;
         if self.is_compensation {
@@ -196,7 +198,7 @@ impl Purpose {
     }
 }
 
-/// Creates the future of one attempt at `step`. None if the step has no job or no command for `purpose`.
+/// Creates the future of one attempt at `step`. `None` if the step has no job or no command for `purpose`.
 fn new_attempt(
     run: &Run,
     function: Option<&Function>,

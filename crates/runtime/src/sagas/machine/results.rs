@@ -1,7 +1,7 @@
 //! Turns the result of a step into an event of its saga, and records that event.
 //!
-//! These are two methods, [`Run::change_for`] and [`Run::complete`], because a command with a `Tx` may need the event
-//! for its own effect before the saga may change.
+//! [`Run::change_for`] builds the event, and [`Run::complete`] records it. They are separate because a command with a
+//! `Tx` may commit the event in its own effect, and the saga in memory must stay unchanged until that has succeeded.
 
 use catga_core::Fault;
 use catga_core::saga::StepResult;
@@ -20,7 +20,8 @@ use crate::sagas::records::upcast::{current_result, stored_result};
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::results";
 
 impl Run {
-    /// The event that records `result` for `step`. Once the run has an outcome, `result` is that of the compensation.
+    /// The event that records `result` for `step`. Once the run has an outcome (its function has ended or was
+    /// cancelled), `result` comes from the step's compensation.
     ///
     /// Returns a blocker if the result is too large, or if a compensation has not succeeded.
     pub(crate) fn change_for(&self, step: u32, result: StepResult) -> Result<SagaChange, Blocker> {
@@ -29,7 +30,7 @@ impl Run {
         }
 
         let result = match result {
-            // The message of such a fault may come from the program, and have any length.
+            // Shorten the message, since it may come from the program and have any length.
             StepResult::Fault(fault) if fault.is_permanent() => {
                 StepResult::Fault(Fault::new(fault.code(), shortened(fault.message())))
             }
@@ -41,7 +42,7 @@ impl Run {
 
     /// Records a `change` from [`change_for`](Self::change_for), which ends `step` or its compensation.
     pub(super) fn complete(&mut self, step: u32, change: SagaChange, attempts: &mut Attempts) {
-        // The note is made from the step's failures, which are removed below.
+        // Make the note for operators first: it summarizes the step's failures, which are removed below.
         let note = self.note_of(step);
 
         let outcome = if let SagaChange::Completed(result) = &change {
@@ -72,7 +73,7 @@ impl Run {
     }
 
     /// Encodes `result` for the journal, or says why it is too large. `command` names the command that has returned the
-    /// result, and is none for other steps.
+    /// result, and is `None` if the step is not a command.
     pub(super) fn encode_result(
         &self,
         command: Option<&str>,
@@ -89,7 +90,8 @@ impl Run {
         ))
     }
 
-    /// Decodes the deferred result of `step`, and upcasts it to the schema of this build.
+    /// Decodes a `deferred` result, one that arrived while the function did not await `step`. Upcasts it to the schema
+    /// of this build.
     pub(super) fn upcast_result(&self, step: u32, deferred: &StoredResult) -> AttemptResult {
         current_result(&self.scheduler.catalog, &self.step(step).plan, deferred)
             .map_err(JobError::permanent_because)

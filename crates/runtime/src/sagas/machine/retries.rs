@@ -16,8 +16,8 @@
 //! | was postponed, as by an open circuit breaker | no | after the wait that the error asks for |
 //! | has failed in another way | yes | after 100 ms, doubling up to a minute |
 //!
-//! In the last case, the saga is blocked once the attempts have failed for `limits.retry_period`. A step with a
-//! `within` is retried until it times out instead.
+//! In the last case, the saga is blocked once the attempts have failed for `limits.retry_period`. A step with a time
+//! limit of its own (`.within(…)`) is retried until it times out instead.
 //!
 //! A compensation has neither a policy nor a `within`. Its failures are stored under the number of its step.
 
@@ -45,10 +45,11 @@ impl Machine {
     pub(super) fn schedule_retry(&mut self, step: u32, error: &JobError) -> Result<(), Blocker> {
         let run = &mut self.run;
         let function = self.function.as_deref();
-        // A command with a `Tx` may still be queued. Its `within` must run from now on, or it would never time out.
+        // Start the step's time limit if it has not begun, or the step would never time out. The limit of a queued step
+        // normally begins with its first attempt, but an attempt at a command with a `Tx` does not start it.
         run.dequeue(step, function);
 
-        // No policy applies to an attempt that has only waited for its turn at a guard.
+        // Do not apply the retry policy if the attempt was only held back by a guard's rate or concurrency limit.
         if let JobErrorKind::Postponed(wait) = error.kind
             && error.hints().reason == Some(Reason::Queued)
         {
@@ -69,7 +70,8 @@ impl Machine {
         }
     }
 
-    /// As [`schedule_retry`](Self::schedule_retry), for a call, a compensation or a withdrawal in another application.
+    /// As [`schedule_retry`](Self::schedule_retry), for an attempt in another application: a step's call, a
+    /// compensation, or a *withdrawal* (a request never to run a command that was sent earlier).
     pub(super) fn schedule_remote_retry(
         &mut self,
         step: u32,
@@ -91,7 +93,8 @@ impl Machine {
             run.postpone_remote(step, purpose, error, wait);
             streaks::note_failure(run, step, Some(wait));
         } else if purpose.is_withdrawal {
-            // No operator may skip a withdrawal, so it does not block the saga here. It is repeated until it expires.
+            // A failing withdrawal does not block the saga here, since an operator could not skip it anyway. It is
+            // repeated until the call is so old that the other application may have forgotten its idempotency key.
             run.saga.failures.change(step, |failures| failures.add(error, &run.scheduler.commands));
             streaks::note_failure(run, step, None);
         } else {
@@ -138,7 +141,8 @@ impl Run {
         Ok(())
     }
 
-    /// Schedules the next attempt at `step` after `wait`, without counting the one that has ended with `error`.
+    /// Schedules the next attempt at `step` after `wait`, without counting the attempt that has just ended with `error`
+    /// as a failure.
     pub(super) fn postpone(&mut self, step: u32, error: &JobError, wait: Duration) {
         let commands = &self.scheduler.commands;
         self.saga.failures.change(step, |failures| failures.postpone(error, wait, commands));
@@ -146,7 +150,8 @@ impl Run {
         streaks::note_failure(self, step, Some(wait));
     }
 
-    /// As [`postpone`](Self::postpone), for an attempt in another application. The caller updates the step's streak.
+    /// As [`postpone`](Self::postpone), for an attempt in another application. The caller must report the attempt to
+    /// [`streaks`] itself.
     pub(super) fn postpone_remote(
         &mut self,
         step: u32,

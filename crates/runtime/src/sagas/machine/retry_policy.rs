@@ -1,10 +1,11 @@
 //! Applies the policy that a saga's function has given a step with `.retry(…)`. [`retries`](super::retries) calls this
-//! for a failed attempt, and itself handles the steps without a policy.
+//! module for each failed attempt. Steps without a policy are handled there.
 //!
 //! The policy is not recorded, so a release can change it for open steps.
 //!
-//! When the last attempt has failed, the step's time limit is set to now. The step then ends like one whose `within`
-//! has passed: with the fault `step-timed-out`, and with a withdrawal if another application runs it.
+//! When the last attempt has failed, the step's time limit is set to now. The step then ends as if its `.within(…)` had
+//! passed, with the fault `step-timed-out`. If another application runs the step, that application is also asked to
+//! withdraw the command.
 
 use std::time::Duration;
 
@@ -31,8 +32,8 @@ const OUTAGE_WAIT: Duration = Duration::from_secs(5);
 
 /// Records a failed attempt at `step` by the step's policy. Returns false, and records nothing, if no policy applies.
 ///
-/// An attempt counts even if an outage of the called system has postponed it, since otherwise the step would never give
-/// up. It does not count during an outage of Catga itself.
+/// An attempt counts towards the policy's limit even if it was only postponed because the called system is down.
+/// Otherwise the step would never give up. It does not count if Catga itself is unavailable.
 #[cold]
 pub(super) fn apply(
     run: &mut Run,
@@ -58,7 +59,7 @@ pub(super) fn apply(
     true
 }
 
-/// The policy of an open step. None once the run has an outcome, since a compensation has no policy.
+/// The policy of an open step. `None` once the run has an outcome, since a compensation has no policy.
 fn policy_of(run: &Run, function: Option<&Function>, step: u32) -> Option<Retry> {
     if run.saga.history.outcome.is_some() {
         return None;
@@ -80,10 +81,10 @@ fn count_attempt(run: &mut Run, step: u32, policy: Retry, error: &JobError, wait
         backoff.delay(earlier_attempts, commands.node.host.random()).max(wait_min)
     });
     run.saga.failures.change(step, |failures| {
-        // The last attempt gets a wait too. It only keeps another attempt from beginning before the step has timed out.
+        // After the last attempt, set a wait anyway, so that no further attempt begins before the step times out.
         let wait = delay.unwrap_or(commands.node.limits.attempt_timeout);
         failures.add_with(wait, error, commands);
-        // A delay may be long, so it counts the downtimes of the cluster as a timer does.
+        // A delay may be long, so treat it like a timer: time in which no node ran counts towards it.
         failures.next_attempt.set_after =
             delay.and_then(|delay| now.time_of(Due::After(delay)).set_after);
     });

@@ -6,10 +6,12 @@
 //! - A *chain* is all work that goes back to one first cause: here, the sends and the sagas of all months.
 //! - Each repetition begins a *round* of the chain. An event from before a saga's round is *early* for that saga.
 //! - A *family* is a saga without a parent, with its descendants. It counts as one receiver of events.
-//! - A *series* is the sagas that one transaction has sent for several times. They are one round, so all of them get
-//!   the same event. That is right for reminders and wrong for instalments, so it raises a finding.
+//! - A *series* is the sagas that one transaction has scheduled for different times, such as in 1, 3 and 7 days. They
+//!   are one round, so all of them get the same event. That is right for reminders but wrong for instalments, so a
+//!   shared event raises a finding.
 //!
-//! A saga gets an early event only if no other family of its chain has received it. Three sources tell that:
+//! A saga gets an early event only if no other family of its chain has received it. Three sources show which events
+//! were received:
 //!
 //! | source | knows the events of |
 //! |---|---|
@@ -18,8 +20,8 @@
 //! | [`Claims`] in memory, in this file | the sagas that ask at the same time, before their results are recorded |
 //!
 //! [`next_event`] applies the rule. [`result_search`] searches the recorded results, with the cache in
-//! [`result_index`]. [`before_start`] serves a saga whose cause lies in another application. [`replaced_send`] reports
-//! the events that a saga misses because its send was postponed.
+//! [`result_index`]. [`before_start`] finds the earlier events for a saga whose chain began in another application.
+//! [`replaced_send`] reports the events that a saga misses because its send was postponed.
 
 mod before_start;
 mod next_event;
@@ -42,7 +44,8 @@ use crate::sagas::waits::searched::Search;
 /// The maximum number of claims, and of entries in [`Claims::last_taken`]. Beyond it, older ones are dropped.
 const KEPT_MAX: usize = 16_384;
 
-/// Remembers which events this node has offered to the sagas of chains.
+/// Remembers which events this node has offered to the sagas of each chain. A *claim* notes which family was offered an
+/// event first.
 #[derive(Debug, Default)]
 pub(crate) struct Claims {
     /// The first claim on each event.
@@ -50,10 +53,12 @@ pub(crate) struct Claims {
     /// For each chain and awaited event type, the last event that the chain is known to have received. A new round
     /// begins its search there, and so does not check the events of all rounds before it.
     last_taken: Mutex<BTreeMap<(Chain, Search), EventCursor>>,
-    /// An event up to this offset may have been received without a claim here, under a former leader or by a claim that
-    /// was dropped. For such an event the receipt must be read. If this is none, the next wait sets it.
+    /// For events up to this offset, the claims may be incomplete, so the receipt must be read instead. A saga may have
+    /// received such an event under a former leader, or its claim may have been dropped since. If this is `None`, the
+    /// next wait sets it.
     unclaimed_upto: Mutex<Option<Offset>>,
-    /// The outer lock is for replacing a full index, and the inner one for the searches that share it.
+    /// The cache for searches of the recorded results. The outer lock is for replacing a full index, and the inner one
+    /// for the searches that share it.
     results: Mutex<Arc<Mutex<ResultIndex>>>,
 }
 
@@ -85,8 +90,8 @@ struct Claim {
 impl Claims {
     /// Claims `event` for the family of `saga`. `is_early` is true if the event came before the round of `saga`.
     ///
-    /// Returns false if another family of `chain` has claimed the event first, and the event is early for one of the
-    /// two. An event that is early for neither goes to both.
+    /// Returns false if another family of `chain` has claimed the event first, and the event is early for at least one
+    /// of the two families. An event that is early for neither goes to both.
     fn claim(&self, chain: Chain, saga: &Instance, event: &RecordedEvent, is_early: bool) -> bool {
         let family = payload_hash(saga.family().as_bytes());
         let mut offered = self.offered.lock();
@@ -100,7 +105,7 @@ impl Claims {
 
         if newer.len() >= KEPT_MAX / 2 {
             *older = std::mem::take(newer);
-            // Claims were dropped, so the events up to now need a read of their receipts.
+            // Claims were just dropped, so receipts must be read for all events up to now.
             *self.unclaimed_upto.lock() = None;
         }
         first.family == family || !(is_early || first.is_early)

@@ -1,4 +1,5 @@
-//! The recorded state of a saga's current run, with the indexes that are derived from it.
+//! The recorded state of a saga's current *run* (one execution of its function), with the indexes that are derived from
+//! that state.
 //!
 //! The machine adds the events of steps through [`Run::push`], which keeps those indexes up to date. The sibling
 //! modules add further methods to [`Run`], each for its own subject.
@@ -24,7 +25,8 @@ use crate::scheduler::time::Now;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::run";
 
-/// The current run of a saga. It holds no future, so the next owner can rebuild it from the journal.
+/// The current run of a saga. It contains no futures, so a node that takes over the saga can rebuild it from the
+/// journal.
 pub(crate) struct Run {
     pub(super) scheduler: Arc<Scheduler>,
     pub(super) sagas: Arc<SagaRuntime>,
@@ -32,11 +34,11 @@ pub(crate) struct Run {
     pub(crate) saga: Instance,
     /// The context of the call that has begun the saga. All steps run with it.
     pub(crate) context: Context,
-    /// The steps that the function has got no result for.
+    /// The steps whose results the function has not got yet.
     pub(super) open: OpenSteps,
     /// The waits for events and for children.
     pub(crate) signals: Signals,
-    /// Some once the saga is cancelled.
+    /// Why the saga was cancelled; `None` unless it was.
     pub(super) cancel_reason: Option<String>,
     /// True if the machine has stopped early to let the worker commit, and must advance again after that effect.
     pub(crate) must_advance_again: bool,
@@ -59,7 +61,8 @@ impl Run {
     pub(super) fn push_noted(&mut self, step: u32, change: SagaChange, note: Option<Box<Note>>) {
         use SagaChange::{Abandoned, Called, ChildEnded, Completed, Deferred, Planned};
 
-        // A timer counts the downtimes of the cluster, which are measured from a recorded reading of the clocks.
+        // With each timer, record the current journal time and wall time. After a restart, they show how long no node
+        // was running, and the timer is brought forward by that time.
         if matches!(&change, Planned(plan) if plan.due.is_some()) {
             record_clocks(self.now, &mut self.saga.pending);
         }
@@ -83,13 +86,14 @@ impl Run {
         }
     }
 
-    /// A note on the failed attempts at `step`, for the event that ends the step. None if no attempt has failed.
+    /// A note on the failed attempts at `step`, for the event that ends the step. `None` if no attempt has failed.
     #[inline]
     pub(crate) fn note_of(&self, step: u32) -> Option<Box<Note>> {
         Note::of_step(&self.saga, step, &self.scheduler.node.error_texts, self.now)
     }
 
-    /// Starts the `within` of a queued step, by planning the step again with a time limit that counts from now.
+    /// Starts the time limit (`.within(…)`) of a queued step, by planning the step again with a limit that counts from
+    /// now.
     ///
     /// A step is *queued* if it may have to wait for its first attempt. That wait does not count against its limit.
     pub(super) fn dequeue(&mut self, step: u32, function: Option<&Function>) {
@@ -121,8 +125,8 @@ impl Run {
         !self.sagas.calls.links.0.is_empty()
     }
 
-    /// Reports a field that this build ignores in the recorded command of `step`. Once the function has ended, it
-    /// checks the step's compensation instead.
+    /// Warns if the recorded command of `step` has a field that this build would ignore. Once the function has ended,
+    /// it checks the step's compensation instead.
     pub(super) fn check_fields(&self, step: u32, function: Option<&Function>) {
         let scheduler = &*self.scheduler;
         let plan = &self.step(step).plan;
@@ -136,7 +140,7 @@ impl Run {
     }
 
     /// The command that an attempt at `step` runs: the step's own command, or its compensation once the function has
-    /// ended. None for a `saga.run` call, which has no command.
+    /// ended. `None` for a `saga.run` call, which has no command.
     pub(super) fn command_of(
         &self,
         step: u32,
@@ -159,7 +163,8 @@ impl Run {
         tracing::debug_span!(target: LOG_TARGET, "saga_step", step, compensation, attempt)
     }
 
-    /// The first deferred step that the function awaits, with the result that was kept for it.
+    /// The first deferred step that the function now awaits, with its stored result. A step is *deferred* if its result
+    /// arrived while the function was not awaiting it.
     pub(super) fn next_deferred(
         &self,
         function: Option<&Function>,

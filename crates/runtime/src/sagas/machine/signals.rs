@@ -1,8 +1,8 @@
 //! Tracks the *signals* that a saga waits for: events in streams, and the ends of its children.
 //!
 //! A wake-up does not say which signal has arrived, so the saga has to look in the journal. This file keeps the index
-//! of the waits, and knows when a read is needed. [`reading`] does that read, and [`renewal`] rewrites the records of
-//! waits that another build has made.
+//! of the waits, and knows when a read is needed. [`reading`] does that read, and [`renewal`] rewrites the wait records
+//! that another build has written.
 
 mod reading;
 mod renewal;
@@ -20,7 +20,7 @@ use crate::sagas::replay::function::Function;
 use crate::sagas::waits::cursors::CursorRecords;
 use crate::scheduler::time::{Now, Time};
 
-/// The waits of a run, and how far they are read.
+/// The waits of a run, and how far the journal has been searched for their signals.
 pub(crate) struct Signals {
     /// True if an awaited event or the end of a child may have arrived since the last read. No timer fires until the
     /// next read.
@@ -29,19 +29,20 @@ pub(crate) struct Signals {
     waits: BTreeSet<WaitKey>,
     /// The [targets](WaitKey::target) that the next read must check. The other targets had no signal up to `read_upto`.
     stale_targets: BTreeSet<u64>,
-    /// The offset up to which the last read has looked for changes. If it is none, the next read checks all waits.
+    /// The offset up to which the last read has looked for changes. If it is `None`, the next read checks all waits.
     read_upto: Option<Offset>,
     /// The time of the last read.
     pub(super) read_at: Now,
-    /// The waits that the last read has skipped, because the function held them without awaiting them.
+    /// The waits that the last read has skipped, because the function kept their futures without polling them.
     held: Vec<u32>,
     /// True if two steps have waited for the same type of event under different names, as after the event was renamed.
     has_aliases: bool,
-    /// For each wait that ends with a fault, the time at which its stream ended, or the time of the event that it was
-    /// denied. That time orders the fault against timers.
+    /// For each wait that ends in a fault, the time of the cause: the end of the awaited stream, or an event that the
+    /// saga may not read because it belongs to another tenant. This time decides whether the fault or a timer comes
+    /// first.
     pub(super) stream_ends: VecMap<u32, Timestamp>,
-    /// The child steps whose answer the function may have dropped before it began the same child again. The next read
-    /// checks whether an event was lost with that answer.
+    /// The steps of children whose answer the function may have dropped before it began the same child again. The next
+    /// read checks whether such an answer held an event, which is then lost.
     pub(super) doubted_children: Vec<u32>,
 }
 
@@ -95,23 +96,23 @@ impl Signals {
         if history.children.contains(&number) || (is_event && step.is_open()) {
             self.waits.insert(key);
         } else if self.waits.remove(&key) && is_event {
-            // Of several steps that wait for the same event, a read serves only the first. So the next of them needs
-            // another read. A step that waits under an alias is outside this range, so with aliases the saga always
-            // reads again.
+            // If several steps wait for the same type of event, a read serves only the first of them. So ask for
+            // another read if such a step is left. With `has_aliases`, always ask: `same_event` misses a step that
+            // knows the event by another name.
             let same_event = WaitKey { step: 0, ..key }..=WaitKey { step: u32::MAX, ..key };
             self.is_unread |= self.has_aliases || self.waits.range(same_event).next().is_some();
         }
     }
 
-    /// Asks for a read after a wake-up, if the saga has waits. A read also removes the records of event cursors, so a
-    /// saga that may have such records gets one too.
+    /// Asks for a read after a wake-up, if the saga has waits. Also asks if the saga may have cursor records (which say
+    /// what events it has received), since a read is what removes them.
     pub(super) fn note_wake_up(&mut self, saga: &Instance) {
         self.is_unread |= !self.waits.is_empty() || saga.cursor_records != CursorRecords::Absent;
     }
 
     /// True if the saga needs a read although it has had no wake-up. There are two cases:
     ///
-    /// - The function awaits a wait that the last read has skipped.
+    /// - The last read skipped a wait because the function was not awaiting it, and now the function is.
     /// - One of `due_times` has passed since the last read. An earlier event must win against that timer, and the
     ///   wake-up for the event may be late.
     pub(super) fn needs_read(
@@ -143,7 +144,8 @@ impl WaitKey {
     }
 }
 
-/// The events that `step` waits for. None unless the function holds the step, and the step is a wait for an event.
+/// The events that `step` waits for. `None` if the step is not a wait for an event, or is not among the function's open
+/// steps.
 fn matcher_of(function: Option<&Function>, step: u32) -> Option<&EventMatcher> {
     let request = &function?.open.get(&step)?.request;
     match &request.action {

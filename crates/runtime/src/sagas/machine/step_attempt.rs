@@ -21,17 +21,17 @@ use crate::scheduler::time::Time;
 
 /// A running attempt at a step or at its compensation.
 pub(super) struct StepAttempt {
-    /// When the attempt times out. None if the step has a `within`, which limits its attempts instead.
+    /// When the attempt times out. `None` if the step has its own time limit (`.within(…)`), which applies instead.
     pub(super) timeout: Option<Time>,
-    /// The running handler. None once it has returned, and for a call, which runs within the saga's function.
+    /// The running handler. `None` once it has returned, and for a call, which runs within the saga's function.
     pub(super) handler: Option<BoxFuture<'static, AttemptResult>>,
-    /// Some while a call waits for its [lagging views](lagging_views), and has not started.
+    /// Set while a call has not started because it waits for its [lagging views](lagging_views).
     pub(super) views: Option<BoxFuture<'static, ()>>,
     /// The span for the log lines of the handler.
     pub(super) span: Span,
-    /// The start time on the host's clock. None without telemetry.
+    /// The start time on the host's clock. `None` without telemetry.
     pub(super) started: Option<Duration>,
-    /// Lets the supervisor report a stall. None unless the saga waits for this attempt.
+    /// Lets the supervisor report this attempt as stalled. Set only while the saga waits for the attempt's result.
     pub(super) watched: Option<supervisor::Attempt>,
 }
 
@@ -53,7 +53,8 @@ impl StepAttempt {
     /// The error with which this attempt fails when it times out.
     pub(super) fn timeout_error(&self, scheduler: &Scheduler) -> JobError {
         if self.views.is_some() {
-            // This code marks an outage of the node, and no step is given up for an outage.
+            // Use a fault code that means "the node is unavailable", so that a retry policy does not count this
+            // attempt.
             let why = "the step waits for a projection or a table of its service; see `/health`";
             JobError::transient(Fault::new(FaultCode::PositionNotReached, why))
         } else {
@@ -95,7 +96,7 @@ impl StepAttempt {
 }
 
 /// Returns a future that waits until the views of the saga's service have reached the offset that the node has applied.
-/// They then include the earlier steps of `saga`. None if the views are there already.
+/// They then include the earlier steps of `saga`. `None` if the views are there already.
 pub(super) fn lagging_views(
     scheduler: &Scheduler,
     saga: &Instance,

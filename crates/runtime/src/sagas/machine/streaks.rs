@@ -1,4 +1,4 @@
-//! Tells the supervisor how the attempts at a step end, so that it can report a step that succeeds in no saga.
+//! Tells the supervisor how the attempts at a step end, so that it can report a step that keeps failing in all sagas.
 //!
 //! A *streak* is a series of failed attempts at the same step, across all sagas of one command. Suppose that each order
 //! gives up its step `charge` after three attempts. No single saga fails for long, but the streak of `charge` grows.
@@ -13,7 +13,7 @@ use crate::base::supervisor::{Setback, Subject};
 
 /// Extends the streak of `step` by the attempt that was last added to its failures.
 ///
-/// `postponed_for` is the wait if that attempt was postponed, and none if it counts as a failure.
+/// If that attempt was only postponed, `postponed_for` is the delay. It is `None` if the attempt counts as a failure.
 pub(super) fn note_failure(run: &Run, step: u32, postponed_for: Option<Duration>) {
     if let Some(failures) = run.saga.failures.get(step) {
         let are_recorded = true;
@@ -21,7 +21,7 @@ pub(super) fn note_failure(run: &Run, step: u32, postponed_for: Option<Duration>
     }
 }
 
-/// Extends the streak of `step` by an attempt that was still running when the step's `within` passed.
+/// Extends the streak of `step` by an attempt that was still running when the step's time limit passed.
 pub(super) fn note_timeout(run: &Run, step: u32) {
     let error = "it had no result in time";
     extend_streak(run, step, Setback { error, postponed_for: Duration::ZERO, is_reported: false });
@@ -43,7 +43,8 @@ fn extend_streak(run: &Run, step: u32, setback: Setback<'_>) {
 
 /// The key of the streak: the command of the saga, and the command of the step or of its compensation.
 ///
-/// A step without a command is known by the first part of its name, since the other parts are usually ids.
+/// A step without a command is identified by the first part of its name, such as `charge` for `charge/17`, since the
+/// other parts are usually ids.
 #[cold]
 fn subject(run: &Run, step: u32) -> Subject<'_> {
     let history = &run.saga.history;

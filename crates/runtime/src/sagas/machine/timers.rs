@@ -1,7 +1,8 @@
 //! Finds the timers and the time limits of a saga that have expired.
 //!
-//! Both are the `due` of a step's plan. When it passes, a timer completes with an empty reply. Any other step, whose
-//! `due` comes from `.within(…)` or from its last failed attempt, completes with the fault `step-timed-out`.
+//! Both are stored in the `due` field of a step's plan. When that time passes, a timer completes with an empty reply,
+//! and any other step completes with the fault `step-timed-out`. A step gets a time limit from `.within(…)`, or when
+//! its retry policy has no attempts left.
 
 use catga_core::Timestamp;
 use catga_core::saga::StepResult;
@@ -22,8 +23,8 @@ pub(super) struct StepTimer {
 impl Run {
     /// The result of the timer or the time limit that has expired first.
     ///
-    /// `before` is the wall time of an event that is about to be recorded. If it is given, only a timer counts that was
-    /// due before that event, and that had already expired when the signals were last read.
+    /// `before` is the wall time of an event that is about to be recorded. If it is given, a timer counts only if it
+    /// was due before that event, and had already expired when the journal was last searched for awaited events.
     pub(super) fn next_timer(
         &self,
         before: Option<Timestamp>,
@@ -57,7 +58,8 @@ impl Run {
             let mut awaited = awaited
                 .filter_map(|&(_, step)| Some(StepTimer { step, due: self.step(step).plan.due? }));
 
-            // A step that is being withdrawn ends with the callee's answer. It must not hide the later timers.
+            // Skip an expired step that must first be withdrawn from another application. It ends with that
+            // application's answer and not by its timer, and it must not hide the later timers.
             let is_being_withdrawn = |timer: &StepTimer| {
                 self.needs_withdrawal_first(timer.step) && self.now.has_reached(timer.due)
             };
@@ -71,10 +73,11 @@ impl Run {
         function.is_some() && self.step(step).plan.due.is_some()
     }
 
-    /// True if the open `step` may time out or be cancelled only after it is withdrawn from the application that runs
-    /// it.
+    /// True if the open `step` must be *withdrawn* before it can time out or be cancelled. To withdraw a step is to ask
+    /// the application that runs it either to promise never to run it, or to return its answer.
     ///
-    /// That is so for a step without a compensation: it cannot be undone, so the saga must learn whether it has run.
+    /// That is needed if another application may still run the step, and the step has no compensation. Such a step
+    /// cannot be undone, so the saga must learn whether it has run. A step marked as `detached` is exempt.
     pub(super) fn needs_withdrawal_first(&self, step: u32) -> bool {
         let step = self.step(step);
         step.remote.as_ref().is_some_and(|remote| remote.holds_up())
@@ -87,13 +90,14 @@ impl Run {
         !plan.is_queued && plan.due.is_some_and(|due| self.now.has_reached(due))
     }
 
-    /// The earliest `saga.deadline`. None once the run has an outcome.
+    /// The earliest `saga.deadline`. `None` once the run has an outcome.
     pub(super) fn deadline(&self) -> Option<Time> {
         let history = &self.saga.history;
         if history.outcome.is_some() { None } else { history.deadline }
     }
 
-    /// True if `due` has passed and all signals are read. An unread event may be earlier, and would then win.
+    /// True if `due` has passed, and no awaited event or child's answer may still be unread. An unread event might be
+    /// older than `due`, and would then have to win against the timer.
     pub(super) fn has_fired(&self, due: Time) -> bool {
         !self.signals.is_unread && self.now.has_reached(due)
     }

@@ -1,7 +1,7 @@
 //! Says what an open saga waits for, such as `event order.paid` or `retry charge`, for a list of sagas.
 //!
-//! Loading the whole run of each listed saga would be too slow. So this reads the saga's stream backwards, and stops
-//! after the first read that has an open step. An older step that is still open may therefore be left out.
+//! Loading the whole run of each listed saga would be too slow. So this reads the saga's stream backwards, a page at a
+//! time, and stops after the first page that contains an unfinished step. Older unfinished steps may be left out.
 
 use catga_core::sorted::VecSet;
 use catga_core::{Fault, Offset};
@@ -13,7 +13,7 @@ use crate::sagas::{SagaId, SagaRecord};
 /// The number of events in one read.
 const EVENTS_PER_READ: usize = 32;
 
-/// The most waits that are named.
+/// At most this many waits are listed for one saga.
 const WAITS_MAX: usize = 4;
 
 /// Computes [`FoundSaga::awaits`](crate::sagas::FoundSaga::awaits) for the saga `id`.
@@ -72,7 +72,7 @@ fn retried_name<'a>(record: &SagaRecord, plan: &'a Plan) -> &'a str {
     }
 }
 
-/// True if the saga waits for a step with this `plan` until the step ends. A compensating saga waits only for children.
+/// True if the saga waits for the end of a step with this `plan`. While it compensates, it waits only for child sagas.
 fn is_awaited(record: &SagaRecord, plan: &Plan) -> bool {
     plan.kind().has_result() && (!record.is_compensating || plan.kind() == StepKind::Child)
 }

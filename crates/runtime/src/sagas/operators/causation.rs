@@ -1,4 +1,4 @@
-//! Supplies the facts about a saga that the tree of causes and consequences (`node/causation.rs`) shows.
+//! Supplies facts about a saga to `node/causation.rs`, which builds the tree of causes and consequences.
 //!
 //! The tree gets most of them from the saga's [decoded events](super::decoding). This file adds the current state of an
 //! open saga, and the details of a step's result.
@@ -24,7 +24,7 @@ pub struct OpenSaga {
 }
 
 impl OpenSaga {
-    /// Reads the saga that has this `stream`; none if the saga has ended or does not exist.
+    /// Reads the saga that has this `stream`; `None` if the saga has ended or does not exist.
     pub(crate) async fn read(
         journal: &dyn Journal,
         stream: &StreamName,
@@ -37,10 +37,11 @@ impl OpenSaga {
     }
 }
 
-/// Reads the result of a step, or the answer of a saga, from `event`; none if the event has neither.
+/// Reads the result of a step, or the answer of a saga, from `event`; `None` if the event has neither.
 ///
-/// Returns the offset of the received event if the result is that of a wait, and the code of the error if the result is
-/// a rejection or a fault. `command` is the command that gave the result, which is needed for the code of a rejection.
+/// Returns a pair: the offset of the received event, if the step was a wait for an event; and the error code, if the
+/// result is a rejection or a fault. `command` names the command that gave the result, and is needed to find a
+/// rejection's code.
 pub(crate) fn result_in(
     event: &RecordedEvent,
     command: Option<&str>,

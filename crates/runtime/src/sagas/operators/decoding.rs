@@ -11,7 +11,7 @@ use crate::payload_json_in;
 use crate::sagas::records::event::{PLANNED, Plan, SagaChange, SagaEvent, StepKind, StoredResult};
 use crate::sagas::{Callee, FailedAttempts, SagaAnswer, SagaName, Sagas};
 
-/// The most events that are read to find an earlier one of the same saga.
+/// A backward search through a saga's stream gives up after this many events.
 const EVENTS_BACK_MAX: usize = 2000;
 
 /// An event of a saga, from [`Sagas::decode`].
@@ -20,13 +20,13 @@ const EVENTS_BACK_MAX: usize = 2000;
 pub struct DecodedSagaEvent {
     /// The saga whose stream has the event.
     pub saga: SagaName,
-    /// The index of the step that the event is about; none if the event is about the whole run.
+    /// The index of the step that the event is about; `None` if the event is about the whole run.
     pub step: Option<u32>,
     /// The plan of that step. [`Sagas::decode`] sets it only for the event that plans the step.
     pub plan: Option<PlannedStep>,
     /// The saga that waits for this saga. Set only for the event that begins a run.
     pub parent: Option<SagaName>,
-    /// The application that is called, or that has answered.
+    /// For an event about a call to another application: the application that is called, or that has answered.
     pub callee: Option<Callee>,
     /// The payload of the event, with decrypted error texts.
     pub json: Value,
@@ -61,7 +61,7 @@ impl PlannedStep {
 }
 
 impl Sagas<'_> {
-    /// Decodes an event of a saga. Returns none for any other event, and for an event that only a later build knows.
+    /// Decodes an event of a saga. Returns `None` for any other event, and for an event that only a later build knows.
     ///
     /// This reads nothing from the journal, so only an event that plans a step gets a `plan`.
     pub fn decode(self, recorded: &RecordedEvent) -> Option<DecodedSagaEvent> {
@@ -122,7 +122,7 @@ impl Sagas<'_> {
 
     /// As [`decode`](Self::decode), but sets the `plan` for every event about a step.
     ///
-    /// The plan is searched for in the 2,000 events of the saga before `event`.
+    /// To find the plan, this searches up to 2,000 earlier events of the saga.
     ///
     /// # Errors
     /// When the journal cannot be read.
@@ -150,11 +150,12 @@ impl Sagas<'_> {
     ) -> Result<Option<RecordedEvent>, Fault> {
         let journal = self.0.scheduler.journal();
         let meta = &event.meta;
-        // The search begins with the effect of `event`, which may also have earlier events of the stream.
+        // Include the effect of `event` in the search, since that effect may also contain earlier events of the stream.
         let mut before = meta.position.offset.next();
         let mut read = 0;
         while before.0 > 1 && read < EVENTS_BACK_MAX {
-            // The wanted event is usually near, so the first read is small. Later reads double the total.
+            // The wanted event is usually near, so the first page is small. Each later page is as large as all before
+            // it.
             let page = journal.stream_page_before(&meta.stream, before, read.max(8)).await?;
             before = page.upto;
             // An empty page counts too, so that the number of reads is limited.
@@ -181,7 +182,8 @@ impl Sagas<'_> {
             if let SagaAnswer::Fault(text) = &mut result {
                 self.0.scheduler.node.error_texts.show(text);
             }
-            // The result is nested under one field, since a reply may be null and the caller removes null fields.
+            // Nest the result under one field. A reply may be null, and `decode` would remove a null field at the top
+            // level.
             json!({ "result": result })
         };
 

@@ -1,7 +1,7 @@
 //! Defines the filter of a search for sagas, and applies it to a saga's record or to one of its events.
 //!
 //! A search for open sagas checks their records. A search that includes ended sagas checks events, since an ended saga
-//! has no record. The scans themselves check the command, the key and the group.
+//! has no record. The conditions on the command, the key and the group are not checked here, but by the callers.
 
 use catga_core::{RecordedEvent, Timestamp};
 
@@ -27,10 +27,10 @@ pub struct SagaFilter {
     pub key: String,
     /// Only sagas of the [group](crate::sagas::SagaGroup) with this id.
     pub cause: Option<String>,
-    /// Only sagas that were blocked or failing at this [moment](crate::sagas::SagaGroup::seen), and have not moved on
-    /// since.
+    /// Only sagas that were blocked or failing at this [moment](crate::sagas::SagaGroup::seen), and have made no
+    /// progress since.
     pub seen: Option<SagasSeen>,
-    /// Selects sagas of several states.
+    /// A broader selection than `state`, such as all sagas that are failing, paused or stuck.
     pub scope: SagaScope,
     /// Only sagas that have this text in their key, their caller, or a value of their input, steps or answer.
     pub text: Option<SearchText>,
@@ -66,7 +66,7 @@ impl SagaFilter {
         self.scope == SagaScope::All || (self.scope == SagaScope::Open && self.outcome.is_some())
     }
 
-    /// True if the open saga with this `record` has the wanted scope, state and time of start.
+    /// True if the open saga with this `record` has the wanted scope, state and start time.
     pub(super) fn wants_record(&self, record: &SagaRecord) -> bool {
         let is_in_scope = match self.scope {
             SagaScope::Open | SagaScope::All => true,
@@ -85,16 +85,16 @@ impl SagaFilter {
             && self.until.is_none_or(|until| began < until)
     }
 
-    /// The names of the events by which a scan of the history finds the wanted sagas.
+    /// The names of the events that a scan of the history must read to find the wanted sagas.
     ///
-    /// Each list has the answer or the end, since retention leaves only those events of an old saga.
+    /// Each list includes `ANSWERED` or `ENDED`, since retention leaves only those events of an old saga.
     pub(super) fn event_names(&self) -> &'static [&'static str] {
         if self.text.is_some() {
             &[BEGAN, PLANNED, COMPLETED, ANSWERED, ENDED]
         } else if self.outcome.is_some() {
             &[ANSWERED]
         } else if self.state.is_some() {
-            // The history is scanned for no other state than `Ended`.
+            // The state must be `Ended`, since a filter for any other state does not scan the history.
             &[ENDED]
         } else {
             &[BEGAN, ENDED]
@@ -103,8 +103,8 @@ impl SagaFilter {
 
     /// Checks one `event` of a saga against the filter.
     ///
-    /// Returns the field and the value that have the filter's text, or an empty string if the filter has no text.
-    /// Returns none if the event lacks the text, or does not fit the filter's times or outcome.
+    /// If the event matches, returns the field and the value that contain the filter's text, or an empty string if the
+    /// filter has no text. Returns `None` if the event lacks the text, or does not fit the filter's times or outcome.
     pub(super) fn match_in(&self, event: &RecordedEvent, catalog: &Catalog) -> Option<String> {
         if !self.event_names().contains(&&*event.name) {
             return None;
@@ -114,19 +114,19 @@ impl SagaFilter {
             return None;
         };
 
-        let may_be_temporary = match &change {
-            // The end of a saga has the time of its start in the `summary`.
+        let fits_filter = match &change {
+            // Check when the run began. An `Ended` event carries that time in its `summary`.
             SagaChange::Began(_) | SagaChange::Ended(_) => {
                 self.wants_start(summary.map_or(at_ms, |run| run.began_ms))
             }
             SagaChange::Answered(answer) => {
                 self.outcome.is_none_or(|outcome| outcome == outcome_of(answer))
             }
-            // A step before `since` belongs to an earlier run. It must not match: a saga is listed only at its earliest
-            // match, and the scan may stop before it reaches that step.
+            // Ignore steps older than `since`, which belong to an earlier run. A saga is listed at its earliest match,
+            // and the backward scan stops at `since`. An older match would therefore hide the saga.
             _ => self.since.is_none_or(|since| at_ms >= since.as_millis()),
         };
-        if !may_be_temporary {
+        if !fits_filter {
             return None;
         }
 

@@ -1,7 +1,8 @@
 //! Counts the open sagas by command and state, and groups the blocked and failing sagas by their cause.
 //!
-//! Here the **cause** is the text of an error without the parts that differ between sagas, such as ids. For example, if
-//! an outage of a bank has paused a thousand orders, they form one group, and an operator can retry them all at once.
+//! A saga is **blocked** if it is paused or stuck, and **failing** while it retries a failed step. Its **cause** is the
+//! text of its error without the parts that differ between sagas, such as ids. For example, if a bank outage has paused
+//! a thousand orders, they form one group, and an operator can retry them all at once.
 
 use std::cmp::Reverse;
 
@@ -13,10 +14,10 @@ use super::search::IsSpent;
 use super::summary::Trouble;
 use crate::sagas::{SagaFilter, SagaId, SagaRecord, SagaState, SagaSummary, Sagas, SagasSeen};
 
-/// The most groups that a scan keeps in memory.
+/// A scan keeps at most this many groups in memory.
 const CAUSES_MAX: usize = 10_000;
 
-/// The most groups that are returned.
+/// At most this many groups are returned.
 const GROUPS_MAX: usize = 100;
 
 /// The open sagas, counted by state and grouped by cause.
@@ -47,10 +48,10 @@ pub struct SagaCount {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct SagaGroup {
-    /// Selects the sagas of this group, as the value of [`SagaFilter::cause`].
+    /// Pass this as [`SagaFilter::cause`] to select the sagas of this group.
     pub id: String,
-    /// The moment at which the group was read, as the value of [`SagaFilter::seen`]. A repair of the group needs it,
-    /// since other sagas may join the group later.
+    /// The moment at which the group was read. Pass it as [`SagaFilter::seen`] when repairing the group, to leave out
+    /// sagas that have joined the group since.
     pub seen: SagasSeen,
     /// The name of the command.
     pub command: String,
@@ -91,7 +92,8 @@ impl Sagas<'_> {
         let mut visit = |job: &str, record: &SagaRecord| {
             add_to_counts(&mut counts, job, record.state());
             if record.has_trouble() {
-                // Whether the saga is held after a restore does not change its group, so that is not looked up.
+                // `is_held` (the saga waits for `resume` after a restore) does not affect the group, so skip that
+                // lookup.
                 let is_held = false;
                 let saga = SagaSummary::of(&SagaId::of_job(job), record, is_held, texts);
                 has_too_many_causes |= !add_to_group(&mut groups, saga, seen);
@@ -105,7 +107,7 @@ impl Sagas<'_> {
         let complete = end.next.is_none() && !has_too_many_causes && groups.len() <= GROUPS_MAX;
         groups.truncate(GROUPS_MAX);
 
-        // The scan has compared the commands in their escaped form. They are unescaped only here, once for each count.
+        // The scan used the escaped command names. Unescape them here, once per count rather than once per saga.
         for counted in &mut counts {
             counted.command = SagaId::of_job(&counted.command).parts().command;
         }
@@ -116,7 +118,7 @@ impl Sagas<'_> {
 /// Counts the saga with the name `job`. The sagas must be counted in the order of their names.
 fn add_to_counts(counts: &mut Vec<SagaCount>, job: &str, state: SagaState) {
     let command = job.split('/').next().unwrap_or_default();
-    // The names are sorted by command, so the counts of this command are the last ones.
+    // The sagas arrive sorted by command, so any existing counts for this command are at the end of the list.
     let mut of_command = counts.iter_mut().rev().take_while(|counted| counted.command == command);
     match of_command.find(|counted| counted.state == state) {
         Some(counted) => counted.count += 1,
@@ -124,7 +126,7 @@ fn add_to_counts(counts: &mut Vec<SagaCount>, job: &str, state: SagaState) {
     }
 }
 
-/// Adds `saga` to the group of its cause. Returns false if that would take a new group, and there is no room for one.
+/// Adds `saga` to the group for its cause. Returns false if a new group is needed but there is no room for it.
 fn add_to_group(groups: &mut Groups, saga: SagaSummary, seen: SagasSeen) -> bool {
     let Some(id) = saga.cause.clone() else { return true };
     if let Some(group) = groups.get_mut(&id) {

@@ -1,7 +1,7 @@
 //! The entry points for programs and operators: [`Sagas`] for all sagas, and [`SagaHandle`] for one saga.
 //!
-//! This file selects a saga, reads its status and cancels it. It also has [`SagaHandle::change`], by which each cancel
-//! and repair is committed. The other files of this folder add further methods to both types.
+//! This file selects a saga, reads its status and cancels it. It also has [`SagaHandle::change`], which commits every
+//! cancel and repair. The other files of this folder add further methods to both types.
 
 use catga_core::{Context, Fault, FaultCode, MessageId, Offset};
 use catga_host::BoxFuture;
@@ -46,9 +46,9 @@ pub struct Sagas<'n>(pub(crate) &'n SagaRuntime);
 pub struct SagaHandle<'n> {
     pub(super) sagas: &'n SagaRuntime,
     pub(crate) id: SagaId,
-    /// The version that a repair or a cancel requires, from [`at_version`](Self::at_version).
+    /// If set, a repair or a cancel fails unless the saga has this version. See [`at_version`](Self::at_version).
     version: Option<u64>,
-    /// The name that is recorded with a repair, from [`by`](Self::by); empty if there is none.
+    /// The operator's name to record with a repair, from [`by`](Self::by); empty if there is none.
     operator: String,
 }
 
@@ -130,7 +130,7 @@ impl SagaHandle<'_> {
     }
 
     /// Makes a repair or a cancel fail with `wrong-state` unless the saga still has this
-    /// [`version`](SagaSummary::version). So a request that is sent twice does not skip two steps.
+    /// [`version`](SagaSummary::version). For example, a `skip` that is sent twice then cannot skip two steps.
     #[must_use]
     pub fn at_version(self, version: u64) -> Self {
         Self { version: Some(version), ..self }
@@ -167,12 +167,12 @@ impl SagaHandle<'_> {
 
     /// Requests that the saga stops and compensates its steps. The request is durable when this returns.
     ///
-    /// The saga first waits for its running attempts. If its function then needs no other step, its answer stands.
-    /// Otherwise its caller gets the fault `saga-cancelled`. The `reason` appears only in the
-    /// [`status`](Self::status).
+    /// The saga first waits for its running attempts. If its function then finishes without needing another step, the
+    /// caller gets the normal answer. Otherwise the caller gets the fault `saga-cancelled`. The `reason` appears only
+    /// in the [`status`](Self::status).
     ///
-    /// A transaction of the program's own database may have sent the saga with `catga.send`, so that it has not begun
-    /// yet. If this node has the inbox of that database, this method waits until the saga has begun.
+    /// If a transaction in the program's own database has sent the command with `catga.send`, the saga may not have
+    /// begun yet. If this node has the inbox of that database, this method waits until the saga has begun.
     ///
     /// # Errors
     /// `wrong-state` if the saga has answered. A retryable fault if a saga that was sent with `catga.send` has not
@@ -198,7 +198,8 @@ impl SagaHandle<'_> {
             }
             let mut writes = Writes::default();
             saga.id.cancel(reason, &self.sagas.scheduler.commands, &mut writes);
-            // The request is a separate record, so it needs a condition only if the caller has asked for a version.
+            // The cancel request is a separate record, so it is safe even if the saga changes meanwhile. Require an
+            // unchanged saga only if the caller has used `at_version`.
             if self.version.is_some() {
                 saga.require_unchanged(&mut writes);
             }
@@ -246,13 +247,14 @@ impl SagaHandle<'_> {
         })
     }
 
-    /// The fault for a `request` that had a conflict, and whose second try would affect something else than its first.
+    /// The fault for a `request` that has conflicted with a change of the saga. The request is not repeated, since it
+    /// could now affect something else, such as another step.
     pub(super) fn just_changed(&self, request: &str) -> Fault {
         self.wrong_state(request, "it has just changed; look at its status again")
     }
 
-    /// The note for the event of a repair. It names the operator, and preserves the failed attempts at `step`, which
-    /// the repair removes from the saga's record.
+    /// Builds the note that is stored with a repair's event. It names the operator, and keeps a copy of the failed
+    /// attempts at `step`, since the repair removes them from the saga's record.
     pub(crate) fn note(&self, saga: &Instance, step: Option<u32>, now: Now) -> Box<Note> {
         let texts = &self.sagas.scheduler.node.error_texts;
         let mut note =

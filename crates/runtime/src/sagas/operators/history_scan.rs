@@ -4,7 +4,7 @@
 //! with a fault reads the events `catga.saga.answered`, newest first. The `next` of a page is the offset before which
 //! the scan continues.
 //!
-//! Several events of one saga may match. Only the earliest of them counts, so that each saga is on only one page.
+//! Several events of one saga may match. The saga is listed only at the earliest, so that it appears on only one page.
 
 use catga_core::{Fault, Offset, RecordedEvent, Timestamp};
 use catga_journal::{Filter, Search};
@@ -23,11 +23,12 @@ use crate::sagas::{
 /// The number of events in one read.
 const EVENTS_PER_READ: usize = 256;
 
-/// How far a scan reads past [`SagaFilter::since`]. The clocks of the nodes differ, so events are not sorted by time.
+/// A scan reads this much further back than [`SagaFilter::since`]. The nodes' clocks differ, so events are not strictly
+/// sorted by time.
 const SKEW_MS: u64 = 600_000;
 
-/// Gets each event of a scan. Returns true if the caller lists that event as a result of its own, which leaves room for
-/// one saga less on the page.
+/// A callback for each event of a scan. It returns true if the caller adds the event to its own results, which reduces
+/// the page's limit by one.
 type Visit<'a> = &'a mut (dyn FnMut(&RecordedEvent) -> bool + Send);
 
 impl Sagas<'_> {
@@ -53,7 +54,8 @@ impl Sagas<'_> {
             })?),
         };
 
-        // `search` lets the journal skip ranges without such events, and `events` filters the rest.
+        // `search` lets the journal skip whole ranges that have no event with these names. `events` filters what
+        // remains.
         let mut search = Search::default();
         let mut events = Filter::All;
         if visit.is_none() {
@@ -61,7 +63,7 @@ impl Sagas<'_> {
             events = Filter::Names(names);
         }
 
-        // The scan never stops at its `start`, so that each page makes progress.
+        // Never stop while still at `start`, even if the time is spent, so that each page makes progress.
         let must_stop = |before, is_full| before < start && (is_full || is_spent());
         let mut found = FoundSagas::default();
         let mut before = start;
@@ -93,7 +95,8 @@ impl Sagas<'_> {
                     limit = limit.saturating_sub(1);
                 }
 
-                // If the scan reads several kinds of event, each saga is counted only at its very first event.
+                // Count each saga once. If the scan reads several kinds of event, count only the saga's very first
+                // event.
                 if names.len() == 1 || (&**name == BEGAN && meta.version == 1) {
                     found.examined += 1;
                 }
@@ -125,13 +128,15 @@ impl Sagas<'_> {
         let SagaParts { command, key, .. } = id.parts();
         let has_wanted_name = filter.command.as_ref().is_none_or(|wanted| *wanted == command)
             && key.starts_with(&filter.key);
-        // Only the scan of the records finds the sagas of a group.
+        // `cause` and `seen` select a group of blocked or failing sagas. Only the scan of the records (`record_scan`)
+        // supports them, so such a filter matches nothing here.
         let asks_for_group = filter.cause.is_some() || filter.seen.is_some();
         if !has_wanted_name || asks_for_group {
             return Ok(None);
         }
 
-        // A scan for a single name reads answers or ends, of which a saga has only one.
+        // Skip the saga if an earlier event of it matches too. That check is not needed if the scan reads only answers
+        // or only ends, since a saga has one of each.
         let matches = |earlier: &RecordedEvent| Ok(filter.match_in(earlier, catalog).is_some());
         if filter.event_names().len() > 1 && self.last_before(event, &matches).await?.is_some() {
             return Ok(None);
@@ -148,10 +153,10 @@ impl Sagas<'_> {
         let last = last_event(journal, stream).await?;
         let Some(end) = last.filter(|last| &*last.name == ENDED) else { return Ok(None) };
         let SagaEvent { at_ms: ended_ms, summary: run, .. } = SagaEvent::of(&end)?;
-        // An earlier build has not recorded the start of the run in the last event.
+        // Earlier builds did not record the run's start time in the last event. Use the end time instead.
         let began_ms = run.map_or(ended_ms, |run| run.began_ms);
 
-        // The record is gone, so the summary is made from a stand-in.
+        // An ended saga has no record, so build a placeholder record for the summary.
         let record = SagaRecord { version: end.meta.version, began_ms, ..SagaRecord::default() };
         let is_held = false;
         let summary = SagaSummary::of(&id, &record, is_held, &self.0.scheduler.node.error_texts);

@@ -96,7 +96,7 @@ impl Incident {
     /// The maximum size of a file.
     pub const BYTES_MAX: usize = 32 << 20;
 
-    /// Returns the bytes of the file; none if it would be larger than [`BYTES_MAX`](Self::BYTES_MAX).
+    /// Returns the bytes of the file; `None` if it would be larger than [`BYTES_MAX`](Self::BYTES_MAX).
     pub fn encode(&self) -> Option<Vec<u8>> {
         let saga = self.saga.as_ref().map(|run| StoredRun {
             stream: run.stream.as_str().to_owned(),
@@ -115,8 +115,8 @@ impl Incident {
     ///
     /// # Errors
     /// When `file` is not an incident file, has another version, or is damaged.
-    // Only tests read incidents. An `inline` function is compiled where it is used, so other programs do not compile
-    // the JSON readers. The functions below are `inline` for the same reason.
+    // Only tests read incidents. An `#[inline]` function is compiled only where it is used, so production programs do
+    // not compile the JSON deserializers. The functions below are `#[inline]` for the same reason.
     #[inline]
     pub fn decode(file: &[u8]) -> Result<Self, String> {
         // An editor may have added a byte order mark.

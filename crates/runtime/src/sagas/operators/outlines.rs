@@ -7,6 +7,6 @@ pub struct SagaOutline {
     pub command: &'static str,
     /// The name of the service that handles the command.
     pub service: &'static str,
-    /// The outline as JSON, whose format may change with any release. None without `debug_assertions`.
+    /// The outline as JSON, whose format may change with any release. `None` without `debug_assertions`.
     pub json: Option<&'static str>,
 }

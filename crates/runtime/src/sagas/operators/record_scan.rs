@@ -1,8 +1,9 @@
-//! Scans the records of the open sagas, and visits those that pass a filter. Searches and groups are built on this.
+//! Scans the records of the open (not yet ended) sagas, and visits those that pass a filter. `Sagas::find`,
+//! `Sagas::list` and `Sagas::groups` are built on this.
 //!
-//! The records are sorted by their names, `COMMAND/KEY[/PRINCIPAL]`. So a filter on the command or on the beginning of
-//! the key lets the scan jump over the other records. For example, a search for keys that begin with `o-17` reads only
-//! a few records of each command.
+//! The records are sorted by the saga's name, `COMMAND/KEY[/PRINCIPAL]`. So if the filter has a command or a key
+//! prefix, the scan can jump over the other records. For example, to find keys that begin with `o-17`, it jumps to
+//! `PlaceOrder/o-17`, reads the matches, and then jumps to the next command.
 
 use catga_core::Fault;
 use catga_host::BoxFuture;
@@ -14,17 +15,17 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 /// Where a scan has stopped.
 pub(super) struct ScanEnd {
-    /// The name of the first saga that the scan has not dealt with; none if no saga is left.
+    /// The name of the saga at which the next page begins; `None` if the scan has reached the end.
     pub(super) next: Option<String>,
-    /// The number of records that the scan has dealt with.
+    /// How many records the scan has examined, whether or not they passed the filter.
     pub(super) examined: u64,
 }
 
 impl<'a> Sagas<'a> {
     /// Calls `visit` with the name and the record of each open saga that passes `filter`, beginning at the name `from`.
     ///
-    /// The scan stops when its time is spent, or when `visit` refuses a saga by returning false. It does not check
-    /// [`SagaFilter::cause`], which is left to `visit`.
+    /// The scan stops early when `is_spent` reports that the time is up, or when `visit` returns false. The next page
+    /// then begins with the saga that was not taken. [`SagaFilter::cause`] is not checked here; `visit` must do that.
     pub(super) fn scan_records(
         self,
         filter: &'a SagaFilter,
@@ -38,7 +39,8 @@ impl<'a> Sagas<'a> {
                 seen.check(journal)?;
             }
 
-            // The parts of a name are escaped, so the command and the key of the filter must be escaped too.
+            // Stored names have an escaped command and key. Escape the filter's command and key in the same way to
+            // compare them.
             let escaped_name = |command: &str| {
                 saga_stream(command, &filter.key, None).as_str()[PREFIX.len()..].to_owned()
             };
@@ -51,11 +53,12 @@ impl<'a> Sagas<'a> {
             let mut examined = 0;
             while let Some(saga) = scan.next::<SagaRecord>().await? {
                 let ScannedRecord { name, record, .. } = &saga;
-                // The names are sorted, so no later name has the prefix either.
+                // Stop at the first name without the wanted `COMMAND/KEY` prefix. Names are sorted, so no later one has
+                // it.
                 if name_prefix.as_ref().is_some_and(|prefix| !name.starts_with(prefix)) {
                     break;
                 }
-                // The first record is examined even without time, so that each page makes progress.
+                // Examine at least one record even if the time is already up, so that each page makes progress.
                 if examined > 0 && is_spent() {
                     return Ok(ScanEnd { next: Some(saga.name), examined });
                 }
@@ -65,13 +68,13 @@ impl<'a> Sagas<'a> {
                     let jump_to = if rest < key_prefix {
                         [command, "/", key_prefix].concat()
                     } else {
-                        // The wanted keys of this command are behind the scan. `COMMAND0` sorts after every
-                        // `COMMAND/…`, since `0` follows `/` in ASCII.
+                        // The scan is past this command's wanted keys, so jump to the next command. Appending `0` does
+                        // that: `PlaceOrder0` sorts after every `PlaceOrder/…`, since `0` follows `/` in ASCII.
                         [command, "0"].concat()
                     };
                     scan = RecordScan::new(journal, PREFIX, &jump_to);
                 } else if filter.wants_record(record) {
-                    // These two conditions come last, since they may read the events of the saga.
+                    // Check `filter.seen` and `filter.text` last, since they may have to read the saga's events.
                     let mut passes = match filter.seen {
                         Some(seen) => seen.includes(journal, &saga).await?,
                         None => true,
@@ -80,7 +83,7 @@ impl<'a> Sagas<'a> {
                         let id = SagaId::of_job(name);
                         passes = self.match_in_run(filter, &id, record).await?.is_some();
                     }
-                    // The visitor has no room for this saga, so the next page begins with it.
+                    // If `visit` returns false, its page is full, and the next page begins with this saga.
                     if passes && !visit(name, record) {
                         return Ok(ScanEnd { next: Some(saga.name), examined });
                     }
@@ -91,8 +94,8 @@ impl<'a> Sagas<'a> {
         })
     }
 
-    /// Searches the current run of an open saga for the text of `filter`, and returns the first field and value that
-    /// match. None if nothing matches, or if the filter has no text.
+    /// Searches the events of an open saga's current run for `filter.text`. Returns the first matching field and its
+    /// value, or `None` if nothing matches or the filter has no text.
     pub(super) async fn match_in_run(
         self,
         filter: &SagaFilter,

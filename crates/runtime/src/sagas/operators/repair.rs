@@ -28,7 +28,7 @@ use crate::scheduler::{Scheduler, Tasks};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::repair";
 
-/// The most sagas that a new owner unblocks concurrently.
+/// `retry_blocked_by_code` unblocks at most this many sagas concurrently.
 const BATCH: usize = 256;
 
 impl SagaHandle<'_> {
@@ -67,7 +67,8 @@ impl SagaHandle<'_> {
         self.repair("skip", &change).await
     }
 
-    /// Declares that a step whose input, name or command a release has changed is still the recorded step.
+    /// Declares that a step is still the same as the recorded one, although a release has changed its input, name or
+    /// command.
     ///
     /// # Errors
     /// `wrong-state` if the saga is not paused by such a change.
@@ -120,8 +121,8 @@ impl SagaHandle<'_> {
         let commands = &self.sagas.scheduler.commands;
         let mut first_version = None;
         let mut decide = |saga: &mut Instance| {
-            // This closure runs again after a conflict. Another step may block the saga by then, which the operator
-            // has not seen.
+            // This closure runs again after a conflict. Give up if the saga has changed by then: it may now be blocked
+            // at another step, which the operator has not seen.
             let version = saga.record.version_for_repairs();
             if *first_version.get_or_insert(version) != version {
                 return Err(self.just_changed(request));
@@ -135,8 +136,8 @@ impl SagaHandle<'_> {
 
             let now = Now::of(commands);
             let step = block.step.unwrap_or_default();
-            // `InputAccepted` changes only the digest. If the function asks for another command, the step is first
-            // planned again with that command.
+            // `InputAccepted` changes only the step's digest (the hash of its input). If the function now asks for a
+            // different command too, first record a new plan for the step with that command.
             if let SagaChange::InputAccepted(_) = &change
                 && let Some(asked) = &block.asked
             {
@@ -149,8 +150,8 @@ impl SagaHandle<'_> {
             saga.push_noted(now.wall, step, change, Some(note));
             saga.unblock(now);
 
-            // A saga pauses if the build that planned its steps asks for other steps in a replay. The operator accepts
-            // such a difference, so the saga forgets which build that was.
+            // Forget which build planned the steps. Otherwise the saga would pause as not deterministic when that build
+            // asks for other steps in a replay, although the operator has just accepted such a difference.
             if block.is_by_code {
                 saga.record.build = None;
             }
@@ -162,9 +163,10 @@ impl SagaHandle<'_> {
     }
 }
 
-/// Unblocks the sagas that the code of a former owner could not run.
+/// Unblocks the sagas that were blocked because the program's code could not continue them.
 ///
-/// Each new owner does this, since it may run a release that has fixed the code. If not, those sagas block again.
+/// A node calls this whenever it takes over the sagas, since its release may have fixed the code. If not, those sagas
+/// block again.
 pub(crate) async fn retry_blocked_by_code(scheduler: &Scheduler) -> Result<(), Fault> {
     let commands = &scheduler.commands;
     let journal = &*commands.node.journal;
@@ -174,9 +176,9 @@ pub(crate) async fn retry_blocked_by_code(scheduler: &Scheduler) -> Result<(), F
         if record.block.as_ref().is_some_and(|block| block.is_by_code) {
             let id = SagaId::of_job(&name);
             let mut saga = Instance::of_record(id, Some((offset, record)));
-            // The failures may have records of their own. The effect can remove those only if they are loaded.
+            // Failed attempts may be stored in separate records. Load them, or the effect could not remove them.
             saga.failures = StepFailures::load(journal, &saga.id, &saga.record).await?;
-            // If the saga blocks again at once, it keeps the time of this block.
+            // Remember when the saga was blocked, so that it keeps that time if it blocks again at once.
             saga.record.retried_block_ms = saga.record.blocked_ms();
             saga.unblock(Now::of(commands));
 

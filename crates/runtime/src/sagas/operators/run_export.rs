@@ -49,7 +49,7 @@ impl SagaHandle<'_> {
 /// The warnings of a replay, or the reason for which the saga would pause.
 type Replay = Result<Vec<String>, String>;
 
-/// Replays `run` with the functions in `catalog`, as the rehearsal at the start of a node does.
+/// Replays `run` with the functions in `catalog`, in the same way as a starting node checks its open sagas.
 ///
 /// # Errors
 /// When the run cannot be decoded.
@@ -63,7 +63,7 @@ pub(crate) fn replay_run(catalog: Catalog, run: &IncidentRun) -> Result<Replay, 
     }
 
     let mut warnings = Vec::new();
-    // This replay names no build, and ignores the findings about fields that may have been renamed.
+    // Pass no build id (`None`), and discard (`drop`) the findings about fields that may have been renamed.
     let mut replay = |saga: &Instance| check(catalog, saga, None, &mut warnings, &mut drop);
     let mut before_end = Ok(());
     for (index, payload) in run.events.iter().enumerate() {

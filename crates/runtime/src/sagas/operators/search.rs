@@ -15,8 +15,8 @@ use crate::sagas::{SagaFilter, SagaId, SagaRecord, SagaSummary, Sagas};
 /// The most sagas on a page.
 pub(super) const ITEMS_MAX: usize = 1000;
 
-/// This many matches are listed even if the time is spent. Otherwise a scan could use up all the time to find its
-/// matches, and then return none of them.
+/// A page gets up to this many of the matches found, even after the time is spent. Otherwise a scan could use up all
+/// its time finding matches, and then return none of them.
 const ITEMS_MIN: usize = 100;
 
 /// A page of sagas. It is sorted by name, or newest first if the filter includes ended sagas.
@@ -26,13 +26,13 @@ const ITEMS_MIN: usize = 100;
 pub struct FoundSagas {
     /// At most 1,000 sagas.
     pub items: Vec<FoundSaga>,
-    /// Where the next page begins; none after the last page.
+    /// Where the next page begins; `None` after the last page.
     pub next: Option<String>,
     /// False if the time ran out before the page was full.
     pub complete: bool,
     /// The number of sagas that the search has looked at for this page.
     pub examined: u64,
-    /// The time back to which the search has read the history; none if it has read only the open sagas.
+    /// The time back to which the search has read the history; `None` if it has read only the open sagas.
     pub back_to: Option<Timestamp>,
 }
 
@@ -53,8 +53,8 @@ pub struct FoundSaga {
     /// The code of the answer, if that is a rejection or a fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answer_code: Option<&'static str>,
-    /// What an open saga waits for. Each entry has `retry` or the kind of a step, and then a name, as in
-    /// `event order.paid`.
+    /// What an open saga waits for. Each entry is the kind of a step or the word `retry`, followed by a name, as in
+    /// `event order.paid` or `retry charge`.
     pub awaits: Vec<String>,
     /// The field and the value that match the text of the filter.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -117,7 +117,8 @@ impl Sagas<'_> {
         let texts = &self.0.scheduler.node.error_texts;
         let mut sagas = Vec::new();
         let mut visit = |job: &str, record: &SagaRecord| {
-            // Whether the saga is held after a restore does not change its cause, so that is not looked up.
+            // Only the summary's `cause` (the id of the saga's group) is needed here. It does not depend on `is_held`,
+            // so do not look up whether the saga waits for `resume` after a restore.
             let is_held = false;
             let cause = || SagaSummary::of(&SagaId::of_job(job), record, is_held, texts).cause;
             let has_wanted_cause =
@@ -138,7 +139,7 @@ impl Sagas<'_> {
         Ok((sagas, FoundSagas { next, complete, examined, ..FoundSagas::default() }))
     }
 
-    /// Makes the item of a page for an open saga. The caller sets `matched`.
+    /// Builds the page entry for an open saga. The caller sets `matched`.
     pub(super) async fn item_of_open(
         self,
         id: &SagaId,

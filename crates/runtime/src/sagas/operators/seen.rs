@@ -2,7 +2,7 @@
 //!
 //! Suppose an operator looks at a group of 40 stuck sagas, and decides to skip their compensations. By then, five more
 //! sagas are stuck with the same error. The request carries the moment at which the group was read, so it leaves out
-//! those five, and also each saga that has moved on since.
+//! those five, and also any saga that has made progress since.
 
 use std::fmt;
 use std::str::FromStr;
@@ -23,7 +23,7 @@ use crate::scheduler::time::Now;
 pub struct SagasSeen {
     /// How far the node had applied the journal.
     position: Position,
-    /// The journal time, which is compared with the time since which a step has been failing.
+    /// The journal's clock at that moment. It tells whether a step was already failing then.
     journal_ms: u64,
 }
 
@@ -44,7 +44,7 @@ impl SagasSeen {
         )))
     }
 
-    /// True if `saga` was blocked or failing at this moment, and has not moved on since.
+    /// True if `saga` was blocked or failing at the moment `self`, and has made no progress since.
     pub(super) async fn includes(
         self,
         journal: &dyn Journal,
@@ -57,8 +57,8 @@ impl SagasSeen {
             return Ok(record.has_trouble());
         }
 
-        // A changed record need not mean that the saga has moved on, since each failed attempt rewrites the record.
-        // Such an attempt adds no event. So a saga is still included if it keeps failing and has no new event.
+        // The record has changed, but that need not mean progress: each failed attempt rewrites the record too, without
+        // adding an event. So include the saga if it has been failing since before this moment, and has no newer event.
         let was_failing =
             record.most_failures().is_some_and(|failures| failures.since_ms <= self.journal_ms);
         if record.block.is_some() || !was_failing {

@@ -16,22 +16,23 @@ use crate::sagas::records::upcast::stored_result;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::settling";
 
-/// Identifies the call to another application that a step's index stands for at one moment.
+/// Identifies which call to another application is meant by a step index at a given moment.
 ///
-/// The same index may later stand for the step's compensation, for another try of that, or for a step of the next run.
+/// The index alone is not enough: it may later refer to the step's compensation, to a repeated call of that
+/// compensation, or to a step of the next run.
 #[derive(Clone, Copy, PartialEq)]
 struct RemoteCallId {
-    /// The version of the stream before the current run.
+    /// The version of the saga's stream just before the current run began, which identifies the run.
     run_start: u64,
-    /// True while the call is that of the step itself.
+    /// True while the call is the step itself, rather than its compensation.
     is_step_unsettled: bool,
-    /// The number of calls of the compensation that are already settled.
+    /// How many calls of the compensation are already settled.
     settled_compensations: u32,
     is_compensation_replaced: bool,
 }
 
 impl RemoteCallId {
-    /// None if there is no such `step`, or if no other application runs the step or its compensation.
+    /// `None` if there is no such `step`, or if no other application runs the step or its compensation.
     fn of(saga: &Instance, step: usize) -> Option<Self> {
         let remote = saga.history.steps.get(step)?.remote.as_ref()?;
         Some(Self {
@@ -46,19 +47,19 @@ impl RemoteCallId {
 impl SagaHandle<'_> {
     /// Records whether a step, or its compensation, has run in another application.
     ///
-    /// Use this if that application cannot answer any more, because the job has expired or the application is gone for
-    /// good. `step` is an index into [`SagaStatus::steps`](crate::sagas::SagaStatus::steps).
+    /// Use this if that application cannot answer any more, because it is gone for good or the call is too old for it
+    /// to remember. `step` is an index into [`SagaStatus::steps`](crate::sagas::SagaStatus::steps).
     ///
     /// - If the command has run, `reply` is the JSON of its reply. The JSON is read only if the function still waits
     ///   for the step.
-    /// - If the command has not run, `reply` is none. A step then times out, and a compensation is sent again.
+    /// - If the command has not run, `reply` is `None`. A step then times out, and a compensation is sent again.
     ///
     /// # Errors
     /// `wrong-state` if the step waits for no other application, and `invalid-message` if the reply does not fit.
     pub async fn settle(&self, step: usize, reply: Option<&str>) -> Result<(), Fault> {
         let mut first_call = None;
         let mut decide = |saga: &mut Instance| {
-            // This closure runs again after a conflict, and must then settle the same call or none.
+            // This closure runs again after a conflict. Give up if `step` refers to a different call by then.
             let call = RemoteCallId::of(saga, step);
             if *first_call.get_or_insert(call) != call {
                 return Err(self.just_changed("settle"));
@@ -89,7 +90,7 @@ impl SagaHandle<'_> {
         };
         let number = step as u32;
 
-        // If the step itself is settled, the call that waits for an answer is that of its compensation.
+        // If the step itself is already settled, the unanswered call must be its compensation.
         let is_compensation = !history.unsettled.contains(&number);
         let result = match reply {
             Some(_) if is_compensation => Some(SagaChange::Compensated(())),
@@ -119,8 +120,8 @@ impl SagaHandle<'_> {
             saga.push(now.wall, number, result);
         }
         saga.unblock(now);
-        // The saga need not have been blocked, so a worker may still be calling the other application. The wake-up
-        // tells that worker of the change.
+        // Wake the saga's worker so that it notices the change. If the saga was not blocked, that worker may still be
+        // calling the other application.
         saga.id.wake(&scheduler.commands, &mut saga.pending);
         Ok(saga.take_writes())
     }

@@ -53,7 +53,7 @@ pub struct SagaStatus {
     /// The saga that has begun this saga as its child.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<SagaName>,
-    /// The index of the step that blocks the saga, or whose compensation does.
+    /// The index of the step at which the saga is paused, or at whose compensation it is stuck.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked_step: Option<u32>,
     /// The repairs of the run, oldest first.
@@ -141,7 +141,7 @@ impl SagaStatus {
         self.call.input_of::<C>()
     }
 
-    /// The answer as the caller of the command `C` gets it; none until there is one.
+    /// The answer as the caller of the command `C` gets it; `None` until there is one.
     ///
     /// ```
     /// # async fn example<PlaceOrder: catga::Command>(node: catga::Node) -> Result<(), catga::Fault> {
@@ -174,7 +174,7 @@ pub(super) fn fault_text(answer: &mut Option<SagaAnswer>) -> Option<&mut String>
     if let Some(SagaAnswer::Fault(text)) = answer { Some(text) } else { None }
 }
 
-/// The kind of `result`, named like the variants of [`SagaAnswer`] in JSON.
+/// The kind of `result`: `reply`, `rejection` or `fault`, as the variants of [`SagaAnswer`] are named in JSON.
 pub(super) fn outcome_of(result: &StoredResult) -> &'static str {
     match result.kind() {
         ResultKind::Reply | ResultKind::Event => "reply",

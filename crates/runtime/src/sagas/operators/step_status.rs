@@ -1,8 +1,8 @@
 //! Builds the status of each step of a saga, including the step's compensation.
 //!
-//! The status combines three sources. The history of the run has the plan and the result of a step. The details of the
-//! run add what only operators need, such as positions and past failures. The saga's current failures and its blocker
-//! say what is wrong at the moment.
+//! The status combines three sources. `RunHistory` has each step's plan and result. `RunDetails` adds what only
+//! operators need, such as positions and past failures. The saga's current failures, and its `Blocker` if it is paused
+//! or stuck, say what is wrong at the moment.
 
 use catga_core::{Position, Timestamp};
 use serde::Serialize;
@@ -64,14 +64,15 @@ pub struct StepStatus {
     /// The position of the effect that recorded the result, or else of the effect that planned the step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<Position>,
-    /// When a timer fires, or another step times out; none once the step has a result or is abandoned.
+    /// When a timer fires, or another step times out; `None` once the step has a result or is abandoned.
     pub due: Option<Timestamp>,
-    /// The stream of the awaited event, the command and key of the child, or the application that runs the command.
+    /// Depending on `kind`: the stream of the awaited event, the child saga's command and key, or the other application
+    /// that runs the command.
     pub target: Option<String>,
-    /// True until another application has said whether it runs the step or its compensation.
+    /// True while another application has yet to say whether it has run the step or its compensation.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unsettled: bool,
-    /// The input, if the step is a command with at most 512 bytes.
+    /// The input, if the step is a command whose payload has at most 512 bytes.
     pub input: Option<Value>,
     /// The result of the step.
     pub result: Option<SagaAnswer>,
@@ -148,7 +149,7 @@ impl StepStatus {
         let status_of = |step: &RecordedStep, step_details: &StepDetails, number: u32| {
             let mut status = Self::of(saga, step, step_details, number, catalog, now);
             if status.state == StepState::Abandoned {
-                // A step that the function has not dropped was abandoned by the end of the function.
+                // The step was abandoned when the function dropped it, or else when the function ended.
                 let dropped = if step.is_abandoned { step_details.last } else { None };
                 (status.last_version, status.abandoned) = dropped.or(details.outcome).unzip();
             }
@@ -176,7 +177,7 @@ impl StepStatus {
 
     /// Adds the latest failed attempts at the open step, or else at its compensation.
     ///
-    /// The details of the run lack these attempts, since only the next event of the step records them in the stream.
+    /// `RunDetails` lacks these attempts, because they reach the saga's stream only with the step's next event.
     fn add_current_failures(&mut self, saga: &Instance, number: u32, now: Now) {
         let Some(current) = saga.failures.get(number).filter(|failures| failures.attempts > 0)
         else {
@@ -263,7 +264,8 @@ impl StepStatus {
     }
 }
 
-/// The version of the event with the result of `step`. A step that never has a result ends with its plan.
+/// The version of the event that holds the result of `step`. For a kind of step that has no result, such as `keep`,
+/// this is the version of the event that planned it.
 fn version_of_completion(step: &RecordedStep, details: &StepDetails) -> Option<u64> {
     if !step.plan.kind().has_result() {
         Some(details.first_version)
@@ -288,14 +290,15 @@ fn code_of_result(
     catalog: &Catalog,
 ) -> Option<&'static str> {
     let result = &step.completion.as_ref()?.result;
-    // The closure of a `saga.run` has no command, so the type of its error is unknown. But if the saga has answered
-    // with the same error, the error has the type that the saga's command declares.
+    // Decoding a rejection's code needs its error type, which is normally known from the step's command. A `saga.run`
+    // closure has no command. But if the saga has answered with the same error, the type is the one that the saga's own
+    // command declares.
     let is_answer_of_saga = history.answer().is_some_and(|answer| answer.payload == result.payload);
     let saga_command = is_answer_of_saga.then_some(history.began.input.name.as_str());
     code_of(catalog, step.plan.command().or(saga_command), result)
 }
 
-/// The state of the compensation of the step `number`; none if the step has no compensation.
+/// The state of the compensation of the step `number`; `None` if the step has no compensation.
 ///
 /// `block` is the blocker of the saga, if the saga is stuck at this compensation.
 fn compensation_state(
@@ -305,7 +308,8 @@ fn compensation_state(
 ) -> Option<CompensationState> {
     let step = history.step(number);
     step.plan.compensation.as_ref()?;
-    // The history has the state once the compensation is done or skipped, or a `keep` has ruled it out.
+    // The history stores a state only once the compensation is done, skipped or ruled out by a `keep`. Other states are
+    // derived below.
     if let Some(state) = step.compensation {
         return Some(state);
     }

@@ -1,7 +1,8 @@
 //! Summarizes a saga from its name and its record alone, so that a list of sagas need not read their events.
 //!
-//! The summary of a blocked or failing saga also has the id of its [group](super::groups). That id is a hash of the
-//! command, the state, the code of the error, and the text of the error without the parts that differ between sagas.
+//! The summary of a *blocked* (paused or stuck) or failing saga also has the id of its [group](super::groups). That id
+//! is a hash of the command, the state, the code of the error, and the text of the error without the parts that differ
+//! between sagas.
 
 use catga_core::Timestamp;
 use serde::Serialize;
@@ -27,7 +28,7 @@ pub struct SagaName {
 }
 
 impl SagaName {
-    /// The saga whose events are in `stream`; none if that is not the stream of a saga.
+    /// The saga whose events are in `stream`; `None` if that is not the stream of a saga.
     pub fn of_stream(stream: &str) -> Option<Self> {
         stream.strip_prefix(PREFIX).map(Self::of_job)
     }
@@ -51,7 +52,8 @@ pub struct SagaSummary {
     pub principal: Option<String>,
     /// The state of the saga.
     pub state: SagaState,
-    /// Why the saga is paused or stuck. Otherwise, it may say that the saga is held after a restore.
+    /// Why the saga is paused or stuck. For any other saga, it is set only if the saga waits for `resume` after a
+    /// restore.
     pub reason: Option<String>,
     /// When the current run began.
     pub began: Timestamp,
@@ -63,13 +65,14 @@ pub struct SagaSummary {
     /// The code of the rejection or the fault that blocks the saga, or with which a step keeps failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// Since when the saga is paused or stuck. An earlier build has not recorded that time.
+    /// Since when the saga has been paused or stuck; `None` also if an earlier build blocked it, without recording the
+    /// time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked: Option<Timestamp>,
     /// The id of the saga's [group](crate::sagas::SagaGroup), if the saga is blocked or failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// The failed attempts at the open step that has failed most often; none if the saga is blocked.
+    /// The failed attempts at the open step that has failed most often; `None` if the saga is blocked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failures: Option<FailedAttempts>,
 }
@@ -96,7 +99,7 @@ impl SagaSummary {
         let block = record.block.as_ref();
         let origin = block.and_then(|block| block.origin.as_deref());
         let failures = if block.is_none() { record.most_failures() } else { None };
-        // The record does not say whether the saga has answered, but only whether its function has ended.
+        // The record does not say whether the saga has answered. Use the closest fact: whether its function has ended.
         let has_answered = record.is_compensating;
 
         let mut summary = Self {
@@ -127,7 +130,7 @@ impl SagaSummary {
         summary
     }
 
-    /// What is wrong with the saga; none unless it is blocked or failing.
+    /// What is wrong with the saga; `None` unless it is blocked or failing.
     pub(super) fn trouble(&self) -> Option<Trouble> {
         if matches!(self.state, SagaState::Paused | SagaState::Stuck)
             && let Some(reason) = &self.reason
@@ -149,8 +152,9 @@ impl SagaSummary {
 
 /// Masks the parts of a blocker's `reason` that differ between sagas, but keeps the name of the compensation or step.
 ///
-/// [`cause`] alone would mask that name, and one repair of the group would then skip different steps. The name of a
-/// step still loses its key and its numbers: `pay/ann` becomes `pay/…`.
+/// [`cause`] alone would mask that name too. Sagas that are blocked at different steps would then share a group, and
+/// one `skip` of the group would skip different steps. A step's name still loses its key and its numbers: `pay/ann`
+/// becomes `pay/…`.
 fn cause_of_blocker(reason: &str) -> String {
     let Some(NameInReason { before, name, after, is_compensation }) =
         stored_texts::split_name(reason)
@@ -158,7 +162,8 @@ fn cause_of_blocker(reason: &str) -> String {
         return cause(reason);
     };
 
-    // Each part between dots is masked separately. As a whole, `charge.v2` and `refund.v2` would both be taken for ids.
+    // Mask each dot-separated part on its own. Otherwise `charge.v2` and `refund.v2` would both be masked whole, as
+    // ids.
     let without_numbers = |name: &str| String::from_iter(name.split_inclusive('.').map(cause));
     let name = if is_compensation {
         name.to_owned()

@@ -34,7 +34,8 @@ pub(crate) const COMPLETED: &str = "catga.saga.step-completed";
 /// The name of the event that says whether another application has run a step or a compensation.
 pub(super) const SETTLED: &str = "catga.saga.settled";
 
-/// The name of the event with the answer. Retention keeps the saga's events from this one on.
+/// The name of the event with the answer. When retention forgets the steps of an ended saga, it keeps this event and
+/// the later ones.
 pub(crate) const ANSWERED: &str = "catga.saga.answered";
 
 /// The name of the last event of a saga.
@@ -46,19 +47,20 @@ pub(crate) struct SagaEvent {
     /// The wall time of the change.
     #[prost(uint64, tag = "1")]
     pub(crate) at_ms: u64,
-    /// The number of the affected step within its run; zero if the change is about no step.
+    /// The number of the affected step within its run; zero if the change does not concern a step.
     #[prost(uint32, tag = "2")]
     pub(crate) step: u32,
-    /// None if a newer build has recorded a kind of change that this build does not know.
+    /// `None` if a newer build has recorded a kind of change that this build does not know.
     #[prost(
         oneof = "SagaChange",
         tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 24, 25, 26"
     )]
     pub(crate) change: Option<SagaChange>,
-    /// Set in the last event of a saga, unless a build without saga retention wrote that event.
+    /// Set only in the `Ended` event. Earlier builds, which never forgot the steps of a saga, did not set it.
     #[prost(message, optional, boxed, tag = "19")]
     pub(crate) summary: Option<Box<RunSummary>>,
-    /// None unless attempts at the step have failed before this event, or an operator has requested the change.
+    /// Extra details for operators. Set only if attempts at the step have failed before this event, or if an operator
+    /// has requested the change.
     #[prost(message, optional, boxed, tag = "20")]
     pub(crate) note: Option<Box<Note>>,
 }
@@ -75,16 +77,17 @@ pub(crate) enum SagaChange {
     /// The step has ended with this result, which the function gets.
     #[prost(message, tag = "5")]
     Completed(StoredResult),
-    /// An attempt at the step has ended while the function did not await the step. `Completed` follows once it does.
+    /// The step has got this result while the function held its future without awaiting it, as after the step lost a
+    /// `select`. `Completed` follows once the function awaits the step.
     #[prost(message, tag = "17")]
     Deferred(StoredResult),
-    /// The function has dropped the step.
+    /// The function has dropped the step's future before it got a result.
     #[prost(message, tag = "6")]
     Abandoned(()),
     /// The child saga of the step has ended. The value is true if the child's answer is a reply.
     #[prost(bool, tag = "7")]
     ChildEnded(bool),
-    /// The saga has this answer: what its function has returned, or a fault such as that of a cancel.
+    /// The saga has this answer: what its function has returned, or a fault, for example after a cancel.
     #[prost(message, tag = "8")]
     Answered(StoredResult),
     /// The function has called `saga.again` with this input for the next run.
@@ -93,16 +96,17 @@ pub(crate) enum SagaChange {
     /// The compensation of the step has run.
     #[prost(message, tag = "10")]
     Compensated(()),
-    /// The saga has ended. The value is the version of the stream before the last run, which tells a reader where that
-    /// run begins once the saga's record is deleted.
+    /// The saga has ended. The value is the stream's version just before the last run began. The saga's record is
+    /// deleted now, so a reader needs this value to find the start of that run.
     #[prost(uint64, tag = "11")]
     Ended(u64),
-    /// Follows `Began` if [`RunStart::cursors`] lacks cursors that are stored as
-    /// [records](crate::sagas::waits::cursors). A build that cannot read such records rejects this event, instead of
-    /// delivering events to the saga again.
+    /// Follows `Began` if some of the saga's cursors are in [separate records](crate::sagas::waits::cursors) rather
+    /// than in [`RunStart::cursors`]. An older build that ignored those records would deliver the same events to the
+    /// saga again. This event prevents that, since such a build fails to load it.
     #[prost(message, tag = "24")]
     CursorsStored(()),
-    /// Binds the step to another application. Once the function has ended, it binds the step's compensation instead.
+    /// Names the other application that is to run the step. If the function has already ended, the event is about the
+    /// step's compensation instead.
     #[prost(message, tag = "25")]
     Called(Box<RemoteJob>),
     /// Says whether the other application has run the step or its compensation.
@@ -125,7 +129,8 @@ pub(crate) enum SagaChange {
     /// An operator has accepted a rename. A replay matches the step to a request with this name.
     #[prost(string, tag = "18")]
     RenameAccepted(String),
-    /// An operator has skipped the step. A replay does not match it to a request with a changed input.
+    /// An operator has skipped the step. If the function later asks for such a step with another input, a replay treats
+    /// that request as a separate step.
     #[prost(message, tag = "16")]
     StepSkipped(()),
 }
@@ -143,39 +148,41 @@ pub(crate) struct RunStart {
     /// The digest of the input of the first run. A repeated call with the saga's key must have the same digest.
     #[prost(fixed64, tag = "4")]
     pub(crate) digest: u64,
-    /// The offset of the send or of the event that began the first run. None stands for the offset of the `Began` event
-    /// itself, which is not known before its commit.
+    /// The offset of the send or the event that began the first run. `None` means "the offset of this `Began` event",
+    /// which cannot be stored since it is not known before the commit.
     #[prost(uint64, optional, tag = "5")]
     pub(crate) events_from: Option<u64>,
-    /// For each stream and type of event, the last event that `saga.next` has returned. The key is a
-    /// [`Plan::cursor_name`].
+    /// The saga's cursors: for each stream and type of event, the last event that `saga.next` has returned. The key is
+    /// a [`Plan::cursor_name`].
     #[prost(btree_map = "string, message", tag = "6")]
     pub(crate) cursors: BTreeMap<String, EventCursor>,
-    /// For a child, the [job name](super::id::SagaId::job) of the saga that waits for it.
+    /// If this saga is a child, the [job name](super::id::SagaId::job) of the parent that waits for it.
     #[prost(string, optional, tag = "7")]
     pub(crate) parent: Option<String>,
-    /// A hash of the [order of the elements](crate::command::payload_order::list_order) in the input with which a
-    /// caller began the first run. `digest` ignores that order.
+    /// A hash of the [element order](crate::command::payload_order::list_order) in the input that a caller passed to
+    /// the first run. It tells `("ann", "bob")` from `("bob", "ann")`, which have the same `digest`.
     #[prost(fixed64, tag = "8")]
     pub(crate) tuple_order: u64,
-    /// What led to the saga, which decides the events that its waits see. If the cause has no offset, they see the
-    /// events from `events_from` on. None if an earlier build began the saga.
+    /// Where the chain of work that led to this saga began. The saga's waits see the events from that point on, or from
+    /// `events_from` on if the cause has no offset. `None` if an earlier build began the saga.
     #[prost(message, optional, tag = "9")]
     pub(crate) cause: Option<Cause>,
-    /// For a child that shares [cursors](crate::sagas::waits::cursors) with its relatives, the job name of their common
-    /// ancestor: the saga that has no parent.
+    /// If this saga is a child, the job name of its topmost ancestor. That ancestor and its descendants share their
+    /// [cursors](crate::sagas::waits::cursors). `None` for a saga that has no parent, or does not share cursors with
+    /// it.
     #[prost(string, optional, tag = "10")]
     pub(crate) family: Option<String>,
     /// Identifies a series: sagas that one transaction has sent with different due times, such as instalments. Their
     /// children have the same value. Zero for all other sagas.
     #[prost(fixed64, tag = "11")]
     pub(crate) series: u64,
-    /// The salt of `saga.id`, or zero. Later runs and children inherit it.
+    /// The salt that is mixed into the ids which `saga.id` returns; zero means no salt. Later runs and children inherit
+    /// it.
     #[prost(fixed64, tag = "12")]
     pub(crate) id_salt: u64,
 }
 
-/// Copies fields of the last run's start into the `Ended` event, since retention forgets the `Began` event.
+/// A few facts from the last run's `Began` event. The `Ended` event repeats them, since retention forgets `Began`.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct RunSummary {
     /// See [`RunStart::digest`].
@@ -216,7 +223,8 @@ impl SagaEvent {
     /// Encodes the event for the journal.
     pub(super) fn to_event(&self, stream: &StreamName) -> NewEvent {
         let change = self.change.as_ref().expect("a new event has a change");
-        // A build that knows no salts would repeat the steps with other ids. It rejects the format of salts.
+        // A start with a salt gets a format that older builds refuse to read. They would otherwise ignore the salt, and
+        // repeat the steps with other ids.
         let has_salt = matches!(change, SagaChange::Began(start) if start.id_salt != 0);
 
         NewEvent {

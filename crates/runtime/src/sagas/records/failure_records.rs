@@ -1,8 +1,8 @@
 //! Keeps track of the failed attempts at a saga's steps, and stores them.
 //!
-//! The failures of up to [`INLINE_MAX`] steps are stored in the saga's record. If more steps fail, each of them gets a
-//! separate record. The reason is that every effect of a saga rewrites the saga's record: with a hundred failing steps
-//! in it, one more failed attempt would write a hundred errors again.
+//! The failures of up to [`INLINE_MAX`] steps are stored in the saga's record. If more steps fail, all failing steps
+//! get separate records. The reason is that every effect of a saga rewrites the saga's record: with a hundred failing
+//! steps in it, one more failed attempt would write a hundred errors again.
 
 use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use catga_core::{Fault, StreamName};
@@ -24,13 +24,13 @@ const INLINE_MAX: usize = 2;
 #[derive(Debug, Default)]
 pub(crate) struct StepFailures(Option<Box<FailureIndex>>);
 
-/// The failures of each step, indexed so that no effect has to walk them all.
+/// The failures of each step, with indexes so that building an effect need not iterate over all of them.
 #[derive(Debug, Default)]
 struct FailureIndex {
     by_step: VecMap<u32, Box<Failures>>,
-    /// The journal time of the next attempt, and the step.
+    /// Pairs of the next attempt's journal time and the step's number.
     by_time: VecSet<(u64, u32)>,
-    /// The number of failed attempts, and the step.
+    /// Pairs of the count of failed attempts and the step's number.
     by_attempts: VecSet<(u64, u32)>,
     /// The steps whose failures the next effect must write or delete.
     changed: VecSet<u32>,
@@ -87,7 +87,7 @@ impl StepFailures {
         Some(self.get(*step)?.next_attempt)
     }
 
-    /// True if a [downtime](crate::scheduler::downtime) may make a retry due earlier.
+    /// True if a [downtime](crate::scheduler::downtime), a time in which no node ran, may make a retry due earlier.
     pub(super) fn counts_downtimes(&self) -> bool {
         let Some(index) = &self.0 else { return false };
         index.by_step.values().any(|failures| failures.next_attempt.set_after.is_some())
@@ -165,7 +165,8 @@ impl StepFailures {
             }
         }
 
-        // The job counts read only the saga's record, so it always has the step that has failed most often.
+        // Even with separate records, keep the step that has failed most often in the saga's record. The scheduler
+        // reads only that record when it counts the failing jobs.
         let inline_count = if is_separate { 1 } else { INLINE_MAX };
         record.failures.clear();
         for &(_, step) in index.by_attempts.iter().rev().take(inline_count) {
@@ -175,9 +176,10 @@ impl StepFailures {
     }
 }
 
-/// The prefix of the separate records of a saga. The number of the step follows it.
+/// The key prefix of a saga's separate failure records. The number of the step follows it.
 ///
-/// It has a hash of the saga's name, since the name of one saga can be the beginning of another's.
+/// It contains a hash of the saga's name rather than the name itself. One name can be a prefix of another, as with
+/// `checkout/1001` and `checkout/1001/ann`, and a scan would then find the records of both sagas.
 fn key_prefix(id: &SagaId) -> String {
     format!("catga.agenda/step-failures/{}/", derived_key(id.job()))
 }

@@ -1,4 +1,4 @@
-//! Checks that stored bytes keep their meaning, for the fields that no directory in `tests/golden` has.
+//! Checks that stored bytes keep their meaning. It covers the fields that do not occur in the data of `tests/golden`.
 
 use std::time::Duration;
 

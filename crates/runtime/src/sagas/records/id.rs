@@ -3,8 +3,9 @@
 //! The saga that the caller `ann` begins with the command `checkout` and the key `1001` has the name
 //! `catga.saga/checkout/1001/ann`. Its stream and its record both have that name.
 //!
-//! The empty principal is a special case. Its sagas have a name that ends with an empty part, but earlier builds stored
-//! them under the name for no principal. [`SagaId::stored`] finds out which of the two names a saga has.
+//! The principal `""` is a special case. The names of its sagas end with an empty part. Earlier builds left that part
+//! out, as if there were no principal: `catga.saga/checkout/1001`. [`SagaId::stored`] finds out which of the two names
+//! a saga has.
 
 use std::fmt::Write;
 
@@ -24,7 +25,8 @@ use crate::scheduler::time::{Now, Time};
 /// The prefix of the streams and the records of sagas.
 pub(crate) const PREFIX: &str = "catga.saga/";
 
-/// The prefix of cancel requests. They are separate records, so that writing one needs no condition.
+/// The key prefix of cancel requests. A request is a separate record, so it can be written without the condition that
+/// the saga's record is unchanged.
 pub(crate) const CANCEL_PREFIX: &str = "catga.saga-cancel/";
 
 /// The name of the stream and of the record of a saga: `catga.saga/COMMAND/KEY[/PRINCIPAL]`.
@@ -32,12 +34,13 @@ pub(crate) const CANCEL_PREFIX: &str = "catga.saga-cancel/";
 pub(crate) struct SagaId(StreamName);
 
 impl SagaId {
-    /// An empty `principal` counts as none. See [`of_empty_principal`](Self::of_empty_principal).
+    /// The id of the saga of `command` with `key`. The `principal` `Some("")` counts as `None` here. For an id that
+    /// tells the two apart, see [`of_empty_principal`](Self::of_empty_principal).
     pub(crate) fn new(command: &str, key: &str, principal: Option<&str>) -> Self {
         Self(saga_stream(command, key, principal))
     }
 
-    /// The id of the saga that a call with `context` begins or joins.
+    /// The id of the saga that a call with `context` begins, or waits for if the saga exists already.
     pub(crate) async fn of_key(
         journal: &dyn Journal,
         command: &str,
@@ -62,18 +65,19 @@ impl SagaId {
         Self(StreamName::new(CATEGORY, &(command, key, "")))
     }
 
-    /// For a saga of the empty principal, the id that earlier builds gave it. None for all other sagas.
+    /// For a saga of the empty principal, the id that earlier builds gave it. `None` for all other sagas.
     pub(crate) fn former(&self) -> Option<Self> {
         let SagaParts { command, key, principal } = self.parts();
         (principal?.is_empty()).then(|| Self::new(&command, &key, None))
     }
 
-    /// The id under which the saga is stored: the [former](Self::former) one if an earlier build began the saga, and
-    /// otherwise `self`, also if the saga does not exist yet.
+    /// The id under which the saga is stored. Returns the [former](Self::former) id if an earlier build began the saga
+    /// under that id. Returns `self` in all other cases, including when the saga does not exist yet.
     pub(crate) async fn stored(self, journal: &dyn Journal) -> Result<Self, Fault> {
         let Some(former) = self.former() else { return Ok(self) };
 
-        // A saga without a principal has the former id too. The principal of the first event tells the two apart.
+        // The stream under the former id may instead belong to a saga that has no principal at all. The principal of
+        // the stream's first event tells the two apart.
         let events = journal.stream_page(former.stream(), Offset::ZERO, 1).await?.events;
         let is_this_saga =
             events.first().is_some_and(|first| first.meta.principal.as_deref() == Some(""));
@@ -94,7 +98,8 @@ impl SagaId {
         derived_key(&origin)
     }
 
-    /// The id of the child that the step with this [origin](super::instance::Instance::origin) begins.
+    /// The id of a child saga. `origin` is the [unique name](super::instance::Instance::origin) of the step that begins
+    /// the child.
     pub(crate) fn child(&self, command: &str, origin: &str) -> Self {
         let principal = self.parts().principal;
         Self::new(command, &derived_key(origin), principal.as_deref())
@@ -115,12 +120,13 @@ impl SagaId {
         saga_parts(self.job())
     }
 
-    /// The key of the record that requests to cancel the saga.
+    /// The key of the saga's cancel request.
     pub(crate) fn cancel_key(&self) -> StreamName {
         StreamName::from_stored([CANCEL_PREFIX, self.job()].concat())
     }
 
-    /// Adds a wake-up to `writes`: a pointer that makes the scheduler run the saga at once.
+    /// Adds a wake-up to `writes`: a pointer (a record that tells the scheduler when a job is due) that makes the saga
+    /// due at once.
     ///
     /// The pointer's key has a random nonce, so that removing one wake-up never removes another.
     pub(crate) fn wake(&self, commands: &Commands, writes: &mut Writes) {
@@ -128,7 +134,7 @@ impl SagaId {
             return writes.put(QUEUE.pointer(Time::default(), 1, self.job()), Bytes::new());
         }
 
-        // The nonce zero is taken by the pointers of the saga's alarms.
+        // Avoid the nonce zero. It is reserved for the pointers to the due times in `SagaRecord::alarms`.
         let nonce = commands.node.host.random().max(1);
         writes.put(QUEUE.pointer(Now::of(commands).ready(), nonce, self.job()), Bytes::new());
     }

@@ -1,4 +1,4 @@
-//! One saga in memory: what the journal has of it, and the changes that are not committed yet.
+//! One saga in memory: its state in the journal, and the changes that are not committed yet.
 //!
 //! A worker or an operator's request loads an [`Instance`], and [pushes](Instance::push) events to it. Each event
 //! changes the history at once, and waits in the pending writes. The caller then takes those writes, commits them as
@@ -41,22 +41,23 @@ pub(crate) struct Instance {
     /// The record as the next effect will write it.
     pub(crate) record: SagaRecord,
     pub(crate) failures: StepFailures,
-    /// The record as it is in the journal, with the offset of the effect that wrote it. None before the saga begins
+    /// The record as it is in the journal, with the offset of the effect that wrote it. `None` before the saga begins
     /// and after it ends.
     stored: Option<(Offset, SagaRecord)>,
     /// The offset of the last event that was loaded.
     pub(crate) loaded_upto: Offset,
-    /// The events, records and conditions for the next effect. The saga's record and its pointers are added when the
-    /// effect is taken.
+    /// The events, records and conditions for the next effect. `take_writes` adds the saga's record and its pointers.
     pub(crate) pending: Writes,
     /// An estimate of the size of `pending`.
     pub(crate) pending_bytes: usize,
-    /// The due pointers that the scheduler has passed to the worker. The next effect removes them.
+    /// The keys of the pointers (the records that tell the scheduler when a job is due) for which the scheduler has
+    /// woken this saga's worker. The next effect deletes them.
     pub(crate) pointers: Vec<StreamName>,
-    /// Whether the saga must remove [records of cursors](crate::sagas::waits::cursors) before it ends.
+    /// Whether the saga may have [cursor records](crate::sagas::waits::cursors), which say up to where it or its
+    /// children have received events. It must remove them before it ends.
     pub(crate) cursor_records: CursorRecords,
-    /// True if another build may have written the records of the saga's waits for events. The machine then checks
-    /// whether it must rewrite them.
+    /// True if the machine must check whether the saga's wait records need rewriting. Each wait for an event has such a
+    /// record, with the names of the awaited events. Another build may have written it with other names.
     pub(crate) has_former_waits: bool,
 }
 
@@ -84,7 +85,8 @@ impl Instance {
         let mut saga = Self::of_record(id, None);
         let now = Now::of(commands);
 
-        // An ended saga has no record either. Only its stream keeps the key from being used again.
+        // Require that the stream is absent, so that the key of an ended saga cannot be used again. A condition on the
+        // record would not be enough, since an ended saga has no record.
         saga.pending.conditions.push(Condition::StreamAbsent { stream: saga.id.stream().clone() });
         saga.record.incarnation = commands.node.journal.incarnation();
         saga.record.alarms = vec![now.ready()];
@@ -99,8 +101,8 @@ impl Instance {
     /// A unique name for `step`, or for its compensation once the function has ended. The keys of the sends, children
     /// and remote calls of the step are derived from this name.
     ///
-    /// The name has the step's [`identity`](super::event::Plan::identity) and not its number, since the number depends
-    /// on the order in which parallel steps end.
+    /// The name contains the step's [`identity`](super::event::Plan::identity) and not its number, since the number
+    /// depends on the order in which parallel steps end.
     pub(crate) fn origin(&self, step: u32, identity: u64) -> String {
         let is_compensation = self.history.outcome.is_some();
         self.origin_as(step, identity, is_compensation)
@@ -145,7 +147,8 @@ impl Instance {
         self.record.is_half_full =
             history.steps.len() > STEPS_MAX / 2 || history.bytes > RUN_BYTES_MAX / 2;
 
-        // The effect with the result of a wait also tells related sagas that this saga has received the event.
+        // If a wait has received an event, note that in the same effect, so that related sagas (such as a later
+        // sibling, or the saga of the next instalment) do not take the same event.
         if let Some(event) = received_event {
             self.share_cursor(step);
             self.write_receipts(step, event);
@@ -194,7 +197,7 @@ impl Instance {
         }
     }
 
-    /// The offset of the effect that last wrote the record; none if the journal has no record.
+    /// The offset of the effect that last wrote the record; `None` if the journal has no record.
     fn stored_offset(&self) -> Option<Offset> {
         self.stored.as_ref().map(|(offset, _)| *offset)
     }

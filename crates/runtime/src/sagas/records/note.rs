@@ -11,7 +11,7 @@ use crate::base::error_texts::ErrorTexts;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::time::Now;
 
-/// The most bytes of an error in a note, before it is encrypted.
+/// The maximum length of a note's error text in bytes, before encryption.
 const ERROR_BYTES_MAX: usize = 256;
 
 /// What an event tells operators in addition to its change.
@@ -22,16 +22,17 @@ pub(crate) struct Note {
     pub(crate) failures: u32,
     #[prost(string, tag = "2")]
     pub(crate) last_error: String,
-    /// The wall time at which the attempt after the last failure was due.
+    /// When the attempt after the last failure was due, as a wall-clock timestamp in ms. It is never later than the
+    /// note. An operator's repair overwrites it with the time of the repair.
     #[prost(uint64, tag = "3")]
     pub(crate) retried_ms: u64,
-    /// The operator who has requested the change; empty if the request had no name. None if no operator was involved.
+    /// The operator who has requested the change; empty if the request had no name. `None` if no operator was involved.
     #[prost(string, optional, tag = "4")]
     pub(crate) operator: Option<String>,
 }
 
 impl Note {
-    /// A note with the current failures of `step`, for the event that removes them. None if no attempt has failed.
+    /// A note with the current failures of `step`, for the event that removes them. `None` if no attempt has failed.
     #[inline]
     pub(crate) fn of_step(
         saga: &Instance,
@@ -44,7 +45,7 @@ impl Note {
 
     #[cold]
     fn of_failures(failures: &Failures, texts: &ErrorTexts, now: Now) -> Option<Box<Self>> {
-        // A step that was only postponed has an entry without a failed attempt.
+        // A step that was only postponed, and has never failed, also has a `Failures` entry. It needs no note.
         if failures.attempts == 0 {
             return None;
         }
@@ -52,7 +53,7 @@ impl Note {
         Some(Box::new(Self {
             failures: failures.attempts,
             last_error: texts.abridged(&failures.last_error, ERROR_BYTES_MAX),
-            // The step may end before its retry is due, for example because the function drops it.
+            // Never later than now: the step may end before its retry is due, for example if the function drops it.
             retried_ms: now.wall_at(failures.next_attempt).min(now.wall).as_millis(),
             operator: None,
         }))

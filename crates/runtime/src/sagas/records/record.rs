@@ -11,7 +11,8 @@
 //! | `Stuck` | a [`Blocker`] stops a compensation | `Compensating` once unblocked |
 //! | `Ended` | the record is deleted | none |
 //!
-//! One effect may pass several states. A saga that replies and has nothing to compensate ends at once.
+//! A run has its *outcome* once the function has ended or the saga was cancelled. One effect may take a saga through
+//! several states: a saga that replies and has nothing to compensate ends at once.
 
 use catga_core::payload_hash;
 use prost::Message;
@@ -32,22 +33,24 @@ pub(crate) struct SagaRecord {
     /// The version of the stream before the current run. A load reads the events after this version.
     #[prost(uint64, tag = "2")]
     pub(crate) run_start: u64,
-    /// When the scheduler must run the saga; each alarm has a pointer. A running saga has one alarm that is always due.
-    /// Any other saga has the next due time on each clock.
+    /// The times at which the scheduler must run the saga. For each alarm there is a pointer, a separate record by
+    /// which the scheduler finds due jobs. A running saga has a single alarm, which is always due. Any other saga has
+    /// at most two: its next due time in journal time, and its next due time on the wall clock.
     #[prost(message, repeated, tag = "3")]
     pub(crate) alarms: Vec<Time>,
-    /// The failed attempts, sorted by step. With `has_failure_records`, only the step that has failed most often.
+    /// The failed attempts, sorted by step. If `has_failure_records` is set, this holds only the step that has failed
+    /// most often.
     #[prost(message, repeated, tag = "4")]
     pub(crate) failures: Vec<FailingStep>,
-    /// Some while the saga is paused or stuck.
+    /// `Some` while the saga is paused or stuck.
     #[prost(message, optional, tag = "5")]
     pub(crate) block: Option<Blocker>,
     /// The incarnation of the journal that the saga belongs to. After a restore, the scheduler holds back the sagas of
     /// an older incarnation until an operator resumes them.
     #[prost(fixed64, tag = "6")]
     pub(crate) incarnation: u64,
-    /// The build that has planned all steps of the run; none if several builds have planned steps. If a replay by this
-    /// build asks for other steps, the function is not deterministic.
+    /// The build that has planned all steps of the run; `None` if several builds have planned steps. If a replay by
+    /// that same build asks for other steps, the function is not deterministic.
     #[prost(fixed64, optional, tag = "7")]
     pub(crate) build: Option<u64>,
     /// A copy of [`RunStart::digest`](super::event::RunStart::digest). This field and the next three repeat facts of
@@ -60,7 +63,7 @@ pub(crate) struct SagaRecord {
     /// True once the run has its outcome, even if no step needs a compensation.
     #[prost(bool, tag = "10")]
     pub(crate) is_compensating: bool,
-    /// True if the run has more than half of the steps or of the bytes that a run may have.
+    /// True if the run has used more than half of its step limit or of its byte limit.
     #[prost(bool, tag = "11")]
     pub(crate) is_half_full: bool,
     /// True if each failing step has a [separate record](super::failure_records).
@@ -69,8 +72,9 @@ pub(crate) struct SagaRecord {
     /// A copy of [`RunStart::tuple_order`](super::event::RunStart::tuple_order).
     #[prost(fixed64, tag = "15")]
     pub(crate) tuple_order: u64,
-    /// While a new owner retries a blocked saga, the wall time at which the saga was blocked. If the retry fails, the
-    /// new blocker keeps this time. Zero once the saga records an event or waits.
+    /// A node that takes over the jobs retries each saga that is [blocked by code](Blocker::is_by_code). During that
+    /// retry, this field keeps the wall time of the original block. If the saga is blocked again, the new blocker
+    /// inherits that time. Reset to zero once the saga records an event or waits.
     #[prost(uint64, tag = "20")]
     pub(crate) retried_block_ms: u64,
 }
@@ -86,16 +90,17 @@ pub(crate) struct FailingStep {
 
 /// Why a saga is paused or stuck, and which repairs an operator can make.
 ///
-/// If a replay cannot tell whether a request of the function is a recorded step, `step` is the recorded step. `digest`,
-/// `name` and `asked` then say how the request differs, so that `sagas accept` can adapt the step to the request.
+/// A common cause is that the function makes a request (asks for a step), and the replay cannot tell whether it means a
+/// recorded step or a new one. `step` is then that recorded step. `digest`, `name` and `asked` say how the request
+/// differs from it, so that `sagas accept` can adapt the step to the request.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Blocker {
     /// The text for operators. Up to the first `: `, it has only Catga's words and names. The rest may quote data of
     /// the program, so the rest is encrypted, and withheld after an erasure.
     #[prost(string, tag = "1")]
     pub(crate) reason: String,
-    /// True if the program's code is the cause, so that another release may be able to continue. Each new owner retries
-    /// such a saga.
+    /// True if the program's code is the cause, so that another release may be able to continue. Each node that takes
+    /// over the jobs retries such a saga.
     #[prost(bool, tag = "2")]
     pub(crate) is_by_code: bool,
     /// The step that an operator may skip.
@@ -107,15 +112,16 @@ pub(crate) struct Blocker {
     /// The name of the request, if `step` is recorded with another name.
     #[prost(string, optional, tag = "5")]
     pub(crate) name: Option<String>,
-    /// The kind and the operation of the request, if `step` is recorded with another command. If this is set and
-    /// `digest` is not, an operator can skip the step but cannot accept the change.
+    /// The kind and the operation of the request. Set if `sagas accept` must plan `step` again, as when `step` is
+    /// recorded with another command. If this is set and `digest` is not, an operator can skip the step but cannot
+    /// accept the change.
     #[prost(message, optional, boxed, tag = "6")]
     pub(crate) asked: Option<Box<Plan>>,
-    /// None if an earlier build has blocked the saga.
+    /// When and by which error the saga was blocked. `None` if an earlier build has blocked it.
     #[prost(message, optional, boxed, tag = "7")]
     pub(crate) origin: Option<Box<BlockOrigin>>,
-    /// True if running the saga has crashed the process several times. The rehearsal at a node's start skips such a
-    /// saga.
+    /// True if running the saga has crashed the process several times. A starting node skips such a saga in its
+    /// rehearsal, the test replay of all open sagas.
     #[prost(bool, tag = "15")]
     pub(crate) is_by_crash: bool,
 }
@@ -137,7 +143,8 @@ impl Blocker {
         Self { reason: shortened(reason.as_ref()), is_by_code: true, ..Self::default() }
     }
 
-    /// A blocker for a step or a compensation that has failed. A new owner does not retry the saga.
+    /// A blocker for a step or a compensation that has failed. A node that takes over the jobs does not retry such a
+    /// saga.
     pub(crate) fn by_step(step: u32, reason: &str) -> Self {
         Self { reason: shortened(reason), step: Some(step), ..Self::default() }
     }
@@ -158,7 +165,7 @@ impl Blocker {
         self
     }
 
-    /// The change that `sagas accept` records; none if there is no changed name or input to accept.
+    /// The change that `sagas accept` records; `None` if there is no changed name or input to accept.
     pub(crate) fn acceptance(&self) -> Option<SagaChange> {
         if let Some(name) = &self.name
             && self.asked.is_none()
@@ -174,14 +181,15 @@ impl SagaRecord {
     /// operator has seen.
     ///
     /// Usually that is the version of the stream. But a release can move the blocker to another step without recording
-    /// an event, so for such a blocker the upper bits have a hash of the blocker.
+    /// an event, so if the blocker is caused by code and names a step, its hash is mixed into the upper bits.
     pub(crate) fn version_for_repairs(&self) -> u64 {
         let may_move = |block: &&Blocker| block.is_by_code && block.step.is_some();
         let Some(block) = self.block.as_ref().filter(may_move) else { return self.version };
 
-        // The text and the time do not affect which repairs are possible.
+        // Leave the text and the origin out of the hash, since they do not affect which repairs are possible.
         let block = Blocker { reason: String::new(), origin: None, ..block.clone() };
-        // The hash fills bits 24 to 47. The result stays below 2⁵³, where every reader of JSON is exact.
+        // The hash fills bits 24 to 47. The result stays below 2⁵³, so even a JSON reader that uses `f64` reads it
+        // exactly.
         let upper_bits = payload_hash(&block.encode_to_vec()) >> 40 << 24;
         self.version ^ upper_bits
     }

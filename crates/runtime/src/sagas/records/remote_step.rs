@@ -1,16 +1,17 @@
-//! What the history of a saga says about a step or a compensation that another application, the callee, runs.
+//! Tracks the steps and compensations that run in another application, the **callee**.
 //!
-//! A call without an answer may have run or not. So such a step is **unsettled** until the callee or an operator says
-//! which is true, even if the function has dropped the step. The saga does not end before that.
+//! While a call has no answer, the saga cannot know whether the callee has run it. The step is **unsettled** until the
+//! callee or an operator says whether it has run, even if the function has dropped the step. A saga does not end while
+//! it has an unsettled step.
 //!
 //! | state | event | next state |
 //! |---|---|---|
-//! | (not bound) | `Called` | unsettled |
+//! | (no callee yet) | `Called` | unsettled |
 //! | unsettled | `Settled` | settled, as run or as never to run |
 //! | settled, and abandoned without a result | `Planned`, when a new release awaits the step again | unsettled |
 //!
-//! A compensation has the same two events. If the callee rejects it or it is withdrawn, the next attempt has another
-//! `Called` and another key.
+//! A compensation also has `Called` and `Settled` events. If the callee rejects it, or the saga withdraws the call, the
+//! next attempt records a new `Called` and uses a new idempotency key.
 //!
 //! [`lost`] finds the steps whose effects a callee has lost in a restore.
 
@@ -47,7 +48,7 @@ pub(crate) struct Settlement {
     /// True if the callee's handler takes no `Tx`.
     #[prost(bool, tag = "6")]
     is_external: bool,
-    /// If the command has begun a saga in the callee, the events that this called saga has received.
+    /// If the command has begun a saga in the callee, the events that the callee's saga has received.
     #[prost(message, optional, boxed, tag = "8")]
     pub(crate) got: Option<Box<GotEvents>>,
 }
@@ -57,15 +58,15 @@ impl Settlement {
         Self { has_run, is_compensation, ..Self::default() }
     }
 
-    /// The name of the callee, and the position of the answer in its journal. None unless the callee has answered that
-    /// the command has run.
+    /// The name of the callee, and the position of the answer in its journal. `None` unless the callee has answered
+    /// that the command has run.
     pub(crate) fn answer(&self) -> Option<(&str, Position)> {
         let position =
             Position { incarnation: self.incarnation, partition: 0, offset: Offset(self.offset) };
         (self.offset > 0).then_some((&self.application, position))
     }
 
-    /// Adds the events that the called saga has received.
+    /// Adds the events that the callee's saga has received.
     pub(crate) fn with(self, got: GotEvents) -> Self {
         Self { got: (!got.is_empty()).then(|| Box::new(got)), ..self }
     }
@@ -85,12 +86,13 @@ impl Settlement {
     }
 }
 
-/// The sum of a run's settlements. It determines which events the sagas that later steps begin will get.
+/// A summary of all settlements of a run. A later step may begin another saga, and the summary helps to decide which
+/// events that new saga gets. For example, it must not get events that the saga of an earlier remote step has received.
 #[derive(Debug, Default)]
 pub(crate) struct SettledSteps {
     /// For each callee, the lowest offset among its answers.
     pub(crate) first_answers: VecMap<String, u64>,
-    /// The events that the called sagas have received.
+    /// The events that the sagas in the callees have received.
     pub(crate) got: GotEvents,
     /// The wall time of the last settlement that has added to `got`.
     pub(crate) got_ms: u64,
@@ -111,14 +113,14 @@ impl SettledSteps {
     }
 }
 
-/// The calls to other applications for one step and for its compensation, which the fields call `undo`.
+/// The calls to other applications for one step and for its compensation.
 #[derive(Debug, Default)]
 pub(crate) struct RemoteStep {
-    /// The call for the step; none if only the compensation is remote.
+    /// The call for the step; `None` if only the compensation is remote.
     pub(crate) job: Option<RemoteJob>,
     /// True while it is not known whether the callee has run the step, or will.
     pub(crate) is_unsettled: bool,
-    /// True if the step is settled as having had an effect, or possibly one.
+    /// True if the step is settled, and has had an effect or may have had one.
     pub(crate) has_run: bool,
     /// True if the callee has said that the handler of the step takes no `Tx`.
     pub(crate) is_external: bool,
@@ -146,7 +148,8 @@ impl RemoteStep {
         }
     }
 
-    /// True if the saga's compensations must wait for this step, because it is unsettled and not detached.
+    /// True if the saga's compensations must wait for this step. They wait while it is unsettled, unless the program
+    /// has marked it as `detached`.
     pub(crate) fn holds_up(&self) -> bool {
         self.is_unsettled && self.job.as_ref().is_some_and(|job| !job.is_detached)
     }

@@ -1,4 +1,5 @@
-//! Folds the details of a run that only the status for operators shows: repairs, past failures, times and positions.
+//! Collects the details of a run that are needed only to show its status to operators: repairs, past failures, times
+//! and positions.
 //!
 //! The [history](super::run_history) is folded from the same events. It leaves these details out, so that a worker
 //! spends neither time nor memory on them.
@@ -17,9 +18,9 @@ pub struct SagaRepair {
     pub at: Timestamp,
     /// `retry`, `skip`, `accept`, `replace` or `settle`.
     pub action: &'static str,
-    /// The index of the repaired step; none for `retry`.
+    /// The index of the repaired step; `None` for `retry`.
     pub step: Option<u32>,
-    /// The name from [`SagaHandle::by`](crate::sagas::SagaHandle::by).
+    /// The operator's name, if it was given with [`SagaHandle::by`](crate::sagas::SagaHandle::by).
     pub operator: Option<String>,
 }
 
@@ -38,7 +39,7 @@ pub struct FailedAttempts {
 }
 
 impl FailedAttempts {
-    /// Adds the count of the `earlier` attempts to these, which keep their error and their time.
+    /// Adds the count of the `earlier` attempts to `self`. The error and the time remain those of `self`.
     pub(crate) fn after(self, earlier: Option<&Self>) -> Self {
         let earlier_count = earlier.map_or(0, |earlier| earlier.count);
         Self { count: self.count.saturating_add(earlier_count), ..self }
@@ -60,8 +61,8 @@ impl FailedAttempts {
 pub struct Callee {
     /// The name of the application.
     pub application: String,
-    /// The position of the command's effect in that application's journal. None until the application has answered that
-    /// the command has run.
+    /// The position of the command's effect in that application's journal. `None` until the application has answered
+    /// that the command has run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<Position>,
 }
@@ -79,7 +80,8 @@ pub(crate) struct RunDetails {
     pub(crate) position: Option<Position>,
     /// The version and the time of the event with which the function ended.
     pub(crate) outcome: Option<(u64, Timestamp)>,
-    /// Since when the next compensation may run: the time at which the function, a child or a compensation last ended.
+    /// The time that counts as the start of the next compensation: when the function, a child or a compensation last
+    /// ended.
     pub(crate) compensating_since: Timestamp,
     pub(crate) repairs: Vec<SagaRepair>,
     /// The steps, indexed by their numbers.
@@ -93,7 +95,7 @@ pub(crate) struct StepDetails {
     pub(crate) first_version: u64,
     /// The version and the time of the event that completed or abandoned the step.
     pub(crate) last: Option<(u64, Timestamp)>,
-    /// The position of the effect with the step's result, or with its plan while it has no result.
+    /// The position of the effect that recorded the step's result. Until there is a result, the position of its plan.
     pub(crate) position: Option<Position>,
     /// The attempts at the step itself.
     pub(crate) own: AttemptDetails,
@@ -107,12 +109,13 @@ pub(crate) struct StepDetails {
 #[derive(Debug, Default)]
 pub(crate) struct AttemptDetails {
     pub(crate) failures: Option<FailedAttempts>,
-    /// None if the attempts have run in this application.
+    /// `None` if the attempts have run in this application.
     pub(crate) callee: Option<Callee>,
 }
 
 impl RunDetails {
-    /// Applies the next event of the run. An event that does not fit is ignored, since the history reports it.
+    /// Applies the next event of the run. An invalid event, such as one about an unknown step, is ignored here, since
+    /// `RunHistory::apply` rejects it.
     pub(crate) fn apply(&mut self, event: &SagaEvent, meta: &EventMeta) {
         let Some(change) = &event.change else { return };
         let at = Timestamp::from_millis(event.at_ms);
@@ -135,7 +138,8 @@ impl RunDetails {
         }
 
         let Some(step) = self.steps.get_mut(event.step as usize) else { return };
-        // After the outcome, attempts are those at the compensation. Only a remote step can still be settled then.
+        // Once the function has ended, an event is about the step's compensation. The exception is a `Settled` event
+        // for the step itself, since another application may answer late.
         let attempts = match change {
             SagaChange::Settled(settlement) if !settlement.is_compensation => &mut step.own,
             _ if self.outcome.is_some() => &mut step.compensation,

@@ -28,24 +28,25 @@ use crate::scheduler::time::Time;
 /// The current run of a saga, folded from its events.
 #[derive(Debug, Default)]
 pub(crate) struct RunHistory {
-    /// The start of the run. Its cursors advance as the run receives events.
+    /// The start of the run. Its `cursors` (the last received event of each name in each stream) are updated as the run
+    /// receives events.
     pub(crate) began: RunStart,
     pub(crate) began_at: Timestamp,
     /// The steps, indexed by their numbers.
     pub(crate) steps: Vec<RecordedStep>,
-    /// Some once the function has ended or the saga was cancelled.
+    /// `Some` once the function has ended or the saga was cancelled.
     pub(crate) outcome: Option<RunOutcome>,
-    /// Some once the saga has ended, which is after its children and its compensations.
+    /// `Some` once the saga has ended, which is after its children and its compensations.
     pub(crate) ended_at: Option<Timestamp>,
-    /// The steps whose children have not ended.
+    /// The steps that have begun a child saga which has not ended yet.
     pub(crate) children: VecSet<u32>,
     /// True once a step has begun a child, even if that child has ended since.
     pub(crate) has_children: bool,
-    /// The steps that are bound to another application, which has not said yet whether it has run them.
+    /// The steps that were sent to another application, which has not said yet whether it has run them.
     pub(crate) unsettled: VecSet<u32>,
-    /// What other applications have answered so far; none before the first settlement.
+    /// What other applications have answered so far; `None` before the first `Settled` event.
     pub(crate) settled: Option<Box<SettledSteps>>,
-    /// True once a step or a compensation was bound to another application.
+    /// True once a step or a compensation was sent to another application.
     pub(crate) has_remote_steps: bool,
     /// True if a remote step is `detached`. The other compensations do not wait for such a step, so it may be
     /// compensated out of order.
@@ -56,27 +57,29 @@ pub(crate) struct RunHistory {
     pub(crate) bytes: usize,
     /// True if retention has forgotten the input and the steps.
     pub(crate) is_forgotten: bool,
-    /// True if earlier runs have stored [cursors](crate::sagas::waits::cursors) as records, which `began` lacks.
+    /// True if earlier runs have stored [cursors](crate::sagas::waits::cursors) in separate records. Those cursors are
+    /// missing from `began.cursors`.
     pub(crate) has_stored_cursors: bool,
-    /// The names of the cursors that have changed since the run began its last child. They are stored for the next
-    /// child, so that it skips the events that this run has received.
+    /// The names of the cursors that have changed since the run began its last child. When the run begins another
+    /// child, they are stored as records, so that the child skips the events that this run has received.
     pub(crate) unshared_cursors: BTreeSet<String>,
     /// The highest offset among the events that the run has received.
     pub(crate) last_event: Option<u64>,
     /// True once a step other than a timer has a result.
     pub(crate) has_result_besides_timers: bool,
-    /// The waits whose events the function may have dropped.
+    /// The waits whose event may be lost: the wait has received it, but the function may then have dropped the future
+    /// around the wait, as when a `join` loses a `select`.
     pub(crate) dropped_events: DroppedEvents,
     /// The number of steps with each [identity](RecordedStep::identity).
     steps_by_identity: VecMap<u64, u32>,
     /// The last step that has sent each command, by the hash of the command's name.
     last_commands: VecMap<u64, LastCommand>,
-    /// The step that has got the most recent result.
+    /// The most recently completed step.
     last_completed: Option<u32>,
     /// The number of results so far.
     result_count: u32,
     /// The step whose compensation has most recently run or been skipped. Compensations run in reverse order, so only
-    /// earlier steps can still need one. None if the run has detached steps, which break that order.
+    /// earlier steps can still need one. `None` if the run has detached steps, which break that order.
     last_compensated: Option<usize>,
 }
 
@@ -89,7 +92,8 @@ pub(crate) enum RunOutcome {
     Continued(StoredCommand),
 }
 
-/// The last use of a command in a run, from which [`RecordedStep::is_next_round`] of the next use is derived.
+/// The last step that has sent a given command. It is used to compute [`RecordedStep::is_next_round`] for the next step
+/// with that command.
 #[derive(Debug)]
 struct LastCommand {
     step: u32,
@@ -103,7 +107,7 @@ impl RunHistory {
         &self.steps[number as usize]
     }
 
-    /// The answer of the saga; none while the function runs, and if it has called `saga.again`.
+    /// The answer of the saga; `None` while the function runs, or if it has called `saga.again`.
     pub(crate) fn answer(&self) -> Option<&StoredResult> {
         match &self.outcome {
             Some(RunOutcome::Answered(answer)) => Some(answer),
@@ -111,13 +115,13 @@ impl RunHistory {
         }
     }
 
-    /// The number of steps before `number` that have this `identity`. `number` may be that of the next step, which is
-    /// not planned yet.
+    /// The number of steps before `number` that have this `identity`. `number` may refer to the next step, which is not
+    /// planned yet.
     pub(crate) fn repetition(&self, number: u32, identity: u64) -> u32 {
         match self.steps.get(number as usize) {
             None => self.steps_by_identity.get(&identity).copied().unwrap_or_default(),
             Some(step) if step.identity == identity => step.repetition,
-            // The name or the input of the step has changed since its first plan.
+            // The step's name or input has changed since its first plan, so its stored count is for another identity.
             Some(_) => {
                 let earlier = &self.steps[..number as usize];
                 earlier.iter().filter(|step| step.identity == identity).count() as u32
@@ -125,7 +129,8 @@ impl RunHistory {
         }
     }
 
-    /// True if a [downtime](crate::scheduler::downtime) may make a pending timer, timeout or deadline due earlier.
+    /// True if a [downtime](crate::scheduler::downtime), a time in which no node ran, may make a pending timer, timeout
+    /// or deadline due earlier.
     pub(super) fn counts_downtimes(&self) -> bool {
         let pending = self.steps.iter().filter(|step| step.completion.is_none());
         let mut due_times = pending.filter_map(|step| step.plan.due);

@@ -23,7 +23,7 @@ pub(crate) enum ResultKind {
     Event = 3,
 }
 
-/// The result of a step or the answer of a saga, as an event of the saga has it.
+/// The result of a step or the answer of a saga, as it is stored in the saga's events.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct StoredResult {
     #[prost(enumeration = "ResultKind", tag = "1")]
@@ -40,8 +40,8 @@ pub(crate) struct StoredResult {
     /// For an event, where it is in the journal and in its stream.
     #[prost(message, optional, tag = "5")]
     pub(crate) event: Option<EventCursor>,
-    /// For a reply, the lowest version of the command whose reply has this schema; zero if the schema has never
-    /// changed. A release with a lower version cannot read the reply.
+    /// For a reply, the command version in which the reply's schema last changed; zero if it has never changed. A
+    /// release with a lower version cannot read the reply.
     #[prost(uint32, tag = "6")]
     pub(super) schema_since: u32,
 }
@@ -51,7 +51,7 @@ impl StoredResult {
         StepResult::Fault(Fault::new(code, message)).into()
     }
 
-    /// For a reply, records the `version` of the command, and `since` which version the reply has had this schema.
+    /// For a reply, records the command's `version`. `since` is the version in which the reply's schema last changed.
     /// Other results stay unchanged.
     pub(super) fn set_version(&mut self, version: u32, since: u32) {
         if self.kind() == ResultKind::Reply {
@@ -81,7 +81,8 @@ impl StoredResult {
 
     /// Reads the result as a fault. The caller must have checked its kind.
     ///
-    /// The message is complete, including a reason for a cancel that only operators may see.
+    /// The message is complete. If the saga was cancelled, it includes the part of the reason that only operators may
+    /// see.
     pub(crate) fn whole_fault(&self) -> Fault {
         let code = FaultCode::parse(&self.name).unwrap_or(FaultCode::SagaFailed);
         Fault::new(code, String::from_utf8_lossy(&self.payload))

@@ -2,8 +2,8 @@
 //!
 //! A saga may outlive a release. Suppose it has recorded the command `Reserve` and its reply in version 1, and the
 //! function is then replayed with version 2. The recorded input must be upcast before it is compared with the
-//! function's request, and the recorded reply before it is delivered. So a [`StoredResult`] has the schema of its time,
-//! and a [`StepResult`] has the current schema.
+//! function's request, and the recorded reply before it is delivered. A [`StoredResult`] keeps the schema with which it
+//! was recorded, while a [`StepResult`] is always in the current schema.
 //!
 //! A release may also have renamed a field without raising the version. [`fields_in_doubt`] and [`result_in_doubt`]
 //! look for such [renamed fields](crate::command::releases::renamed_fields).
@@ -24,8 +24,8 @@ use crate::command::releases::renamed_fields::field_in_doubt;
 use crate::command::schemas::CommandSchemas;
 use crate::command::stored::StoredCommand;
 
-/// Converts `result` for storage. A reply gets the current version of `command`, so that a later release can upcast
-/// it. `command` is none for a step that is no command.
+/// Converts `result` for storage. A reply is marked with the current version of `command`, so that a later release can
+/// upcast it. `command` is `None` if the step does not run a command.
 pub(crate) fn stored_result(
     catalog: &Catalog,
     command: Option<&str>,
@@ -40,7 +40,8 @@ pub(crate) fn stored_result(
     result
 }
 
-/// The `recorded` result of the step with `plan`, as the function gets it. Only the reply of a command is upcast here.
+/// Converts the `recorded` result of the step with `plan` into the form that the function gets. Only the reply of a
+/// command is upcast here.
 pub(crate) fn current_result(
     catalog: &Catalog,
     plan: &Plan,
@@ -57,10 +58,12 @@ pub(crate) fn current_result(
     }
 }
 
-/// The digests that the recorded input of `step` may have in the current schema. A replay compares requests with them.
+/// The digests that the recorded input of `step` may have in the current schema. A *digest* is a hash of an input that
+/// ignores the order of its elements. A replay compares requests with these digests.
 ///
-/// There are several only if the plan has no version. If the plan lacks the input, or an operator has accepted another
-/// input, the result is the digest in the plan.
+/// There are several only if the step's plan (its recorded description) lacks the command's version, so that each
+/// version has to be tried. If the plan lacks the input, or an operator has accepted another input, nothing is upcast
+/// and the plan's own digest is returned.
 pub(crate) fn current_digests(catalog: &Catalog, step: &RecordedStep) -> Vec<u64> {
     let plan = &step.plan;
     let stored_input = if step.is_input_accepted { None } else { plan.stored_input() };
@@ -76,24 +79,26 @@ pub(crate) fn current_digests(catalog: &Catalog, step: &RecordedStep) -> Vec<u64
     }
 }
 
-/// The order of the elements in the recorded input of a step, in the current schema; none if it is not known. `digest`
-/// is the one of the [`current_digests`] by which a request has matched the step.
+/// The order hashes of a step's recorded input, in the current schema; `None` if they are not known. They tell `(1, 2)`
+/// from `(2, 1)`, which have the same digest.
+///
+/// `digest` is the one among the step's [`current_digests`] that a request has matched.
 pub(crate) fn current_order(catalog: &Catalog, plan: &Plan, digest: u64) -> Option<PayloadOrder> {
-    // The plan of a large command has the order in place of the input.
+    // The plan of a large command does not store the input, but stores its order hashes instead.
     let Some(stored) = plan.kept_command() else { return plan.order };
     let schemas = catalog.get(&plan.operation).ok()?.schemas;
     let payload = schemas.payload_of(&stored).ok()?;
 
-    // For a plan without a version, `digest` may come from an upcast from another version than `payload_of` assumes.
-    // The order in `payload` says nothing about the matched input then.
+    // If the plan records no version, `payload_of` assumes one, but the request may have matched the upcast of a
+    // different version. `payload` is then not the matched input, so its order is of no use.
     if (schemas.digest)(&payload) != digest {
         return None;
     }
     (schemas.order)(&payload)
 }
 
-/// False if `stored` is known to be another command than `command`, or to have another input. True if they are equal,
-/// or if this build cannot compare them.
+/// False if `stored` and `command` are known to differ, in their names or in their inputs. True if they are equal, or
+/// if this build cannot compare them.
 pub(crate) fn may_be_same(
     catalog: &Catalog,
     stored: &StoredCommand,
@@ -125,7 +130,8 @@ fn decode_as<F: Format, R: Wire, E: DomainError>(
             answer.schema_since, schemas.version
         )),
         StepResult::Reply(reply) => {
-            // If the command's version is newer than this release's, the reply still has the schema of this release.
+            // The arm above has ruled out a newer reply schema. So even if a newer version of the command has replied,
+            // the reply can be read as this release's version.
             let version = answer.version().map(|version| version.min(schemas.version));
             schemas.reply_of(name, version, &reply).map(StepResult::Reply)
         }
@@ -138,8 +144,8 @@ fn decode_as<F: Format, R: Wire, E: DomainError>(
     })?
 }
 
-/// The findings about fields that this build may have renamed in a run's input, in its compensations, or in the answers
-/// of its commands.
+/// Returns findings about fields that this build may have renamed. Checks the run's input, its compensations, and the
+/// answers of its commands.
 pub(crate) fn fields_in_doubt(catalog: &Catalog, history: &RunHistory) -> Vec<Finding> {
     let in_answers = history.steps.iter().filter_map(|step| {
         let name = step.plan.command()?;
@@ -162,7 +168,8 @@ pub(crate) fn fields_in_doubt(catalog: &Catalog, history: &RunHistory) -> Vec<Fi
 
 /// A finding about a field that this build may have renamed in the result of a call, or in an awaited event.
 ///
-/// The catalog does not know these types. Only the `request` that a replay has matched to the step `number` does.
+/// The catalog does not know the Rust types of these payloads. They come from `request`, which a replay has matched to
+/// the step `number`.
 pub(crate) fn result_in_doubt(
     history: &RunHistory,
     number: u32,
@@ -179,7 +186,7 @@ pub(crate) fn result_in_doubt(
             // A panic of the program's code is ignored here, since the replay reports it.
             let reads_directly =
                 catch_unwind(AssertUnwindSafe(|| (shape.reads_directly)(&event))).ok()?;
-            // An event that is read through a past schema may well have other fields.
+            // Skip an event that is upcast from a past schema, since its fields are expected to differ.
             if !reads_directly {
                 return None;
             }

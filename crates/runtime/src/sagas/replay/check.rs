@@ -15,7 +15,7 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_history::{RunHistory, RunOutcome};
 use crate::sagas::records::upcast::{current_result, result_in_doubt};
 
-/// Fails with the reason for which `saga` would be blocked under this build.
+/// Checks that this build can continue `saga`. The error is the reason why the saga would be blocked.
 ///
 /// Some changes are only suspected, and block nothing. Suspected renames of steps and ids are put into `warnings`, and
 /// suspected renames of fields are passed to `report_field`.
@@ -68,7 +68,8 @@ fn check_next_steps(
     function: &Function,
     history: &RunHistory,
 ) -> Result<(), String> {
-    // The replay has not read the deferred results, since it delivers only those of completed steps.
+    // Check that the deferred results (which arrived while the function did not await their steps) can be upcast. The
+    // replay has not read them, since it delivers only the results of completed steps.
     for step in function.open.keys().map(|number| history.step(*number)) {
         if let Some(deferred) = &step.deferred {
             current_result(catalog, &step.plan, deferred)?;

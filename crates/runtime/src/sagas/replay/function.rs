@@ -1,10 +1,12 @@
 //! The running function of a saga, and the loop that feeds it the recorded results.
 //!
-//! A replay polls the function, matches its requests to recorded steps, and delivers the earliest recorded result that
-//! it has asked for. That repeats until the function ends or no such result is left. The machine then plans the new
-//! requests. It keeps the [`Function`], so the next replay goes on from there with the next result.
+//! A replay polls the function, matches its requests to recorded steps, and delivers the earliest recorded result among
+//! the steps that the function has asked for. That repeats until the function ends or no such result is left. The
+//! saga's machine then plans the new requests. It keeps the [`Function`] in memory, so when the next result arrives,
+//! the replay continues where it stopped.
 //!
-//! The [parent module](super) explains the words. The children of this module extend [`Function`]:
+//! The [parent module](super) defines the terms *request*, *claim*, *new*, *stand-in* and *trial*. The children of this
+//! module extend [`Function`]:
 //! - [`matching`] decides which recorded step each request claims.
 //! - [`trials`] runs extra replays with made-up results.
 //!
@@ -49,7 +51,7 @@ use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::records::upcast::current_result;
 
-/// The request by which the function has asked for a step that has no result yet.
+/// A request whose step is planned, but has no result yet.
 pub(crate) struct OpenRequest {
     pub(crate) id: RequestId,
     pub(crate) request: Box<StepRequest>,
@@ -61,22 +63,23 @@ pub(crate) struct Function {
     pub(crate) driver: Driver,
     /// The name of the saga.
     stream: StreamName,
-    /// The job within which the function's calls run; none before the first attempt at a call.
+    /// The job context that all `saga.run` closures of the function share. `None` before the first attempt at such a
+    /// closure.
     pub(crate) job: Option<CurrentJob>,
     /// The names that the function has passed to `saga.id`.
     pub(crate) ids: IdNames,
 
     // The requests of the function.
-    /// The number of the step of each request that has a plan.
+    /// For each request that has a plan, the number of its step.
     pub(crate) numbers: VecMap<RequestId, u32>,
-    /// The planned steps that the function holds and that have no result yet, by number.
+    /// The planned steps that have no result yet and whose futures the function still holds, by step number.
     pub(crate) open: VecMap<u32, OpenRequest>,
     /// The requests that have no plan yet.
     pub(crate) new: BTreeMap<RequestId, Box<StepRequest>>,
-    /// The open steps that were planned before this function started. The machine takes them, and checks whether their
-    /// plans still fit.
+    /// The steps in `open` that were already recorded when this `Function` was created. The machine drains this list,
+    /// and plans a step again if it was abandoned or its command now has another kind of handler.
     pub(crate) resumed: Vec<u32>,
-    /// The open steps that the function has dropped. The machine takes them, and records that they are abandoned.
+    /// The open steps that the function has dropped. The machine drains this list, and records them as abandoned.
     pub(crate) dropped: Vec<u32>,
     /// The recorded results that the function has asked for and has not got yet, the earliest on top.
     undelivered: BinaryHeap<Reverse<UndeliveredResult>>,
@@ -91,26 +94,28 @@ pub(crate) struct Function {
     undecided: Vec<UndecidedRequest>,
     /// True if a request may have been matched to the wrong step, and so may have got the result of another step.
     is_in_doubt: bool,
-    /// True if this build has planned all steps of the run, so that a replay must ask for all of them again.
+    /// True if this build has planned all steps of the run. The function is then unchanged, and must ask for all of
+    /// them again in a replay.
     is_same_build: bool,
     /// The unclaimed steps that the function will still ask for, as a trial has shown. They were not renamed.
     asked_later: VecSet<u32>,
-    /// The highest order among the results that the function has got.
+    /// The highest `Completion::order` (position among the run's results) that the function has got so far.
     latest_result: Option<u32>,
     /// What `latest_result` was when the function made the first of the requests in `new`.
     result_before_new: Option<u32>,
 
     // Rehearsals, trials and warnings.
-    /// Each claim so far. None unless a rehearsal wants them, since that copies the requests.
+    /// All claims so far. Collecting them clones each request, so this is `None` except in a rehearsal (`check.rs`).
     pub(super) claims: Option<Vec<Claim>>,
-    /// The first step that the function has asked for with a list in another order than the recorded one.
+    /// The first step whose request differs from the recorded input only in the order of a list.
     reordered: Option<u32>,
     /// In a trial, a step whose recorded result the function does not get.
     withheld: Option<u32>,
     drop_trials: DropTrials,
 }
 
-/// A recorded result that waits for its delivery. The derived order is that of the recorded results.
+/// A recorded result that waits for its delivery. The derived `Ord` sorts the results in the order in which they were
+/// recorded.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct UndeliveredResult {
     order: u32,
@@ -186,13 +191,15 @@ impl Function {
 
     /// Runs the function as far as the recorded results take it. Returns its answer if it has returned one.
     ///
-    /// Fails if the function breaks a rule, or does not fit the recorded steps. Afterwards, the field `new`
-    /// has the requests without a plan, even after a failure.
+    /// Fails if the function breaks a rule, or does not fit the recorded steps.
+    ///
+    /// Afterwards, even after a failure, the field `new` holds the requests that have no plan. The exception is a
+    /// request that has itself failed to match, for example because it repeats a name. Such a request is discarded.
     pub(crate) fn replay(&mut self, history: &RunHistory) -> Result<Option<StepResult>, Blocker> {
         let answer = self.deliver_results(history);
         let has_ended = answer.as_ref().is_ok_and(|answer| self.has_ended(answer.as_ref()));
-        // This comes before any failure is returned. The machine records the new compensations of a saga that pauses,
-        // so `new` must not have those that are recorded already.
+        // Finish the matching before returning any failure. Even when a saga pauses, the machine may record the
+        // compensations in `new`. So `new` must not keep one that matches a recorded step.
         let decided = self.match_undecided(history, has_ended);
         let answer = answer?;
         decided?;
@@ -217,15 +224,15 @@ impl Function {
             self.ids.note_asked(self.driver.take_ids());
             let matched = self.match_requests(history);
 
-            // The function has panicked or broken a rule. Its last requests were still matched, since they may include
-            // compensations.
+            // Fail if the function has panicked or broken a rule. Its last requests were matched above even so, since
+            // they may include compensations that must be recorded.
             let answer = end.map_err(Blocker::by_code)?;
-            // A request conflicts with the recorded steps.
+            // Fail if a request conflicts with the recorded steps.
             matched?;
             if answer.is_some() {
                 return Ok(answer);
             }
-            // Without another result, the function waits for open steps or for new requests.
+            // If no recorded result is left, the replay is over: the function waits for steps that have yet to finish.
             let Some(Reverse(next)) = self.undelivered.pop() else { return Ok(None) };
 
             self.deliver(next, history)?;
@@ -259,9 +266,9 @@ impl Function {
         Ok(())
     }
 
-    /// Fails if a recorded timer stands in for a request with another time, and nothing proves that the release has
-    /// changed that timer rather than added one. The proof is that the function ends without asking for the recorded
-    /// time, either now or in a trial.
+    /// Fails if a recorded timer stands in for a request with another time, and may be the wrong timer: the release may
+    /// have added a timer rather than changed this one. That is ruled out if the function ends without asking for the
+    /// recorded time, either in this replay or in a trial.
     fn check_timers(&mut self, history: &RunHistory, has_ended: bool) -> Result<(), Blocker> {
         let Some(timer) = self.stand_ins.unproven_timers(history).next() else { return Ok(()) };
         if !has_ended && !self.ends_after_timers(history) {
@@ -314,8 +321,8 @@ impl Function {
         self.open.get(&number).is_some_and(|open| self.driver.probe(open.id))
     }
 
-    /// Like [`probe`](Self::probe), but without a poll. So it can still be true for a step that the function has
-    /// stopped awaiting since the step was last woken.
+    /// Like [`probe`](Self::probe), but without a poll. The answer may therefore be stale: if the function has stopped
+    /// awaiting the step, this stays true until the step is next woken.
     pub(crate) fn awaits(&self, number: u32) -> bool {
         self.open.get(&number).is_some_and(|open| self.driver.is_awaited(open.id))
     }

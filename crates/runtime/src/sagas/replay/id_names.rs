@@ -13,7 +13,7 @@ use crate::sagas::records::run_history::RunHistory;
 /// The names of the ids of one run.
 #[derive(Debug)]
 pub(crate) struct IdNames {
-    /// For the hash of each recorded or new name, whether the function has asked for that name since it started.
+    /// Maps the hash of each known name, recorded or new, to whether the function has asked for it since it started.
     is_asked: VecMap<u32, bool>,
     /// The names that no plan has recorded yet.
     new: Vec<NewName>,
@@ -22,7 +22,7 @@ pub(crate) struct IdNames {
 #[derive(Debug)]
 struct NewName {
     hash: u32,
-    /// The driver passes the name as the key of a stream name. See [`key_of`].
+    /// The driver reports the name wrapped in a `StreamName`, as `CATEGORY/NAME`. [`key_of`] extracts it.
     name: StreamName,
 }
 
@@ -52,8 +52,8 @@ impl IdNames {
         self.new.drain(..).map(|new| new.hash).collect()
     }
 
-    /// A name that may have replaced one of the `recorded` names: the first new name, provided that the function has
-    /// not asked for all of `recorded`.
+    /// Returns the first new name if the function has left out at least one of the `recorded` names. The new name may
+    /// then be its replacement.
     pub(super) fn in_place_of(&self, recorded: &[u32]) -> Option<&str> {
         let is_one_missing = recorded.iter().any(|hash| self.is_asked.get(hash) == Some(&false));
         if !is_one_missing {

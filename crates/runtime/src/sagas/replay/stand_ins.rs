@@ -1,11 +1,14 @@
-//! Decides whether a recorded step without a name stands in for a request that has another input.
+//! Decides whether an unnamed recorded step *stands in* for a request, that is, counts as the requested step although
+//! their inputs differ. A *request* is a step as the saga's function asks for it. It *claims* the recorded step to
+//! which it is matched.
 //!
 //! Suppose a saga has recorded a sleep of one hour, and the function asks for a sleep of two hours. The release may
 //! have changed that timer, and then the recorded one should stand in. Or the release has added a timer, and the
 //! function will still ask for the one hour. The same question arises for a deadline and for a `saga.compensate`.
 //!
-//! A stand-in is **proven** if the function has made the request in the recorded step's place, and then goes past that
-//! place or ends, without asking for the recorded input. In doubt the saga pauses.
+//! A stand-in is **proven** if two things hold. The function makes the request at the point of the run where the step
+//! was recorded. And it then claims a later step or ends, without having asked for the recorded input. If the replay
+//! cannot tell, the saga pauses.
 
 use std::time::Duration;
 
@@ -26,13 +29,14 @@ const INPUT_CHARS_MAX: usize = 130;
 const ADVICE: &str =
     "run `sagas accept` to keep the recorded step, or `sagas skip` to run it as a separate step";
 
-/// How many steps before and after a timer are searched for a wait to which the timer is the timeout.
+/// A timer may be the timeout of a wait for an event. This many steps on each side of the timer are searched for that
+/// wait.
 const RACE_STEPS_MAX: u32 = 8;
 
 /// Identifies the steps that were planned together, such as the branches of one `select`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PlanBatch {
-    /// The step upon whose result they were planned.
+    /// The step that was completed last before they were planned.
     pub(super) after: Option<u32>,
     pub(super) planned_at: Timestamp,
 }
@@ -50,7 +54,7 @@ impl PlanBatch {
 pub(super) struct ReplayProgress {
     /// The step whose result the function has got last.
     last_delivered: Option<u32>,
-    /// The highest step that the function has claimed, among the kinds of step that have a result.
+    /// The highest step number that the function has claimed. Kinds of step that never have a result do not count.
     highest_claimed: Option<u32>,
 }
 
@@ -72,10 +76,11 @@ pub(super) struct StandIns {
     /// The id of this build, if it has one.
     build: Option<u64>,
     pub(super) progress: ReplayProgress,
-    /// The timers that stand in and that the function has not passed yet, each with the digest of its request.
+    /// The stand-in timers that the function has not [passed](ReplayProgress::has_passed) yet. Maps the step's number
+    /// to the request's digest, which is the requested time.
     timers: VecMap<u32, u64>,
-    /// The commands and compensations that stand in, by recorded digest and then by number. Each has the blocker to
-    /// return if a later request has the recorded input.
+    /// The commands and compensations that stand in, by recorded digest and then by number. The value is the blocker to
+    /// return if a later request turns out to have the step's recorded input.
     commands: VecMap<u64, VecMap<u32, Blocker>>,
 }
 
@@ -94,7 +99,8 @@ impl StandIns {
         self.progress.last_delivered = Some(number);
     }
 
-    /// Notes that the function has claimed the step `number`. That proves the timers which it has thereby passed.
+    /// Notes that the function has claimed the step `number`. Any stand-in timer that the function has now passed is
+    /// proven, and is removed from `timers`.
     pub(super) fn note_claimed(&mut self, number: u32, history: &RunHistory) {
         if history.step(number).plan.kind().has_result() {
             self.progress.highest_claimed = self.progress.highest_claimed.max(Some(number));
@@ -121,8 +127,8 @@ impl StandIns {
     /// Fails if `request` has the recorded input of a step that already stands in for an earlier request. That earlier
     /// request was then probably an added step, and has taken the step that belongs to this one.
     ///
-    /// `has_exact_step` is true if an unclaimed step matches `request` too. That removes the doubt about a command, and
-    /// about a timer whose plan is from before builds were recorded.
+    /// `has_exact_step` is true if an unclaimed step matches `request` too. In that case the check is skipped for
+    /// commands and compensations, and for timers whose plans are too old to name a build.
     pub(super) fn check_not_taken(
         &self,
         request: &StepRequest,
@@ -151,14 +157,15 @@ impl StandIns {
         Ok(())
     }
 
-    /// The unclaimed timer with the time of `request`, which is a timer without a name.
+    /// Finds the unclaimed timer that has the same time as `request`. The request must be for a timer without a name.
     ///
-    /// Two timers may have the same time, while only one of them is the timeout of a wait for an event. Taking the
-    /// wrong one would decide the race between event and timeout a second time. So this fails if the recorded timer was
-    /// planned with a wait and the request comes without one, or the other way round.
+    /// Two timers may have the same time, while only one of them is the timeout of a wait for an event. If the request
+    /// claimed the wrong one, the race between the event and its timeout could end differently than it was recorded. So
+    /// this fails if the recorded timer was planned with a wait and the request comes without one, or the other way
+    /// round.
     ///
-    /// `waits` is sorted, and has an entry for each wait that the function asks for together with `request`: the batch
-    /// of its recorded step, or none for a new wait.
+    /// `waits` lists the waits that the function asks for together with `request`, and is sorted. Each entry is the
+    /// batch of the wait's recorded step, or `None` for a new wait.
     pub(super) fn find_same_timer(
         &self,
         request: &StepRequest,
@@ -178,7 +185,8 @@ impl StandIns {
 
             // The timer was the timeout of a wait, and the request is not.
             let has_lost_wait = waits.is_empty() && has_unclaimed_wait(timer, unclaimed, history);
-            // The request is the timeout of a recorded wait, but another timer of this time was planned with that wait.
+            // The request is the timeout of a recorded wait, but that wait was planned with a different timer that has
+            // the same time.
             let has_gained_wait = has_recorded_wait
                 && !is_with_waits(timer)
                 && unclaimed.with_input(request).any(is_with_waits);
@@ -186,7 +194,7 @@ impl StandIns {
                 return Ok(Some(timer));
             }
 
-            // An operator has said that this is another timer, so the search goes on.
+            // By skipping this timer, an operator has said that it is not the requested one. Try the next.
             if step.is_skipped {
                 continue;
             }
@@ -202,10 +210,11 @@ impl StandIns {
         Ok(None)
     }
 
-    /// The first unclaimed timer or deadline that may stand in for `request`, which has another time.
+    /// The first unclaimed timer or deadline that may stand in for `request`, although their times differ.
     ///
-    /// `asked_at` is the progress at which the function made the request. A step that the function had passed by then
-    /// is in another place, and qualifies only if it needs no proof.
+    /// `asked_at` is how far the replay had come when the function made the request. A step that the function had
+    /// already passed by then belongs to an earlier point of the run. It qualifies only if it [needs no
+    /// proof](Self::needs_no_proof).
     pub(super) fn find_for_time(
         &self,
         request: &StepRequest,
@@ -218,8 +227,8 @@ impl StandIns {
         })
     }
 
-    /// The unclaimed step that stands in for a deadline or a compensation, which the function has requested at the
-    /// progress `asked_at`. Fails if a step may stand in, but is not proven to.
+    /// Finds the stand-in for `request`, which is a deadline or a compensation. `asked_at` is how far the replay had
+    /// come when the function made the request. Fails if there is a candidate, but it is not proven.
     ///
     /// This is called at the end of a replay, when each request with a recorded input has claimed its step. `has_ended`
     /// is true if the function has ended.
@@ -235,8 +244,8 @@ impl StandIns {
         // A compensation is in the request's place if both follow the result of the same step.
         let is_in_place =
             |number: &u32| is_deadline || history.step(*number).after == asked_at.last_delivered;
-        // The recorded compensation follows a step that the function no longer asks for, and the request follows a
-        // newer step. So the two revert different steps.
+        // A recorded compensation reverts another step than the request if two things hold. It follows a step that the
+        // function no longer asks for, and the request follows a newer step.
         let is_of_another_step = |number: &u32| {
             asked_at.last_delivered > Some(*number)
                 && history.step(*number).after.is_some_and(|step| unclaimed.contains(step, history))
@@ -252,7 +261,7 @@ impl StandIns {
         let Some(number) = found else { return Ok(None) };
 
         let plan = &history.step(number).plan;
-        // Such a step needs no proof, for the reason given at `needs_no_proof`.
+        // A step whose plan names no build stands in without a proof. `needs_no_proof` explains why.
         let is_of_earlier_build = plan.build.is_none();
         let is_proven = has_ended
             || self.progress.has_passed(number, history)
@@ -282,8 +291,9 @@ impl StandIns {
         self.timers.clear();
     }
 
-    /// True if a request with another input cannot be an added step: this very build has planned the step `number`, or
-    /// an operator has accepted a change of its input.
+    /// True if it is safe to assume that a request with another input means the step `number`, and not an added step.
+    /// That holds if this very build has planned the step, since no release can then have added one. It also holds if
+    /// an operator has accepted a change of the step's input.
     fn is_trusted(&self, number: u32, history: &RunHistory) -> bool {
         let step = history.step(number);
         step.is_input_accepted || (self.build.is_some() && step.plan.build == self.build)
@@ -291,8 +301,8 @@ impl StandIns {
 
     /// True if the step `number` may stand in without a proof: it is trusted, or its plan names no build.
     ///
-    /// The builds that wrote such plans let any step with the same operation stand in. Their sagas may have gone on
-    /// with a stand-in for a long time, and must not pause because of it.
+    /// A plan without a build was written by an earlier build, which let any step with the same operation stand in.
+    /// Such a saga may have relied on an unproven stand-in for a long time, and must not pause for it now.
     fn needs_no_proof(&self, number: u32, history: &RunHistory) -> bool {
         history.step(number).plan.build.is_none() || self.is_trusted(number, history)
     }
@@ -309,8 +319,8 @@ fn has_unclaimed_wait(timer: u32, unclaimed: &UnclaimedSteps, history: &RunHisto
     })
 }
 
-/// The blocker for a `request` that may be the step `number` with a changed input, or an added step of the same
-/// operation.
+/// The blocker for an ambiguous `request`: it may be the step `number` with a changed input, or it may be an added step
+/// with the same operation.
 pub(super) fn changed_input(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
     let (Action::Command(asked) | Action::Compensation(asked)) = &request.action else {
         return changed_time(number, plan, request.digest);
@@ -334,7 +344,7 @@ fn changed_time(number: u32, plan: &Plan, digest: u64) -> Blocker {
     Blocker::by_code(reason).by_input(number, digest)
 }
 
-/// The sentence that sets the `recorded` input of a step against the `asked` one.
+/// The sentence of an error message that shows both the `recorded` input of a step and the `asked` one.
 fn contrast(plan: &Plan, recorded: &str, asked: &str) -> String {
     format!(
         "`{}` is recorded with {recorded}, but the function now requests it with {asked}",

@@ -1,7 +1,8 @@
 //! Indexes the recorded steps that a saga's function has not asked for yet, and finds the step of a request.
 //!
-//! A request is matched by its name, or else by its operation and the digest of its input. It is never matched by the
-//! number of the step. So a release may add, remove and reorder steps, and the other steps still get their results.
+//! A request is matched by its name, or else by its operation (such as the name of its command) and the digest of its
+//! input. It is never matched by the number of the step. So a release may add, remove and reorder steps, and the other
+//! steps still get their results.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
@@ -24,10 +25,10 @@ const NAMED: u32 = 1 << 31;
 /// a release may give a command another kind of handler.
 type Operation = u64;
 
-/// The order of the elements in a command, computed on first use. The inner value is none if the order is not known.
+/// The order of the elements in a command, computed on first use. The inner value is `None` if the order is not known.
 type LazyOrder = OnceLock<Option<PayloadOrder>>;
 
-/// A step in an index. The derived order puts the steps with the same operation and digest side by side.
+/// A step in an index. The derived `Ord` puts the steps with the same operation and digest side by side.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct IndexKey {
     operation: Operation,
@@ -60,11 +61,12 @@ pub(super) enum Likeness {
     Same,
     /// Only the order of a list differs. That order is random if the function collects the list from a `HashSet`.
     Reordered,
-    /// The order within a tuple differs, as between `("ann", "bob")` and `("bob", "ann")`. That is another input.
+    /// The order within a tuple differs, as between `("ann", "bob")` and `("bob", "ann")`. This counts as a different
+    /// input.
     Other,
 }
 
-/// The recorded steps that the function has not claimed since it started.
+/// The recorded steps that the function has not *claimed* since it started: no request has been matched to them.
 pub(super) struct UnclaimedSteps {
     pub(super) catalog: Arc<Catalog>,
     /// The steps that have a name.
@@ -75,8 +77,8 @@ pub(super) struct UnclaimedSteps {
     unnamed: BTreeSet<IndexKey>,
     /// For each step, claimed or not, the digests that its input may have in the current schema.
     digests: Vec<Vec<u64>>,
-    /// For each step, the order of the elements in its input. The input is decoded for that only if a request has the
-    /// same digest and other bytes.
+    /// For each step, the order of the elements in its input. Computing it decodes the input, so that is done only when
+    /// a request has the same digest but different bytes.
     orders: Vec<LazyOrder>,
 }
 
@@ -111,10 +113,11 @@ impl UnclaimedSteps {
         all
     }
 
-    /// Lets `name` find the step `number`, unless an earlier step has a better right to that name.
+    /// Adds the step `number` to `by_name`, unless an earlier step with the same name takes precedence.
     ///
-    /// Two steps can share a name: by accepting a rename, an operator may give a step that has succeeded the name of a
-    /// later step without a result. The earlier step then keeps the name, so that the function gets its result.
+    /// Two steps can share a name: suppose `hotel` has succeeded, a later step `room` has no result, and an operator
+    /// accepts the rename of `hotel` to `room`. The name must then find the earlier step, so that the function gets its
+    /// result.
     fn index_name(&mut self, name: &str, number: u32, history: &RunHistory) {
         let earlier = self.by_name.get(name).map(|earlier| history.step(*earlier));
         let has_earlier_success =
@@ -124,9 +127,11 @@ impl UnclaimedSteps {
         }
     }
 
-    /// Finds the step with the name of `request`, else one with its input, else one whose lists have another order.
+    /// Finds the unclaimed step for `request`. Looks first for a step with the same name, then for one with the same
+    /// input, and last for one whose input differs only in the order of a list.
     ///
-    /// Since the input matches too, a release may give a step a name or remove its name. The likeness is never `Other`.
+    /// Because of the fallback to the input, a release may give a step a name or remove its name. The returned likeness
+    /// is never `Other`.
     pub(super) fn find(
         &self,
         history: &RunHistory,
@@ -134,7 +139,8 @@ impl UnclaimedSteps {
     ) -> Option<(u32, Likeness)> {
         if let Some(number) = request.name.as_ref().and_then(|name| self.by_name.get(name)) {
             let step = history.step(*number);
-            // By skipping the step, an operator has said that a request with another message is a separate step.
+            // By skipping the step, an operator has said that a request for another command, event or stream is a
+            // separate step.
             let is_separate = step.is_skipped && has_other_message(request, step);
             if !is_separate {
                 return Some((*number, Likeness::Same));
@@ -177,7 +183,7 @@ impl UnclaimedSteps {
         self.compare(history, number, request, &OnceLock::new())
     }
 
-    /// Like [`likeness`](Self::likeness). `request_order` caches the order in `request` between several comparisons.
+    /// Like [`likeness`](Self::likeness). `request_order` caches the element order of `request` across comparisons.
     fn compare(
         &self,
         history: &RunHistory,
@@ -217,7 +223,7 @@ impl UnclaimedSteps {
             .flat_map(move |operation| steps_in(&self.by_input, operation, digest, u32::MAX))
     }
 
-    /// The steps with the operation of `request` and any input, which have no name and are not skipped.
+    /// The unnamed steps with the operation of `request`, whatever their input. Skipped steps are left out.
     pub(super) fn unnamed_with_operation(
         &self,
         request: &StepRequest,
@@ -301,7 +307,7 @@ impl UnclaimedSteps {
     }
 }
 
-/// The kind of the step that `request` asks for; none for `saga.again`, which is no step. Every command has the kind
+/// The kind of the step that `request` asks for; `None` for `saga.again`, which is no step. Every command has the kind
 /// `Command` here, since a request does not say which kind of handler its command has.
 pub(crate) fn kind_of(request: &StepRequest) -> Option<StepKind> {
     Some(match request.action {
@@ -328,15 +334,15 @@ pub(super) fn has_same_input(request: &StepRequest, plan: &Plan) -> bool {
         && plan.digest == request.digest
 }
 
-/// True if `step` has sent another command than `request` does, or has waited for another event or stream.
+/// True if `step` and `request` send different commands, or wait for different events or streams.
 pub(super) fn has_other_message(request: &StepRequest, step: &RecordedStep) -> bool {
     let plan = &step.plan;
     match &request.action {
         Action::Command(_) => plan.command().is_some_and(|name| name != request.operation),
         Action::Event(matcher) if plan.kind() == StepKind::Event => {
             let is_other_event = matcher.names.iter().all(|name| *name != plan.operation);
-            // The plan's digest is the hash of its stream, or of a stream that an operator has accepted in its place.
-            // So either of the two streams matches.
+            // `plan.target` is the recorded stream. `plan.digest` is normally its hash, but an operator may have
+            // accepted another stream, which changes only the digest. The request may name either stream.
             is_other_event
                 || (plan.digest != request.digest && plan.target != matcher.stream.as_str())
         }
@@ -360,8 +366,8 @@ fn operation(kind: StepKind, name: &str) -> Operation {
     payload_hash(name.as_bytes()) ^ kind as u64
 }
 
-/// The numbers of the steps in `index` that have this operation and digest, in the order of their ranks up to
-/// `last_rank`.
+/// The numbers of the steps in `index` that have this operation and digest, sorted by rank. Steps with a rank above
+/// `last_rank` are left out.
 fn steps_in(
     index: &BTreeSet<IndexKey>,
     operation: Operation,

@@ -1,8 +1,8 @@
 //! Handles the call of a command whose handler is a saga: begins the saga, or joins the saga that has the same key, and
-//! waits on the called node for the answer.
+//! waits for the answer. The wait happens on the node that received the call.
 //!
-//! This file has the part that knows the type of the command. It runs the layers, encodes the command and decodes the
-//! answer. Its children are compiled once for all commands:
+//! This file has the generic part, which knows the command's type. It runs the layers, encodes the command and decodes
+//! the answer. Its submodules are compiled once for all commands:
 //!
 //! - [`caller`] admits the call, commits the first effect of the saga, and waits.
 //! - [`progress`] reads whether the saga exists, has the same input, and has answered.
@@ -33,10 +33,11 @@ use crate::sagas::records::upcast::decode_answer;
 /// The maximum combined size of a saga's key and principal. It is limited because each event of the saga contains both.
 pub(crate) const KEY_BYTES_MAX: usize = 512;
 
-/// The entry in a node's registry for a command whose saga function this program has.
+/// The entry in a node's handler registry for a command that this program handles with a saga function.
 pub(crate) struct SagaDispatch<L> {
     pub(crate) sagas: Arc<SagaRuntime>,
-    /// The edge layers and the handler layers. Both wrap the call and not the function, which is replayed many times.
+    /// The edge layers and the handler layers. Both wrap the caller's call, not the saga function, which is replayed
+    /// many times.
     pub(crate) layers: Arc<L>,
     /// The views that should show the saga's effects when the call returns.
     pub(crate) views: Views,
@@ -98,7 +99,7 @@ impl<M: Request> Call for SagaCall<'_, M> {
     }
 }
 
-/// Begins or joins a saga whose function only other nodes have, and waits for its answer. This runs no layers.
+/// Begins or joins a saga whose function exists only on other nodes, and waits for its answer. This runs no layers.
 pub(crate) async fn call_saga<M: Request>(
     sagas: &Arc<SagaRuntime>,
     views: &Views,

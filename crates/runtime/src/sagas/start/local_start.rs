@@ -1,8 +1,9 @@
 //! Passes a new saga from its caller to its worker in memory, and the answer back, if both are on one node.
 //!
-//! The caller has already run the function to plan the first steps. It **offers** that state before it commits the
-//! first effect, and the worker that the effect starts takes the offer. This only saves work: without an offer, the
-//! worker loads and replays the saga, and the caller watches the saga's record.
+//! The caller has already run the saga function to plan the first steps. Before it commits the first effect, it
+//! **offers** that in-memory state by putting it in a table. The effect starts a worker, which takes the offer from the
+//! table. This is only an optimization: without an offer, the worker loads and replays the saga, and the caller watches
+//! the saga's record.
 
 use std::collections::BTreeMap;
 
@@ -21,14 +22,15 @@ pub(crate) struct AnswerWithOffset {
     pub(crate) offset: Offset,
 }
 
-/// The offered sagas that no worker has taken yet. The table exists only while this node owns the sagas.
+/// The offered sagas that no worker has taken yet. The table exists only while this node is the one that runs the
+/// sagas.
 #[derive(Default)]
 pub(crate) struct LocalStarts(Mutex<Option<OfferTable>>);
 
 struct OfferTable {
     /// The offers, by the name of the saga.
     by_job: BTreeMap<String, LocalStart>,
-    /// The most offers at a time.
+    /// How many offers the table may hold.
     limit: usize,
 }
 
@@ -46,7 +48,7 @@ pub(crate) struct LocalStart {
 pub(super) struct Offer<'a> {
     starts: &'a LocalStarts,
     id: &'a SagaId,
-    /// Tells this offer from that of a later call for the same saga.
+    /// Distinguishes this offer from one that a later call makes for the same saga.
     call: MessageId,
     answer: oneshot::Receiver<AnswerWithOffset>,
 }
@@ -64,10 +66,10 @@ impl LocalStarts {
         drop(offered);
     }
 
-    /// Offers a saga that the effect `call` is about to begin. That effect must write a ready pointer, so that a worker
-    /// starts and takes the offer.
+    /// Offers a saga that the effect `call` is about to begin. That effect must make the saga due at once, so that a
+    /// worker starts and takes the offer.
     ///
-    /// Returns none if this node does not own the sagas, if the table is full, or if the saga is already offered.
+    /// Returns `None` if this node does not run the sagas, if the table is full, or if the saga is already offered.
     pub(super) fn offer<'a>(
         &'a self,
         id: &'a SagaId,
@@ -89,7 +91,7 @@ impl LocalStarts {
     /// Takes the offer of a saga, for the saga's worker.
     ///
     /// The offered state is valid only if the offer's effect is the latest committed effect of the saga. Otherwise, as
-    /// when another call has begun the saga first, the offer is dropped and this returns none.
+    /// when another call has begun the saga first, the offer is dropped and this returns `None`.
     pub(crate) async fn take(
         &self,
         id: &SagaId,
@@ -119,7 +121,7 @@ impl LocalStarts {
 }
 
 impl Offer<'_> {
-    /// Waits for the answer; none if the worker has stopped first or the offer was dropped.
+    /// Waits for the answer; `None` if the worker has stopped first or the offer was dropped.
     pub(crate) async fn answer(&mut self) -> Option<AnswerWithOffset> {
         (&mut self.answer).await.ok()
     }

@@ -1,4 +1,4 @@
-//! Waits for a saga that another application has begun here, and cancels the saga if that application withdraws it.
+//! Waits for a saga that another application has begun here, and cancels it if that application withdraws its request.
 //!
 //! Suppose a step of a shop's saga calls `ShipOrder` in the warehouse, where that command is a saga too. Such a step or
 //! send is a **job** of the shop. The shop repeats its request until the warehouse's saga has ended, and each request
@@ -20,7 +20,7 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::Scheduler;
 
-/// The saga that runs one job of another application. The saga need not exist.
+/// The saga that runs a job for another application. The saga need not exist.
 pub(crate) struct SagaOfJob<'a> {
     scheduler: &'a Scheduler,
     command: &'a str,
@@ -50,7 +50,7 @@ impl<'a> SagaOfJob<'a> {
     /// Waits for the end of the saga. With `must_cancel`, first requests that the saga is cancelled.
     ///
     /// If the saga is still open at `until`, or when the node drains, the fault `saga-running` takes the place of the
-    /// answer. Returns none if this node knows no such saga.
+    /// answer. Returns `None` if this node knows no such saga.
     pub(crate) async fn join(
         &self,
         schemas: &CommandSchemas,
@@ -63,7 +63,7 @@ impl<'a> SagaOfJob<'a> {
         // The watch begins before the first read, so that no change is missed. The record exists until the saga ends.
         let watch = journal.watch_records(self.stream().as_str());
         while let Some((offset, record)) = read::<SagaRecord>(journal, self.stream()).await? {
-            // The cancel is requested once, and only if no earlier request has recorded one.
+            // Request the cancel only in the first iteration, and only if no earlier request has recorded one.
             if std::mem::take(&mut must_cancel)
                 && journal.record(&self.id.cancel_key()).await?.is_none()
             {
@@ -84,7 +84,7 @@ impl<'a> SagaOfJob<'a> {
             }
         }
 
-        // If the saga is open here, it has begun since the last read. The caller's next request finds it.
+        // If the saga is open now, it began after the read above. Return `None`; the caller's next request finds it.
         let Some(saga) = Instance::load(journal, &self.id).await?.filter(Instance::has_ended)
         else {
             return Ok(None);

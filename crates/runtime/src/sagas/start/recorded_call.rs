@@ -1,7 +1,8 @@
 //! Holds the input and the answer of a saga as they are stored, and decodes them as the types of a command.
 //!
 //! For example, an HTTP client that does not wait for its saga gets a URL at which it can fetch the answer later. To
-//! serve that URL, the server reads a [`RecordedCall`], and sends the recorded command again to join the saga.
+//! serve that URL, the server reads a [`RecordedCall`], and sends the recorded command again. That begins no second
+//! saga: the call gets the answer of the existing one.
 
 use bytes::Bytes;
 use catga_core::{Answer, Fault, FaultCode, Format, Request};
@@ -16,10 +17,10 @@ use crate::sagas::records::upcast::decode_answer;
 /// Its encoding must stay compatible, since shards that run different releases exchange it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RecordedCall {
-    /// The input of the current run; none once retention has removed it.
+    /// The input of the current run; `None` once retention has removed it.
     #[prost(message, optional, tag = "1")]
     pub(crate) input: Option<StoredCommand>,
-    /// None until the saga has answered.
+    /// `None` until the saga has answered.
     #[prost(message, optional, tag = "2")]
     pub(crate) answer: Option<StoredResult>,
 }
@@ -30,7 +31,7 @@ impl RecordedCall {
         self.answer.is_some()
     }
 
-    /// The answer as the caller of the command `C` gets it; none until there is one.
+    /// The answer as the caller of the command `C` gets it; `None` until there is one.
     pub fn answer_of<C: Request>(&self) -> Option<Answer<C::Reply, C::Error>> {
         self.answer.as_ref().map(decode_answer::<C>)
     }

@@ -1,4 +1,4 @@
-//! Waits for the start of a saga that a transaction of the program's own database has sent.
+//! Waits for the start of a saga whose command was sent by a transaction in the program's own database.
 //!
 //! Such a saga begins in three stages: the transaction inserts a row, an inbox turns the row into a send, and the send
 //! begins the saga. Suppose a customer cancels an order right after its commit, when the saga is still a row or a send.
@@ -14,7 +14,7 @@ use catga_host::{Backoff, timeout};
 use crate::command::sends::ids::SagaParts;
 use crate::sagas::{SagaId, SagaRuntime};
 
-/// The pauses between two searches. The first pauses are about as long as the inbox waits between its polls.
+/// The pauses between two checks. The first pauses are about as long as the inbox waits between its polls.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
 /// Waits until no row and no send is left that would begin the saga `id`, and then returns true. The caller should look
@@ -26,7 +26,8 @@ pub(crate) async fn wait_for_sent_row(sagas: &SagaRuntime, id: &SagaId) -> Resul
     let scheduler = &*sagas.scheduler;
     let SagaParts { command, key, principal } = id.parts();
     let tables = &scheduler.commands.command_tables;
-    // The key of a row belongs to the program, even if the row has a principal. So no row begins a principal's saga.
+    // A row cannot begin a saga whose id includes a principal. The saga of a row is identified by its command and key
+    // alone. If the row names a principal, that principal does not become part of the id.
     if principal.is_some() || !tables.may_send(&command) {
         return Ok(false);
     }
@@ -38,7 +39,8 @@ pub(crate) async fn wait_for_sent_row(sagas: &SagaRuntime, id: &SagaId) -> Resul
     };
     let wait = async {
         let mut repeated = 0;
-        // The inbox records the send before it removes the row. Looking for the send first could miss both.
+        // Check for the row first, then for the send. The inbox records the send before it removes the row, so the
+        // opposite order could miss both.
         while tables.has_row(&command, &key).await.map_err(cannot_tell)?
             || sagas.sends.will_begin(&command, &key).await?
         {

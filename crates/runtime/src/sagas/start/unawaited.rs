@@ -21,7 +21,7 @@ const LOG_TARGET: &str = "catga_runtime::jobs::saga::unawaited";
 
 /// The ways in which a saga can fail.
 ///
-/// Other cancels and rejections are no failures, since an operator or the program has decided on them.
+/// No other cancel or rejection counts as a failure, since an operator or the program has decided on it.
 pub(crate) enum Failed {
     /// The saga has answered with a fault other than `saga-cancelled`.
     ByFault,
@@ -35,7 +35,7 @@ pub(crate) enum Failed {
 }
 
 impl Failed {
-    /// How the saga with this `history` has failed; none if it has not answered, or if its answer is no failure.
+    /// How the saga with this `history` has failed; `None` if it has not answered, or if its answer is no failure.
     pub(crate) fn of(history: &RunHistory, catalog: &Catalog) -> Option<Self> {
         let answer = history.answer()?;
         match answer.kind() {
@@ -59,11 +59,11 @@ impl Failed {
     }
 }
 
-/// Reports the `failed` saga `id` if a send has begun it.
+/// Reports the `failed` saga `id` if a send has begun it, whether from this application or from another.
 pub(crate) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> Result<(), Fault> {
     let page = node.journal.stream_page(id.stream(), Offset::ZERO, 1).await?;
-    // Only a send records `events_from` in the first event. That event must be read, since the field is also set in
-    // every loaded saga and in every later run.
+    // A send sets `events_from` in the first event of its saga, and no other start does. Read that stored event
+    // directly. A loaded saga would not help, since loading fills the field in, and so does each later run.
     if let Some(first) = page.events.first()
         && let Some(SagaChange::Began(began)) = SagaEvent::of(first)?.change
         && (began.events_from.is_some() || is_sent_by_application(id))

@@ -1,11 +1,17 @@
-//! Computes the [`Cause`] that a saga passes on to its steps. A cause says from where on later sagas get events.
+//! Computes the [`Cause`] that a saga passes on to its steps. A cause is the event or command that has led to a piece
+//! of work. A saga gets the events since its cause, and not only those since its own start.
 //!
 //! Suppose a saga receives a payment, and then runs a step whose handler sends another saga. The second saga gets the
 //! events since the cause of the first, but it must not get that payment again. So the step passes on a changed cause,
-//! which either lists the received events or begins a **round**. A saga gets an event from before its round only if no
-//! other saga of the chain has received that event.
+//! which either lists the received events or begins a **round**.
 //!
-//! Child sagas need no round, since they share the [cursors](super::cursors) of their family.
+//! A **chain** is all work that goes back to one first cause, and a round is a later stretch of that chain. A saga gets
+//! an event from before its round only if no other saga of the chain has received that event.
+//!
+//! Child sagas need no round. A **family** (a saga without a parent, with its descendants) shares its
+//! [cursors](super::cursors), which say what events each member has received.
+//!
+//! This file also lists the events that a saga has received, for an application that has called the saga.
 
 use catga_core::Fault;
 use catga_journal::Journal;
@@ -24,11 +30,11 @@ pub(crate) struct ChainRound {
 }
 
 impl Instance {
-    /// The cause of the sends that the handler of `step` makes.
+    /// The cause for any send that the handler of `step` makes.
     ///
     /// A saga that such a send begins is outside of this family, and cannot read the family's cursors. So a round
-    /// begins after the last event that this saga has received. If this saga repeats the command, the round begins at
-    /// the send itself.
+    /// begins after the last event that this saga has received. If the step repeats a command, as in a loop or a later
+    /// run, the round begins at the send itself.
     pub(crate) fn cause_of_step(&self, step: u32) -> Cause {
         let history = &self.history;
         let step = history.step(step);
@@ -69,7 +75,8 @@ impl Instance {
         }
     }
 
-    /// Makes `cause` skip the events that the sagas of other applications have received for the steps of this run.
+    /// Steps of this run may have begun sagas in other applications. Makes `cause` skip the events that those sagas
+    /// have received.
     pub(crate) fn skip_remote(&self, cause: &mut Cause) {
         if let Some(settled) = &self.history.settled {
             cause.skip_remote(&settled.got, self.history.began_at.as_millis(), settled.got_ms);
@@ -109,14 +116,15 @@ impl Instance {
             job
         });
 
-        // Any earlier step except a timer may have received an event or begun a saga. So later closures begin a round.
+        // Begin a round once any step other than a timer has a result, since that step may have received an event or
+        // begun a saga. Do the same in a later run, and if the saga has no cause.
         let RunHistory { began, has_result_besides_timers, .. } = &self.history;
         if began.cause.is_none() || began.run > 0 || *has_result_besides_timers {
             job.change_cause(|cause| self.begin_round(cause, None));
         }
     }
 
-    /// The chain of this saga, and the offset at which the saga's round began. None if the saga has no cause.
+    /// The chain of this saga, and the offset at which the saga's round began. `None` if the saga has no cause.
     pub(crate) fn chain(&self) -> Option<ChainRound> {
         let began = &self.history.began;
         let round_start = self.events_from()?;
@@ -126,16 +134,18 @@ impl Instance {
 
     /// The offset from which the waits of this saga see events: that of its cause, or else that of its start.
     ///
-    /// None if neither is known yet, because the effect that begins the saga is not committed.
+    /// `None` if neither is known yet, because the effect that begins the saga is not committed.
     pub(super) fn events_from(&self) -> Option<u64> {
         let began = &self.history.began;
         began.cause.as_ref().and_then(|cause| cause.offset).or(began.events_from)
     }
 
-    /// Begins a round of `cause` at `offset`. Without an offset, the round begins at the next job of the chain.
+    /// Begins a round of `cause` at `offset`. Without an offset, the round begins where the chain's next send or saga
+    /// is recorded.
     fn begin_round(&self, cause: &mut Cause, offset: Option<u64>) {
-        // If this saga's send has replaced another send, the later sagas still report the events that they miss for
-        // that reason. Only the first run passes this on, since a saga may begin new runs without end.
+        // `replaced` is set if the send that began this saga has replaced an earlier send, and so postponed the saga.
+        // Later sagas need it to report the events that they miss because of the delay. So keep it, although
+        // `begin_again` clears it. Drop it after the first run, since a saga may begin new runs without end.
         let mut replaced = cause.replaced.take();
         if self.history.began.run > 0 {
             replaced = None;
@@ -148,7 +158,7 @@ impl Instance {
     fn cause_of_own_work(&self) -> Cause {
         let began = &self.history.began;
         let mut cause = began.cause.clone().unwrap_or_default();
-        // A saga that an earlier build has begun has no cause, and passes no offset on.
+        // A saga has no cause if it was begun by a build that did not record causes. It then passes no offset on.
         cause.offset = if began.cause.is_some() { self.events_from() } else { None };
         cause.add(&began.input.name);
         cause

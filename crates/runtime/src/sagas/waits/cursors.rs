@@ -1,8 +1,8 @@
 //! Keeps the cursors of a saga, so that each wait begins after the last event that the saga has received.
 //!
-//! A **cursor** is the last received event of one name in one stream. A saga has its cursors in its history, and the
-//! event that begins a run copies them from the former run. Cursors become separate records in two cases: when there
-//! are too many to copy, and when child sagas must see them.
+//! A **cursor** marks the last event of one type that a saga has received from one stream, such as the last `Paid` of
+//! `order/17`. A saga has its cursors in its history, and the event that begins a run copies them from the former run.
+//! Cursors become separate records in two cases: when there are too many to copy, and when child sagas must see them.
 //!
 //! A **family** is a saga without a parent, its **root**, together with all its descendants. The records of a family
 //! are `catga.agenda/cursor/FAMILY/NAME/VERSION/SAGA`, and sort with the newest version first. A saga reads its own
@@ -22,10 +22,10 @@ use crate::scheduler::listing::RecordScan;
 use crate::scheduler::pointer::PREFIX;
 use crate::scheduler::time::Now;
 
-/// The most cursors that the start of a run copies from the former run.
+/// A new run copies at most this many cursors from the former run.
 const COPIED_MAX: usize = 32;
 
-/// The most cursor records that one effect removes.
+/// One effect removes at most this many cursor records.
 const REMOVED_MAX: usize = 1024;
 
 /// What a saga knows about the cursor records that it must remove before it ends.
@@ -43,7 +43,7 @@ pub(crate) enum CursorRecords {
     Absent,
     /// The family may have records.
     Possible,
-    /// The records below this key are removed, and more may follow.
+    /// The records that sort before this key have been removed, and more may be left.
     RemovedBelow(String),
 }
 
@@ -62,7 +62,8 @@ impl Instance {
         let names: Vec<_> =
             event_names.iter().map(|name| plan.cursor_name(name.as_ref())).collect();
 
-        // A cursor in the history is newer than the records that this saga may use, so the records are a fallback.
+        // Look in the history first, and read the records only if it has no cursor. A cursor in the history is always
+        // newer than any record that this saga may use.
         let mut cursors: Vec<_> =
             names.iter().filter_map(|name| began.cursors.get(name).copied()).collect();
         let may_have_records = began.family.is_some() || self.history.has_stored_cursors;
@@ -72,7 +73,7 @@ impl Instance {
             }
         }
 
-        // Without any cursor, the wait begins at the cause of the saga.
+        // Without any cursor, the wait begins at the saga's cause: the event or command that has led to the saga.
         let at_cause = EventCursor {
             offset: self.events_from().unwrap_or_default(),
             version: began.cause.as_ref().map_or(0, |cause| cause.version_in(&plan.target, &names)),
@@ -97,7 +98,8 @@ impl Instance {
 
         let family = Some(self.family().to_owned());
         let series = began.series;
-        // A root may never begin a child, so it stores its cursors only here. A child has stored each cursor already.
+        // Only a root has cursors left to store: it puts that off until a child needs them. A child stores each cursor
+        // as soon as it receives the event.
         if self.is_root() {
             self.cursor_records = CursorRecords::Possible;
             for name in std::mem::take(&mut self.history.unshared_cursors) {
@@ -139,7 +141,8 @@ impl Instance {
         }
     }
 
-    /// Tells from the history alone whether a saga that was just loaded may have records to remove.
+    /// The initial [`CursorRecords`] state of a saga that was just loaded. It is derived from the history, without a
+    /// read.
     pub(crate) fn cursor_records_at_load(&self) -> CursorRecords {
         let has_earlier_runs = self.history.began.run > 0;
         let mut steps = self.history.steps.iter();
@@ -200,8 +203,10 @@ impl Instance {
                 return Ok(Some(found.record));
             }
 
-            // Many siblings may have received an event that came after this child began. None of their records is
-            // inherited, so the scan jumps to the next older event, unless one of the records may be this saga's own.
+            // If the event of this record came after this child began, skip the other records of that event. Many
+            // siblings may have written one, and this child inherits none of them. But do not skip if this saga has
+            // stored cursors in an earlier run, since one of the records may then be its own.
+            //
             // `VERSION0` sorts after every `VERSION/SAGA`, since `0` follows `/` in ASCII.
             if !self.history.has_stored_cursors && inherits_upto < Some(found.record.offset) {
                 let after_event = format!("{:016x}0", !found.record.version);
@@ -239,7 +244,8 @@ impl Instance {
         format!("{}{}/", self.prefix_of_family(), derived_key(name))
     }
 
-    /// `catga.agenda/cursor/FAMILY/NAME/VERSION`, which begins the records of all sagas that have received `event`.
+    /// `catga.agenda/cursor/FAMILY/NAME/VERSION`, the key prefix shared by the records of all family members that have
+    /// received `event`.
     pub(super) fn prefix_of_event(&self, name: &str, event: EventCursor) -> String {
         // The bits of the version are inverted, so that the newest event sorts first.
         format!("{}{:016x}", self.prefix_of_cursor(name), !event.version)

@@ -1,8 +1,10 @@
-//! Warns when a child saga misses an event, because an earlier child received the event and was then dropped.
+//! Warns when a child saga misses an event, because an earlier child received the event, and the parent then dropped
+//! that child.
 //!
-//! Suppose a parent loops, and begins a child with a timeout in each round. The first child receives `Paid`, and times
-//! out before it can act on the payment. The second child inherits the [cursors](super::cursors) of its family, so it
-//! never gets that `Paid`.
+//! Suppose a parent loops, and begins a child with a timeout in each iteration. The first child receives `Paid`, and
+//! times out before it can act on the payment. The second child never gets that `Paid`, since it inherits the
+//! [cursors](super::cursors) that say which events its *family* (the topmost saga and its descendants) has already
+//! received.
 //!
 //! The event cannot be given to the second child, since the first may still be using it when the second begins. So
 //! the node only raises the finding `saga-event-dropped`.
@@ -23,19 +25,19 @@ use crate::sagas::{CompensationState, PREFIX, SagaId, SagaRuntime};
 use crate::scheduler::Scheduler;
 use crate::scheduler::listing::RecordScan;
 
-/// The most events of a parent that are searched for the end of a child's step. Without a limit, the cost of many
-/// parallel children would grow with the square of their number.
+/// `is_given_up_by_parent` reads at most this many of the parent's events to find how a child's step has ended. Without
+/// a limit, the cost of many parallel children would grow with the square of their number.
 const SEARCHED_MAX: usize = 64;
 
-/// If many children have received the same event, each later child checks at most this many of them. Only one later
-/// child checks them all, in a **long check**.
+/// Many children may have received the same event. A later child that skips the event checks at most this many of those
+/// receivers. Only one later child goes on to check all of them, which is called a **long check**.
 const RECHECKED_MAX: usize = 2;
 
-/// The most long checks that are remembered. At the limit all are dropped, so each of them may be repeated once.
+/// At most this many long checks are remembered. At the limit all are forgotten, so each of them may be repeated once.
 const LONG_CHECKS_MAX: usize = 4096;
 
-/// The events for which a [long check](RECHECKED_MAX) has begun. Each entry is the hash of the prefix of the event's
-/// cursor records.
+/// The events for which a [long check](RECHECKED_MAX) has begun. An event is identified by hashing the key prefix of
+/// its cursor records.
 #[derive(Debug, Default)]
 pub(crate) struct LongChecks(Mutex<BTreeSet<u64>>);
 
@@ -50,17 +52,18 @@ impl LongChecks {
     }
 }
 
-/// A saga that an event has reached: it has received the event, or it is an ancestor of the saga that has.
+/// A saga that has received an event, or an ancestor of that saga, to which the event may have been passed up in an
+/// answer.
 struct Holder {
     saga: Instance,
     /// The step that waits for the event, or for the child that holds the event.
     wait: u32,
 }
 
-/// Warns if the child `saga` skips `event`, although every saga that has received the event was dropped and has not
-/// used it.
+/// Warns if the child `saga` skips `event` although every saga that received the event was dropped without using it.
 ///
-/// `event` is the inherited cursor after which the wait `plan` begins. It may be stored under any of the event `names`.
+/// `event` is the cursor that `saga` has inherited: the wait `plan` sees only later events. `names` are the current and
+/// former names of the awaited event.
 pub(crate) async fn check_inherited(
     sagas: &SagaRuntime,
     saga: &Instance,
@@ -99,7 +102,7 @@ pub(crate) async fn check_inherited(
             {
                 dropped_by = Some(SagaId::of_job(receiver));
             } else {
-                // One saga may have used the event, so skipping it is no mistake.
+                // This receiver may have used the event, so skipping it is no mistake.
                 return Ok(());
             }
         }
@@ -124,7 +127,7 @@ pub(crate) async fn answer_holds_event(scheduler: &Scheduler, job: &str) -> Resu
     while let Some(id) = next.take() {
         let Some(saga) = Instance::load(scheduler.journal(), &id).await? else { break };
 
-        // `is_used` may replay the function, so only the last successful wait is checked.
+        // Check only the last successful wait, since `is_used` is costly: it may replay the function.
         let mut steps = saga.history.steps.iter();
         let last_wait = steps.rposition(|step| step.plan.kind().is_wait() && step.has_succeeded());
         if let Some(wait) = last_wait
@@ -141,7 +144,8 @@ pub(crate) async fn answer_holds_event(scheduler: &Scheduler, job: &str) -> Resu
     Ok(false)
 }
 
-/// True if the `event` of `stream`, which the saga `receiver` has received, ends unused in a saga that was dropped.
+/// True if the saga `receiver` has received `event` from `stream`, and the event was then lost, unused, with a saga
+/// that was dropped.
 ///
 /// A child may pass an event on to its parent in its answer. So this walks up from `receiver` to the first saga that
 /// was dropped, and checks that no saga on the way has used the event. `heir` is the later child that skips the event.
@@ -173,7 +177,7 @@ async fn is_lost(
                     && completion.is_some_and(|completion| completion.result.event == Some(event))
             }
         });
-        // The step is forgotten, or belongs to an earlier run. The event cannot be followed any further.
+        // Give up if no step matches. The step is then forgotten, or belongs to an earlier run.
         let Some(wait) = wait else { break };
 
         let is_dropped =
@@ -237,9 +241,9 @@ async fn is_given_up_by_parent(journal: &dyn Journal, child: &Instance) -> Resul
     Ok(false)
 }
 
-/// True if the result of the step `wait` has led to a call or a command whose effect stays.
+/// True if the result of the step `wait` has led to a call or a command that will not be compensated.
 ///
-/// Also true for a named wait for an event. By the name, the program says that it may drop the event on purpose.
+/// Also true for a named wait for an event. By naming the wait, the program says that it may drop the event on purpose.
 fn is_used(scheduler: &Scheduler, saga: &Instance, wait: u32) -> bool {
     let history = &saga.history;
     let plan = &history.step(wait).plan;
@@ -262,6 +266,7 @@ fn is_used(scheduler: &Scheduler, saga: &Instance, wait: u32) -> bool {
     let later_steps = wait + 1..history.steps.len() as u32;
     let lasting_steps: Vec<_> = later_steps.filter(has_lasting_effect).collect();
 
-    // A later step need not depend on the wait, as in a `join`. A replay without the wait's result decides that.
+    // A later step may be independent of the wait, for example in another branch of a `join`. To find out, replay the
+    // function without the wait's result, and see whether it still asks for those steps.
     !lasting_steps.is_empty() && Function::needs_result(scheduler, saga, wait, &lasting_steps)
 }

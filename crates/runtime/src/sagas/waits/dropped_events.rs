@@ -1,4 +1,4 @@
-//! Tracks the waits whose events the function of a saga may have dropped.
+//! Tracks the waits that have received an event which the saga's function may then have dropped.
 //!
 //! Suppose a `join` waits for `Paid` and `Packed`. It receives `Paid`, and then loses a `select` to a timer, so the
 //! function drops the `join`. `Paid` cannot be delivered again, since the dropped future may have used it. The node can
@@ -8,8 +8,10 @@
 //! most sagas that replay, by selecting the waits that are **in doubt**. A wait is in doubt if both of these hold, as
 //! they do for each wait in a future that has lost a `select`:
 //!
-//! - Another step has **outlasted** the wait: that step was open when the event arrived, and ended upon a later result.
-//! - The function has dropped a step upon a later result.
+//! - Another step has **outlasted** the wait: that step was open when the event arrived, and ended only when a later
+//!   result came. In the example, `Packed` outlasts `Paid`.
+//! - Some later result has arrived, and the function has then dropped a step. In the example, the timer fires, and the
+//!   function drops `Packed`.
 //!
 //! A child saga that has replied counts as a wait too. Its command and input take the place of the event and stream.
 
@@ -23,11 +25,12 @@ use crate::sagas::records::event::Plan;
 /// Time is measured in results. The **order** of a result is its index among all results of the run.
 #[derive(Debug, Default)]
 pub(crate) struct DroppedEvents {
-    /// The wait that has received the last event, by [`key_of`]. A new wait with the same key removes the entry.
+    /// For each event type and stream (see [`key_of`]), the last wait that has received such an event. A new wait with
+    /// the same key removes the entry.
     latest: VecMap<u64, CompletedWait>,
-    /// The orders of the events whose waits no step has outlasted so far, ascending.
+    /// The completed waits that no step has outlasted so far, as the orders of their results, ascending.
     not_outlasted: Vec<u32>,
-    /// The order of the result upon which the function has last dropped a step.
+    /// The order of the latest result at the time when the function last dropped a step.
     last_drop: Option<u32>,
 }
 
@@ -58,8 +61,8 @@ impl DroppedEvents {
 
     /// Notes that a step has ended, and so has outlasted the waits that received their events while it was open.
     ///
-    /// `from` and `until` are the orders of the latest result when the step was planned, and when it ended. The results
-    /// strictly between the two are outlasted.
+    /// `from` is the order of the latest result when the step was planned, and `until` that of the latest result when
+    /// it ended. The step has outlasted the waits whose orders lie strictly between the two.
     pub(crate) fn ended(&mut self, from: Option<u32>, until: Option<u32>) {
         let at_end = self.not_outlasted.pop_if(|order| Some(*order) == until);
         while self.not_outlasted.pop_if(|order| Some(*order) > from).is_some() {}
@@ -74,7 +77,8 @@ impl DroppedEvents {
         self.last_drop = until;
     }
 
-    /// The step of the previous wait for the same event and stream as the new `wait`, if that step is in doubt.
+    /// Finds the previous wait for the same event type and stream as the new `wait`, and returns its step if it is in
+    /// doubt.
     pub(crate) fn repeated_by(&self, wait: &Plan) -> Option<u32> {
         let previous = self.latest.get(&key_of(wait))?;
         self.is_in_doubt(previous).then_some(previous.step)
@@ -91,7 +95,7 @@ impl DroppedEvents {
     }
 }
 
-/// A hash of the event's name and the stream of a `wait`. The digest in the plan of a wait is the hash of the stream.
+/// Identifies what `wait` waits for, by hashing the event's name and the stream. `wait.digest` is the stream's hash.
 fn key_of(wait: &Plan) -> u64 {
     payload_hash(wait.operation.as_bytes()) ^ wait.digest
 }

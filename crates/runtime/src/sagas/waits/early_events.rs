@@ -1,4 +1,5 @@
-//! Warns when a saga receives an event of another application that is much older than the saga.
+//! Warns when a saga receives an event that was copied from another application, and the event is much older than the
+//! saga.
 //!
 //! Suppose a saga calls a warehouse, and then waits for a copy of the warehouse's `Reserved`. If copying lags, the saga
 //! may receive the `Reserved` of an earlier order. The event must still be delivered, since the two journals have no
@@ -20,11 +21,12 @@ pub(crate) fn check(node: &NodeContext, saga: &Instance, event: &RecordedEvent) 
     let stream = &event.meta.stream;
     let cause = began.cause.as_ref();
 
-    // A later run, a child, and a saga whose cause has an offset are all meant to get events from before their start.
+    // Do not warn for sagas that are meant to get events from before their start: a later run, a child, and a saga
+    // whose cause (the event or command that has led to it) has an offset in this journal.
     let expects_no_earlier_events = began.run == 0
         && began.parent.is_none()
         && cause.is_none_or(|cause| cause.offset.is_none());
-    // A saga that another application has called gets the events since the time that the caller has passed.
+    // A saga that another application has called gets the events since a time that the caller supplies.
     let callers_since_ms = cause.and_then(|cause| cause.remote.as_ref()?.since_ms);
     let since_ms = callers_since_ms.unwrap_or(saga.history.began_at.as_millis());
 

@@ -1,8 +1,9 @@
 //! Records which events sagas wait for, and wakes a saga when such an event is recorded.
 //!
 //! Each open wait is a [`WaitRecord`] with the key `catga.wait/CATEGORY/STREAM/STEP/SAGA`. One task on the node that
-//! owns the sagas, [`EventWaits::run`], reads all new events of the journal. For a `Paid` in `order/17`, it looks at
-//! the records below `catga.wait/order/17/`, and commits a wake-up for each saga that waits for `Paid`.
+//! runs the sagas (their *owner*), [`EventWaits::run`], reads all new events of the journal. For a `Paid` in
+//! `order/17`, it looks at the records below `catga.wait/order/17/`, and commits a wake-up for each saga that waits for
+//! `Paid`.
 //!
 //! A wake-up carries no event. The woken saga searches the stream itself, so a needless wake-up does no harm.
 
@@ -29,14 +30,15 @@ use crate::scheduler::listing::RecordScan;
 /// The prefix of the keys of all wait records.
 pub(crate) const WAIT_PREFIX: &str = "catga.wait/";
 
-/// The key of the record with the offset up to which all events have woken their sagas. A new owner continues there.
+/// The key of the waking task's cursor: the offset up to which it has woken the sagas for all events. A new owner
+/// continues from there.
 const CURSOR: &str = "catga.agenda/event-cursor";
 
 /// The number of events in one read, and the maximum number of wake-ups in one effect.
 const BATCH: usize = 1024;
 
-/// The most effects that may pass without a wake-up before the cursor is recorded anyway. This limits how much a new
-/// owner has to read again.
+/// The cursor is normally recorded only together with wake-ups. After this many effects without a wake-up, it is
+/// recorded anyway. This limits how much a new owner has to read again.
 const SKIPPED_MAX: u64 = 65_536;
 
 /// The record of one step that waits for an event. The key of the record names the stream, the step and the saga.
@@ -54,7 +56,7 @@ pub(crate) struct WaitRecord {
     /// The offset at which the wait was first recorded. Set only once the record has been renewed.
     #[prost(uint64, optional, tag = "3")]
     pub(crate) since: Option<u64>,
-    /// A build in which the function of the saga has not asked for this wait yet.
+    /// A build that has replayed the saga's function, and found that it does not ask for this wait, or not yet.
     ///
     /// That build does not wake the saga for this wait. The saga searches the stream when the function does ask.
     #[prost(fixed64, optional, tag = "4")]
@@ -62,7 +64,8 @@ pub(crate) struct WaitRecord {
 }
 
 impl WaitRecord {
-    /// True if the wait may be for an event that this node, which runs `build`, knows as `name`.
+    /// True if the wait may be for an event called `name`. `build` is this node's build; if another build wrote the
+    /// record, any event may be the awaited one.
     pub(super) fn may_await(&self, name: &str, build: u64) -> bool {
         self.build != Some(build) || self.names.iter().any(|awaited| awaited.as_str() == name)
     }
@@ -73,9 +76,9 @@ impl WaitRecord {
     }
 
     /// Returns the record to write in place of this one, so that `build` wakes the saga only for the events that the
-    /// function waits for. None if this record needs no change.
+    /// function waits for. `None` if this record needs no change.
     ///
-    /// `offset` is where this record was written. `matcher` is none if the function has not asked for the wait.
+    /// `offset` is where this record was written. `matcher` is `None` if the function has not asked for the wait.
     pub(crate) fn renewed(
         &self,
         offset: Offset,
@@ -113,7 +116,8 @@ pub(crate) fn wait_key(stream: &str, step: u32, saga: &SagaId) -> StreamName {
 /// If the host knows no id of the executable, the id is random, so that each start counts as another build.
 pub(crate) fn build_of_waits(sagas: &SagaRuntime) -> u64 {
     let node = &sagas.scheduler.node;
-    // The offset is mixed in, since a simulated machine may draw the same random numbers as an earlier machine.
+    // Mix in the applied offset to keep the id unique. A simulated machine may draw the same random numbers as an
+    // earlier one.
     let id_of_this_start = || node.host.random() ^ node.journal.applied().get().0;
     *sagas.build_of_waits.get_or_init(|| node.host.build_id().unwrap_or_else(id_of_this_start))
 }
@@ -129,7 +133,8 @@ fn names_of(matcher: &EventMatcher) -> Vec<String> {
     matcher.names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-/// What the workers of one owner share about waits for events, and the task that wakes the waiting sagas.
+/// The state that the saga workers of one node share for their waits. [`run`](Self::run) is the task that wakes the
+/// waiting sagas.
 #[derive(Debug, Default)]
 pub(crate) struct EventWaits {
     /// The categories of the streams that may have waits. Events of other categories cost no read of a record.
@@ -138,7 +143,7 @@ pub(crate) struct EventWaits {
     first_watched: SetOnce<Offset>,
     /// The parts of streams in which waits have found nothing.
     pub(crate) searched: SearchedParts,
-    /// Decides between the sagas of one chain that ask for the same event.
+    /// Decides which saga gets an event if several repetitions of the same work, such as a monthly saga, wait for it.
     pub(crate) claims: Claims,
 }
 
@@ -161,7 +166,8 @@ impl EventWaits {
         let cursor_key = StreamName::from_stored(CURSOR);
         let (_, mut recorded_cursor) = read::<u64>(journal, &cursor_key).await?.unwrap_or_default();
 
-        // While no saga waits, no event needs to be read. The first saga that waits finds the earlier events itself.
+        // If no wait is recorded, read nothing until a saga calls `watch`, and begin at the offset of that call. That
+        // saga finds the earlier events itself.
         let has_waits = self.load_categories(journal).await?;
         let mut cursor =
             if has_waits { Offset(recorded_cursor) } else { *self.first_watched.wait().await };
@@ -172,7 +178,8 @@ impl EventWaits {
             let mut writes = self.wake_sagas(sagas, &mut index, &page.events).await?;
             cursor = page.upto;
 
-            // The cursor is committed with the last wake-ups of the page, so a crash can repeat one but not lose one.
+            // The cursor is committed with the last wake-ups of the page, so a crash can repeat a wake-up but never
+            // lose one.
             if !writes.records.is_empty() || cursor.0 > recorded_cursor + SKIPPED_MAX {
                 writes.put(cursor_key.clone(), encode(&cursor.0));
                 sagas.scheduler.commit(writes).await?;

@@ -2,16 +2,19 @@
 //!
 //! Suppose a command sends itself each month, and begins a saga that waits for a payment. All these sagas belong to one
 //! **chain**, and each month is a **round** of that chain. April's saga may take a payment from March only if no
-//! earlier saga has taken it. So a saga in any round but the first writes a **receipt** when it receives an event.
+//! earlier saga has taken it. So a saga in a **later round** (any but the first) writes a **receipt** when it receives
+//! an event.
 //!
 //! The receipts of a chain are records below `catga.agenda/receipt/STREAM/CHAIN/`:
 //!
-//! - `VERSION` says that a saga has received this event, which is older than the saga's round. No other
-//!   [family](super::cursors) of sagas gets the event.
-//! - `last/NAME` has the last event of that name that a round has received. That round has checked all earlier events.
+//! - `VERSION` says that a saga has received the event with this version, although the event is older than the saga's
+//!   round. Within the chain, that event then belongs to this saga's [family](super::cursors) alone. A family is a saga
+//!   without a parent, with its descendants.
+//! - `last/NAME` has the last `NAME` event that any later round has received. That round has already checked all
+//!   earlier events, so the next round can begin its search there.
 //!
-//! A **series** consists of the sagas that one transaction has sent for several times, such as instalments. A series
-//! has a `CHAIN` of its own, with a `VERSION` for each event that one of its sagas has received.
+//! A **series** consists of the sagas that one transaction has scheduled for different times, such as instalments. A
+//! series has a `CHAIN` of its own, with a `VERSION` for each event that one of its sagas has received.
 //!
 //! A saga that is neither in a later round nor in a series writes no receipts. A receipt is written in the effect that
 //! records the result of the wait. No saga knows when its chain ends, so a receipt stays until its event is forgotten.
@@ -41,7 +44,7 @@ pub(crate) struct Receipt {
 impl Instance {
     /// Adds to the next effect the receipts for the `event` that the wait `step` has just received.
     pub(crate) fn write_receipts(&mut self, step: u32, event: EventCursor) {
-        // The first round begins at the offset of the chain itself.
+        // A round is a later one if it starts after its chain does. The first round starts at the chain's own offset.
         let later_round = self.chain().filter(|round| round.chain.offset < round.start);
         let series = self.series();
         if later_round.is_none() && series.is_none() {
@@ -73,7 +76,8 @@ impl Instance {
         (series != 0).then_some(Chain::of_series(series))
     }
 
-    /// Reads the receipt `key`, and returns its event. None if there is no receipt, or if this saga's family wrote it.
+    /// Reads the receipt `key`, and returns its event. `None` if there is no receipt, or if this saga's family wrote
+    /// it.
     pub(crate) async fn foreign_receipt(
         &self,
         journal: &dyn Journal,
@@ -89,7 +93,7 @@ impl Instance {
     }
 }
 
-/// The keys of the receipts for the events of `stream` before `kept`. Retention removes them with those events.
+/// The keys of the receipts to remove when retention forgets the events of `stream` before `kept`.
 pub(crate) async fn receipts_before(
     journal: &dyn Journal,
     stream: &StreamName,
@@ -111,7 +115,8 @@ pub(crate) fn key_of_event(chain: Chain, wait: &Plan, version: u64) -> StreamNam
     StreamName::from_stored(format!("{}{}/{version}", prefix_of(&wait.target), chain.key()))
 }
 
-/// The key `…/CHAIN/last/NAME` of the receipt for the last received event of the type that `wait` awaits.
+/// The key `…/CHAIN/last/NAME` of the receipt that has the chain's last received event. `NAME` is the event name that
+/// `wait` awaits.
 pub(crate) fn last_key(chain: Chain, wait: &Plan) -> StreamName {
     let prefix = prefix_of(&wait.target);
     let name = &wait.operation;

@@ -12,7 +12,7 @@ use tokio::sync::{Mutex as AsyncMutex, MutexGuard as AsyncMutexGuard};
 
 use crate::sagas::records::event::EventCursor;
 
-/// The most parts that are remembered. At the limit all are dropped, and each then has to be read once more.
+/// At most this many parts are remembered. At the limit all are dropped, and each then has to be read once more.
 const PARTS_MAX: usize = 65_536;
 
 /// Identifies what a wait searches for.
@@ -26,7 +26,7 @@ pub(crate) struct Search {
 /// The parts of streams that are known to have no matching event.
 #[derive(Debug, Default)]
 pub(crate) struct SearchedParts {
-    /// The last event of each part, by its search and the version of its first event. Parts of one search are merged
+    /// Maps a search and the version of a part's first event to that part's last event. Parts of one search are merged
     /// if they overlap or are adjacent.
     parts: Mutex<BTreeMap<(Search, u64), EventCursor>>,
     /// The locks for [`turn`](Self::turn). The hash of a stream chooses one, so several streams may share a lock.
@@ -34,7 +34,8 @@ pub(crate) struct SearchedParts {
 }
 
 impl SearchedParts {
-    /// Waits until no other long search reads `stream`, and keeps other long searches out until the guard is dropped.
+    /// Waits until no other long search reads `stream`, and keeps other long searches out until the guard is dropped. A
+    /// search is *long* if it may need more than one read.
     ///
     /// One event may wake many sagas. Without the lock, all of them would read the same part at the same time, before
     /// the first has noted that part.
@@ -45,7 +46,8 @@ impl SearchedParts {
 
     /// Notes that no event matches `search` from the version `first` up to and including the event `last`.
     ///
-    /// Returns the event after which the search should continue. That is later than `last` if a known part goes on.
+    /// Returns the event after which the search should continue. That is later than `last` if the new part joins a
+    /// known part that reaches further.
     pub(crate) fn add(&self, search: Search, mut first: u64, mut last: EventCursor) -> EventCursor {
         let mut parts = self.parts.lock();
         let key = |version| (search.clone(), version);

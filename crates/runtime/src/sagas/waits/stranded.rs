@@ -2,7 +2,8 @@
 //!
 //! Suppose a saga has recorded a wait for `Paid`, and the new release waits for `Authorized` instead. Only recorded
 //! waits wake a saga, and `Paid` may never come. The saga is then **stranded**: nothing would ever run its new code. So
-//! each new owner replays all waiting sagas in the background, and wakes the stranded ones.
+//! each new *owner* (a node that takes over running the sagas) replays all waiting sagas in the background, and wakes
+//! the stranded ones.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use crate::scheduler::Scheduler;
 use crate::scheduler::inspection::Inspector;
 use crate::scheduler::listing::RecordScan;
 
-/// The number of sagas between two pauses, and the most wake-ups in one effect.
+/// How many sagas are checked between two pauses. The wake-ups of one batch are committed as one effect.
 const BATCH: usize = 256;
 
 /// The pause after a batch, as a multiple of the batch's duration. So the search takes a tenth of a core.
@@ -51,15 +52,16 @@ pub(crate) async fn wake_stranded(scheduler: &Scheduler) -> Result<(), Fault> {
         let batch =
             RecordScan::new(&*node.journal, PREFIX, &from).list(BATCH, name_if_waiting).await?;
 
-        // The inspector guards against a replay that crashes the process. Each batch gets a new one, since the
-        // supervisor counts only the first attempts of each `Work`.
+        // The inspector guards against a replay that crashes the process. After a crash, the supervisor tracks only a
+        // limited number of replays per inspector. So each batch gets a new inspector.
         let inspector = Inspector::new(scheduler, WorkKind::Saga);
         for name in &batch.items {
             let id = SagaId::of_job(name);
             let must_wake = match Instance::load(&*node.journal, &id).await {
                 Ok(Some(saga)) => inspector.run(name, || is_stranded(scheduler, &saga)) == Ok(true),
                 Ok(None) => false,
-                // The worker of the woken saga retries the read and reports the fault, so this search can go on.
+                // Wake a saga that cannot be loaded. Its worker will retry the read and report the fault, so this
+                // search can go on.
                 Err(_) => true,
             };
             if must_wake {
@@ -88,7 +90,7 @@ fn is_stranded(scheduler: &Scheduler, saga: &Instance) -> bool {
     let Ok(mut function) = Function::start(&scheduler.catalog, saga, build) else { return false };
     let is_wait = |step| saga.history.step(step).plan.kind() == StepKind::Event;
     match function.replay(&saga.history).err() {
-        // The saga would pause at a recorded wait. It must run, so that it does pause and an operator sees it.
+        // The replay fails at a recorded wait. Wake the saga, so that its worker pauses it and an operator sees that.
         Some(block) => block.step.is_some_and(is_wait),
         // The function asks for a wait that is not recorded.
         None => function.new.values().any(|request| matches!(request.action, Action::Event(_))),

@@ -19,7 +19,8 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 /// The number of events in one read.
 const PAGE: usize = 1000;
 
-/// Finds a saga whose recorded wait may still need one of the events of `stream` before `kept`, and returns its name.
+/// Finds a saga whose recorded wait may still need an event that is about to be forgotten, and returns its name. `kept`
+/// is the first event of `stream` that stays.
 pub(crate) async fn saga_needing(
     sagas: &SagaRuntime,
     stream: &StreamName,
@@ -35,10 +36,11 @@ pub(crate) async fn saga_needing(
     }
 
     let newest = newest_by_name(journal, stream, kept).await?;
-    // The waits of one saga for the same events share a cursor, so the saga is loaded only for the first of them.
+    // If one saga has several waits for the same events, check only the first. These waits share a cursor, so the
+    // result would be the same, and each check loads the saga.
     let mut checked = BTreeSet::new();
     while let Some(ScannedRecord { name, record, .. }) = next {
-        // If the wait has passed the newest of its events, it has passed all of them.
+        // Check only the newest event that this wait could match. If the saga is past that one, it is past all of them.
         let newest_awaited = newest
             .iter()
             .filter(|(event_name, _)| record.may_await(event_name, build_of_waits(sagas)))

@@ -2,7 +2,8 @@
 //!
 //! Suppose a thousand sagas wait for `Closed` in one stream, and that stream gets other events all the time. Listing
 //! the thousand wait records for each event would be slow. So the records of such a stream are listed once, and are
-//! kept in memory by the names of the awaited events. Later waits are added from the events that plan their steps.
+//! kept in memory, grouped by the names of the awaited events. Later waits are added when their `Planned` events appear
+//! in the journal.
 //!
 //! The index may still have a wait that has ended. So it only selects candidates, and the wait record decides.
 
@@ -28,11 +29,12 @@ const PAGE: usize = 256;
 
 /// The index lasts for at least this many events, and is then dropped.
 ///
-/// Only an event of an indexed stream removes ended waits, or the stream itself. Such an event may never come.
+/// Without this limit, entries could stay forever: ended waits are removed only when their stream gets another event,
+/// which may never come.
 const AGE_MIN: usize = 16_384;
 
-/// A large index lasts for this many events for each listed record. Listing the records again then costs less than
-/// reading those events has cost.
+/// A large index lasts longer: for `longest_listing` times this many events. Rebuilding it then costs less than reading
+/// those events did.
 const AGE_PER_RECORD: usize = 4;
 
 /// The waits on one stream, grouped by the names of the awaited events. The group with an empty list of names has the
@@ -47,18 +49,19 @@ struct Waiter {
     step: u32,
 }
 
-/// The waits on the streams that have many of them. The owner of the index must pass it all events, in order.
+/// The waits on the streams that have many of them. The caller must pass all events to the index, in order.
 #[derive(Default)]
 pub(super) struct WaitIndex {
     streams: HashMap<String, Waits>,
-    /// Roughly the most records that one stream had when it was listed.
+    /// Roughly how many records the longest listing of a stream had.
     longest_listing: usize,
     /// The number of events since the index was last empty.
     age: usize,
 }
 
 impl WaitIndex {
-    /// Adds the waits that `events` plan on indexed streams. Drops the whole index instead if it has become too old.
+    /// Adds the new waits on indexed streams, from the `Planned` events among `events`. Drops the whole index instead
+    /// if it has become too old.
     pub(super) fn add_planned(&mut self, events: &[RecordedEvent]) {
         self.age += events.len();
         let age_max = AGE_MIN.max(AGE_PER_RECORD * self.longest_listing);
@@ -83,7 +86,7 @@ impl WaitIndex {
     /// Adds to `woken` the sagas that wait for one of the new `events` of `stream`. If the stream has ended, that is
     /// every saga that waits on it.
     ///
-    /// `build` is this node's [`build_of_waits`](super::event_waits::build_of_waits).
+    /// `build` is the id of this node's executable, from [`build_of_waits`](super::event_waits::build_of_waits).
     pub(super) async fn find(
         &mut self,
         journal: &dyn Journal,
@@ -131,7 +134,8 @@ impl WaitIndex {
                         // One wake-up is enough, so the loop continues after the last step of this saga.
                         waiter.step = u32::MAX;
                     }
-                    // Only names that this build has recorded are reliable. Another build may name the event otherwise.
+                    // Move the wait to the group of its names, but only if this build has recorded them. Another build
+                    // may call the event differently.
                     Some((_, record)) if names.is_empty() && record.build == Some(build) => {
                         if let Some(waiter) = group.take(&waiter) {
                             newly_named.push((record.names, waiter));

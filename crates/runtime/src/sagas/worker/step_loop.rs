@@ -1,6 +1,9 @@
 //! The loop of a saga's worker. Each pass advances the machine, commits its writes, and then runs or awaits attempts.
 //!
-//! That order is the guarantee of a saga: a step begins only after the effect with its plan is committed.
+//! That order is the guarantee of a saga: a step begins only after its plan (the `Planned` event that describes it) is
+//! committed.
+//!
+//! A *pointer* is a record that tells the scheduler when the saga is due. Due pointers arrive in the worker's mailbox.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -36,8 +39,8 @@ impl Worker<'_> {
         let mailbox = self.mailbox;
 
         loop {
-            // The supervisor counts the crashes of the process for each item. The item includes the saga's version, so
-            // that a saga which advances between crashes is not suspected of causing them.
+            // The supervisor counts process crashes per `item`, to find work that keeps crashing the node. Include the
+            // saga's version, so that a saga which advances between two crashes counts as a new item and is not blamed.
             let item = (mailbox.job.as_str(), self.machine().run.saga.record.version);
             let halt = {
                 let (supervised, pass_turn) =
@@ -67,8 +70,9 @@ impl Worker<'_> {
             machine.wake(&pointers).await?;
             machine.advance();
 
-            // Pending events may plan a wait, and a wait must be committed before its stream is read. Otherwise an
-            // event between the read and the commit would neither be found nor wake the saga.
+            // Search for awaited events only when the saga has no uncommitted events of its own. One of those may plan
+            // a wait, and a wait must be committed before its stream is read. Otherwise an event between the read and
+            // the commit would neither be found nor wake the saga.
             if machine.run.signals.is_unread
                 && (machine.run.saga.pending.events.is_empty()
                     || Failpoint::WaitAfterRead.is_active())
@@ -93,13 +97,14 @@ impl Worker<'_> {
             let has_new_pointers = !self.mailbox.is_empty();
             let machine = self.machine();
 
-            // A drain lets the awaited attempts finish, since the next owner would have to repeat them.
+            // When the node shuts down, let the awaited attempts finish first. Otherwise the node that takes over would
+            // have to repeat them.
             if machine.run.saga.has_ended() || (is_draining && !machine.awaits_attempts()) {
                 return Ok(Halt::Finished);
             }
 
             if has_new_pointers || machine.run.must_advance_again || machine.run.signals.is_unread {
-                // The next pass has work at once, and must not starve other tasks.
+                // The next pass has work at once. Yield first, so that this loop does not starve other tasks.
                 yield_now().await;
             } else if !machine.run.saga.record.is_running() {
                 return Ok(Halt::Waiting);
@@ -167,7 +172,8 @@ impl Worker<'_> {
     async fn wait_for_attempts(&self, supervised: &mut Attempt) {
         let commands = &self.scheduler.commands;
 
-        // A saga that only waits for other applications cannot be the cause if the process crashes meanwhile.
+        // If the saga only waits for other applications, tell the supervisor not to blame it for any crash in that
+        // time.
         let is_harmless = self.machine.lock().only_calls_applications();
         if is_harmless {
             supervised.set_harmless(true);
@@ -206,7 +212,7 @@ impl Worker<'_> {
         let scheduler = self.scheduler;
         let machine = self.machine();
         let time = if !machine.is_idle() {
-            // The function holds running steps that it may await later.
+            // Attempts are still running for steps that the function does not await now, but may await later.
             scheduler.node.limits.attempt_timeout
         } else if machine.run.saga.history.steps.len() >= LONG_REPLAY_STEPS {
             LINGER

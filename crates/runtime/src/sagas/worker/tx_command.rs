@@ -11,7 +11,10 @@
 //! | the saga's part of the effect | the result, and the next plans | only the result |
 //! | if the commit fails | the saga is loaded again | the machine records a failed attempt |
 //!
-//! Running ahead saves one effect for each step. It is not used beside other attempts, since loading the saga again
+//! A *draft* is a set of writes that is built without changing the machine, so it can simply be dropped if the commit
+//! fails.
+//!
+//! Running ahead saves one effect for each step. It is not used while other attempts run, since loading the saga again
 //! would repeat them.
 
 use std::pin::pin;
@@ -59,7 +62,7 @@ impl Worker<'_> {
                 draft_has_event.store(event.is_some(), Ordering::Relaxed);
                 return Ok(machine.run.saga.draft(event.as_ref()));
             }
-            // The function has seen the first answer, and cannot be given another one.
+            // Fail a rerun: the saga's function has already seen the first answer, and cannot be given another one.
             if is_rerun {
                 return Err(changed_meanwhile());
             }
@@ -78,7 +81,7 @@ impl Worker<'_> {
 
         match (committed, last_answer.into_inner()) {
             (Ok(offset), Some(_)) if runs_ahead => self.note_committed(offset),
-            // The draft is committed, and the machine catches up with it.
+            // The draft is committed. Now apply the same result to the machine.
             (Ok(offset), Some(answer)) => {
                 let machine = self.machine();
                 machine.record_result(step, answer);
@@ -86,10 +89,11 @@ impl Worker<'_> {
                 machine.run.saga.draft_committed(offset, has_event)?;
             }
             (Err(_), Some(_)) if runs_ahead => return Err(StopReason::RanAhead),
-            // The command's effect may still be in flight. That effect and the record of this failure both require the
-            // saga's record to be unchanged, so at most one of them commits.
+            // Record the failure, although the command's effect may still be in flight. That is safe: both effects
+            // require the saga's record to be unchanged, so at most one of them commits.
             (Err(error), _) => self.machine().finish_attempt(step, result_of_error(error)),
-            // An effect is committed, but not with writes from this machine, which may therefore be out of date.
+            // The command succeeded without calling `saga_writes`, so the committed effect has no writes from this
+            // machine. The machine may be out of date, so load the saga again.
             (Ok(_), None) => return Err(changed_meanwhile().into()),
         }
         Ok(())
@@ -98,7 +102,7 @@ impl Worker<'_> {
 
 /// The saga's event for the `answer` of `step`. It leaves the machine unchanged.
 ///
-/// None if the answer will block the saga instead, as an answer that is too large does.
+/// `None` if the answer will block the saga instead, for example because it is too large.
 fn result_event(machine: &Machine, step: u32, answer: StepResult) -> Option<SagaEvent> {
     let run = &machine.run;
     let change = run.change_for(step, answer).ok()?;

@@ -1,5 +1,6 @@
-//! Warns that timers fire late because a downtime was not recorded. That happens if the first leader after the downtime
-//! has ended too early, or if the members have not confirmed its wall clock.
+//! Warns that timers fire late because a [downtime](super), a period in which no node ran, was not recorded. Only the
+//! first leader after a downtime records it. That fails if the leader stops or is replaced too early, or if the members
+//! do not confirm its wall clock.
 //!
 //! No other node may record the downtime instead. Such a node cannot tell a downtime from a wall clock that was set
 //! forward while a leader was running, and a timer must never fire early.
@@ -21,22 +22,22 @@ use crate::scheduler::Scheduler;
 /// A shorter downtime is not reported, since the clocks of two machines may differ so much.
 const REPORTED_MIN_MS: u64 = 30_000;
 
-/// How long a starting node leaves the first leader to record the downtime, before it warns.
+/// How long a starting node waits before it warns, so that the first leader has time to record the downtime.
 const FIRST_LEADER_WAIT: Duration = Duration::from_secs(15);
 
 /// How long the warning stays at most.
 const SHOWN_FOR: Duration = Duration::from_hours(24);
 
-/// Warns that no downtime can be recorded, since reading the last reading has failed with `fault`.
+/// Warns that no downtime can be recorded, since the last recorded clock values could not be loaded. `fault` says why.
 pub(super) fn report_unread(node: &NodeContext, fault: &Fault) {
     let message = format!("timers may be late by the time in which no node ran: {fault}");
     node.findings.warn(FindingCode::DowntimeNotCounted.finding(message));
 }
 
-/// Dismisses a downtime of `ms` during which no timer was pending.
+/// Handles a downtime of `ms` that need not be recorded, since no timer was pending.
 ///
-/// It records a new reading of the clocks. Otherwise a peer that starts later would find the old reading, and could
-/// report this downtime as uncounted.
+/// It only records the current values of the clocks. Otherwise a peer that starts later would find the values from
+/// before the downtime, and could warn that the downtime was not recorded.
 pub(super) async fn dismiss(commands: &Commands, ms: u64) -> Result<(), Fault> {
     if commands.node.peers.is_none() || ms < REPORTED_MIN_MS {
         return Ok(());
@@ -46,7 +47,8 @@ pub(super) async fn dismiss(commands: &Commands, ms: u64) -> Result<(), Fault> {
     commands.committer.commit_writes(writes, &NO_CONTEXT).await.map(drop)
 }
 
-/// Raises a finding if the clocks show a downtime since `reading` that no leader has recorded.
+/// Raises a finding if the clocks show a downtime since `reading`, and no leader has recorded that downtime. `reading`
+/// has the last clock values that the journal had when this node started.
 ///
 /// The finding is cleared when the downtime is recorded, or after a day.
 pub(crate) async fn report_if_uncounted(scheduler: Arc<Scheduler>, reading: LastReading) {
@@ -68,7 +70,8 @@ pub(crate) async fn report_if_uncounted(scheduler: Arc<Scheduler>, reading: Last
                 return Ok(());
             }
 
-            // A follower learns the journal time only from entries. So it commits an empty effect and applies that.
+            // Bring this node's journal time up to date by committing an empty effect and waiting until it is applied.
+            // A follower learns the journal time only from log entries.
             commands.request_writes(Writes::default()).await?;
             node.journal.applied().reach(node.linearizable_head().await?.offset).await;
             let Some(seconds) = downtime_ms().map(|ms| ms / 1000) else {

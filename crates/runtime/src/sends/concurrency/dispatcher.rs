@@ -1,5 +1,6 @@
-//! Starts the limited sends of one command in the order that its [lanes](super::lanes) choose, and notices when each
-//! has ended.
+//! Starts one command's sends that have a concurrency limit, and notices when each has ended. The sends wait in
+//! [lanes](super::lanes), one queue for each key, which choose the next send to start. Each entry of a lane stands for
+//! a *pointer*, the record in the journal that says when a send is due.
 //!
 //! A send counts against its limit during its attempt. If it begins a saga, it counts until that saga has ended.
 
@@ -24,8 +25,8 @@ use crate::sends::job::QUEUE;
 
 /// The most sends of one command that count against their limits at once.
 ///
-/// Attempts are bounded by the scheduler's slots anyway. Only open sagas can reach this number, since they need no
-/// slot.
+/// In practice only open sagas can reach this number. A running attempt needs one of the scheduler's few slots, but a
+/// saga that a send has begun counts against the limit without keeping that send's slot.
 const RUNNING_MAX: usize = 100_000;
 
 /// Dispatches the limited sends of one command.
@@ -47,7 +48,8 @@ impl Dispatcher {
             command: command.to_owned(),
             lanes: Mutex::default(),
             changed: Notify::new(),
-            // Twice the limit of sends, since the stale pointers of replaced or removed sends wait in the lanes too.
+            // Twice the limit of sends, since the lanes also have entries for sends that were replaced or removed:
+            // their pointers stay in the journal until they are due and handled.
             waiting_max: commands.node.limits.sends.saturating_mul(2),
             wall_ahead_ms: now.wall.as_millis().saturating_sub(now.journal_ms),
         }
@@ -69,14 +71,15 @@ impl Dispatcher {
         true
     }
 
-    /// Starts sends whenever a lane has room and a slot is free. Runs until the node drains.
+    /// Starts sends whenever a lane has room and a slot is free. Runs until the node shuts down.
     pub(super) async fn run(&self, runner: &Arc<Runner>, limited: &LimitedSends) {
         let scheduler = &runner.scheduler;
         let slots = runner.workers.slots(&self.command);
         let work = &slots.work;
         let mut running = Tasks::new();
 
-        // The open sagas that former owners have begun count against the limits, so they are read first.
+        // First count the sagas that are still open from before this dispatcher, such as those begun under the previous
+        // leader. They count against the limits too.
         let read_places = || LanePlace::read_all(scheduler.journal(), &self.command);
         let Some(open_sagas) = scheduler.retrying(work, read_places).await else { return };
         for entry in open_sagas {
@@ -85,7 +88,7 @@ impl Dispatcher {
         }
 
         loop {
-            // `drive` never returns, so this gets a slot. The running sends are polled meanwhile.
+            // Wait for a slot, and poll the running sends meanwhile. `drive` never returns, so `slot` is `Some`.
             let mut slot = unless(drive(&mut running), self.next_slot(limited, &slots)).await;
             let mut lanes = self.lanes.lock();
             // Start sends until no slot is free, too many are running, or no lane has room.
@@ -106,8 +109,8 @@ impl Dispatcher {
             self.changed.notified().await;
         }
 
-        // The wait above is not reported to the supervisor as a stall, since the program has asked for its limits. The
-        // waits below are.
+        // From here on, tell the supervisor that sends are waiting, so that it can report a stall. The wait above is no
+        // stall, since it only enforces the limits that the program has asked for.
         let _waiting = slots.waiting();
         while self.lanes.lock().running() >= RUNNING_MAX {
             self.changed.notified().await;
@@ -119,7 +122,7 @@ impl Dispatcher {
 
     /// Runs the send of `entry`, waits for the end of its saga if it begins one, and then makes room in its lane.
     ///
-    /// Without a `slot`, a former owner has made the attempt, and only the saga is left to wait for.
+    /// `slot` is `None` if the send has run before this dispatcher existed, so that only its saga is left to wait for.
     async fn run_entry(
         &self,
         runner: &Arc<Runner>,
@@ -142,7 +145,7 @@ impl Dispatcher {
 
     /// Gives the pointer of `entry` to a worker, and waits until the worker has handled it.
     ///
-    /// Returns early if the pointer was deleted meanwhile, or if the node drains. The result has no meaning.
+    /// Returns early if the pointer was deleted meanwhile, or if the node shuts down. The result has no meaning.
     async fn attempt(
         &self,
         runner: &Arc<Runner>,
@@ -153,8 +156,8 @@ impl Dispatcher {
         let scheduler = &runner.scheduler;
         let workers = &runner.workers;
 
-        // An entry lacks the name of its send, which is the last part of the pointer's key. The rest of the key is
-        // enough to find the pointer.
+        // Find the pointer by the prefix of its key. The key ends with the send's name, which an entry does not store,
+        // but the time and the nonce before the name are enough.
         let time = Time::new(entry.clock, entry.order - self.shift_ms(entry.clock));
         let prefix = QUEUE.pointer(time, entry.nonce, "");
         let read = || scheduler.journal().records(prefix.as_str(), prefix.as_str(), 1);
@@ -172,7 +175,7 @@ impl Dispatcher {
     /// What must be added to a time on `clock` to get roughly the wall time.
     ///
     /// A lane sorts the pointers of all clocks together. Journal times are far smaller than wall times, so without the
-    /// shift the sends with a date would always come last.
+    /// shift the sends that are due at a wall time would always come last.
     fn shift_ms(&self, clock: Clock) -> u64 {
         if clock == Clock::Wall { 0 } else { self.wall_ahead_ms }
     }

@@ -1,20 +1,24 @@
-//! Decides which limited send of one command runs next. It does no I/O.
+//! Decides which of one command's sends with a concurrency limit runs next. It does no I/O.
 //!
 //! The sends with the same key form a *lane*. Within a lane, the send that was due first runs first. The lanes take
 //! turns, so a customer with a thousand due sends does not hold up a customer with one.
+//!
+//! A send is *running* while it counts against its limit. That is during its attempt and, if it begins a saga, until
+//! that saga has ended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::scheduler::time::Clock;
 
-/// The due pointer of a limited send, with just enough data to find it in the journal again.
+/// A due send. It has just enough data to find the send's pointer (the record that says when it is due) in the journal
+/// again.
 ///
 /// The order of the fields matters: entries sort by their lane, and then by their time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     /// The hash of the send's key.
     pub(super) lane: u64,
-    /// The time of the pointer, on a scale that all clocks share.
+    /// The due time, converted to roughly the wall time so that entries on different clocks can be compared.
     pub(super) order: u64,
     pub(super) nonce: u64,
     pub(super) clock: Clock,
@@ -29,10 +33,11 @@ pub(super) struct Lanes {
     waiting: BTreeSet<Entry>,
     /// The sends that count against their limits.
     ///
-    /// The value is true if a scanner has added the entry again while it was running, as happens after `resume`. The
-    /// worker may have skipped the send as paused, so the entry is queued again when it ends.
+    /// The value is true if the entry was added again while it was running, as happens when an operator resumes paused
+    /// sends. Such an entry is queued again when it ends, since its worker may have found the send still paused and
+    /// skipped it.
     running: BTreeMap<Entry, bool>,
-    /// By the hash of the key, the lanes that are in `queue` or have a running send.
+    /// The lanes that are in `queue` or have a running send, by the hash of their key.
     lanes: BTreeMap<u64, Lane>,
     /// The lanes that may be able to start a send, in the order of their turns.
     queue: VecDeque<u64>,

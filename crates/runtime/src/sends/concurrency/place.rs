@@ -1,8 +1,9 @@
-//! Records that an open saga counts against the limit of the send that began it.
+//! Records that an open saga counts against the concurrency limit of the send that began it.
 //!
 //! The record of a send is deleted when its saga begins, but the limit applies until that saga ends, which may be days
-//! and several leaders later. So the saga occupies a *place* in the send's lane. The place is a record in the journal,
-//! from which each new owner restores its counts.
+//! and several leaders later. So the saga occupies a *place* in the send's lane (the sends with the same command and
+//! key). The place is a record in the journal. A node that takes over the command's sends restores its counts from
+//! these records.
 
 use catga_core::{Fault, StreamName};
 use catga_journal::Journal;
@@ -18,10 +19,10 @@ use crate::sends::SendRecord;
 /// The place of an open saga in a lane. Its key is `catga.agenda/place/COMMAND/NONCE`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct LanePlace {
-    /// The hash of the key of the limit.
+    /// The hash of the key that the program has passed to `.concurrency(key, n)`.
     #[prost(fixed64, tag = "1")]
     lane: u64,
-    /// The nonce of the send's pointer, which tells the places of one command apart.
+    /// The send's random nonce, which tells the places of one command apart.
     #[prost(fixed64, tag = "2")]
     nonce: u64,
     /// The key of the saga's record.
@@ -38,7 +39,8 @@ impl LanePlace {
         }
     }
 
-    /// Reads the places of `command`, as entries that count in their lanes but belong to no pointer.
+    /// Reads the places of `command`, and returns an [`Entry`] for each. These entries only count against the limits:
+    /// their sends have run already, so only `lane` and `nonce` are set.
     pub(super) async fn read_all(
         journal: &dyn Journal,
         command: &str,
@@ -63,7 +65,7 @@ impl LanePlace {
         let journal = scheduler.journal();
         let key = key(command, nonce);
         if !scheduler.node.runs_here() && journal.record(&key).await?.is_none() {
-            // A follower may not have applied its own worker's effect yet, so it catches up before it looks again.
+            // This follower may not have applied the effect that wrote the place yet. Catch up, and look again.
             Box::pin(scheduler.node.current_journal()).await?;
         }
         let Some((_, place)) = read::<Self>(journal, &key).await? else { return Ok(()) };

@@ -21,7 +21,7 @@ const LOG_TARGET: &str = "catga_runtime::jobs::sends::handle";
 
 /// What an operator does to a send.
 pub(super) enum Change {
-    /// Makes a send that has failed due now, and forgets its failures.
+    /// Makes the send due now, and forgets its failures. It is refused unless an attempt has failed.
     Retry,
     /// As `Retry`, but also for a send that has not failed. It is refused if the sends of the command are paused.
     Run,
@@ -42,7 +42,8 @@ impl<'a> Sends<'a> {
         change: Change,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            // Identifies the send that the first read has found, which is the one that the operator means.
+            // The operator means the send that the first read finds. Remember the offset at which it was created, and
+            // fail if a later read finds another send under the same name.
             let mut first_sent_at = None;
             let mut conflicts = Conflicts::default();
             loop {
@@ -88,7 +89,8 @@ impl<'a> Sends<'a> {
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
 
-        // Rewriting the record under a running attempt would make that attempt conflict, and the send run again.
+        // Refuse if an attempt may be running. Rewriting the record would make that attempt's commit fail with a
+        // conflict, and the send would run a second time.
         let now = Box::pin(Now::at_least_the_leaders(commands)).await?;
         if self.may_run(&send, now, Duration::ZERO).await? {
             let message =
@@ -121,7 +123,7 @@ impl<'a> Sends<'a> {
             self.is_held(name, &send.record.command.name, send.record.incarnation).await?;
         self.discard_stored(name, send).await?;
 
-        // The removal may have taken longer than the margin, so that the send became due before it was gone.
+        // The removal may have taken longer than `RUNNING_MARGIN`, so that the send became due before it was gone.
         if !is_held && is_due_within(due, now, host.now().saturating_sub(began), &downtimes) {
             let message = format!(
                 "send {name} is removed, but that took until it was due, so one attempt may have run"

@@ -1,7 +1,8 @@
 //! Decides whether an attempt at a send may be running, on this node or on another one.
 //!
-//! The journal does not record that an attempt has begun. So a send counts as running whenever it is due, unless it is
-//! held or has long been paused.
+//! The journal does not record that an attempt has begun. So a send counts as running whenever it is due, unless it has
+//! long been paused or is *held*. A held send does not run until an operator allows it, as after a restore or a start
+//! with `CATGA_HOLD_JOBS`.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::sends::SendRecord;
 use crate::sends::schedules::Occurrence;
 use crate::sends::stored::StoredSend;
 
-/// A send counts as running this long before it is due, since a change of the send takes time to commit.
+/// A send already counts as running this long before it is due. An operator's change takes time to commit, and the send
+/// could start meanwhile.
 pub(super) const RUNNING_MARGIN: Duration = Duration::from_secs(1);
 
 impl Sends<'_> {
@@ -43,23 +45,24 @@ impl Sends<'_> {
         let commands = &scheduler.commands;
         let limits = &scheduler.node.limits;
 
-        // A pause has the time from before its commit, and an attempt can begin until the send's owner has read the
-        // pause. So the pause counts only once there was time for the commit, for that read, and for a whole attempt.
+        // Count a pause only once it is `settle_time` old. Its recorded time is from before its commit, and the node
+        // that runs the send can begin an attempt until it has read the pause. So allow one deadline for the commit,
+        // one for that read, and the time of a whole attempt.
         let settle_time = limits.attempt_timeout.saturating_add(limits.deadline.saturating_mul(2));
         let paused_since_ms = Occurrence::paused_since_ms(self.0, command, id).await?;
         let is_long_paused = paused_since_ms
             .is_some_and(|ms| scheduler.now().since(Time::new(Clock::Wall, ms)) >= settle_time);
 
-        // Only the owner of the send knows whether it was started with its jobs held. Any other node must assume that
-        // the owner runs the send.
+        // `CATGA_HOLD_JOBS` counts only if this node is the one that runs the send. A node cannot know whether another
+        // node was started with that setting, and must assume that it was not.
         let is_held_here =
             commands.node.supervisor.is_held() && commands.balancer.owns(Workload::Sends(command));
         Ok(is_long_paused || is_held_here || scheduler.holds(incarnation).await?)
     }
 }
 
-/// True if the time `due`, brought forward by the `downtimes`, is at most `within` after `now`. A dead letter has no
-/// such time, and is never due.
+/// True if `due` is at most `within` after `now`. A timer is first brought forward by the `downtimes`, the periods in
+/// which no node ran. `due` is `None` for a dead letter, which is never due.
 pub(super) fn is_due_within(
     due: Option<Time>,
     now: Now,

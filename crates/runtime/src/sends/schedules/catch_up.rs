@@ -1,5 +1,6 @@
-//! Decides which occurrence a schedule sends next when it is behind, and keeps its record in step with edits and
-//! pauses. It only changes the record in memory; [`firing`](super::firing) commits it.
+//! Decides which occurrence a schedule sends next when it is behind, and updates the schedule's record after a pause or
+//! an *edit*: a new release that changes the cron expression. It only changes the record in memory;
+//! [`firing`](super::firing) commits it.
 //!
 //! Suppose an hourly schedule has fired at 1:00, no node runs until 4:30, and the release that starts then makes the
 //! schedule daily. The hourly expression stays in effect for the time up to 4:30, so that the edit loses no occurrence.
@@ -18,8 +19,8 @@ const LOG_TARGET: &str = "catga_runtime::jobs::schedule::firing";
 /// The most missed occurrences that are sent late. Older ones are skipped.
 const MISSED_MAX: usize = 100;
 
-/// How far a record may be ahead of this node's wall clock. A record that is further ahead was written by a wrong
-/// clock.
+/// How far a record's `upto_ms` may be ahead of this node's wall clock. A record that is further ahead was written by a
+/// wrong clock.
 const AHEAD_MAX_MS: u64 = 3_600_000;
 
 /// The change from the recorded expression of a schedule to the expression of this program. The two may be equal.
@@ -62,14 +63,15 @@ impl CheckedSchedule {
         now_ms: u64,
     ) -> bool {
         let edited_ms = edit.former.is_some().then_some(edit.edited_ms);
-        // A node knows only the latest pause. So the record keeps the start of a pause until the schedule has passed
-        // the end of the latest one.
+        // Keep the start of a pause in the record (`held_ms`) until the schedule has caught up with the end of the
+        // latest pause. A node remembers only the latest pause, so a second pause would otherwise hide the first.
         let sends_pause = commands.pauses.span_ms(Pausable::Sends, self.command);
         let is_behind_pause = record.upto_ms < sends_pause.end;
         let held_ms = is_behind_pause.then(|| record.held_ms.unwrap_or(sends_pause.start));
 
         if record.upto_ms > now_ms + AHEAD_MAX_MS {
-            // Otherwise the schedule would be silent until the clock has reached the wrong time.
+            // A clock that was far ahead has written the record. Continue from now, or the schedule would send nothing
+            // until the recorded time really comes.
             let recorded = Timestamp::from_millis(record.upto_ms);
             tracing::warn!(target: LOG_TARGET, schedule = self.name, %recorded, "a schedule is ahead of this clock; it continues from now");
             record.upto_ms = now_ms;
@@ -87,9 +89,10 @@ impl CheckedSchedule {
         true
     }
 
-    /// Chooses the next of the occurrences that `cron` has up to `until`, and advances `record` to it.
+    /// Chooses the occurrence to send next, among the unsent occurrences of `cron` up to `until`. Advances `record` to
+    /// it, which skips any earlier ones.
     ///
-    /// Returns the time of that occurrence, or `None` if there is none or it is skipped too.
+    /// Returns the time of that occurrence, or `None` if nothing is due, or if the chosen occurrence is itself skipped.
     pub(super) fn advance(
         &self,
         commands: &Commands,
@@ -104,8 +107,8 @@ impl CheckedSchedule {
         let schedule_pause = commands.pauses.span_ms(Pausable::Schedule, &self.name);
         // True if an occurrence is sent even though a later one is due too.
         let is_kept = |ms| match self.missed {
-            // A pause of the command's sends only delays sends, so it loses no occurrence. A pause of the schedule
-            // does.
+            // Keep an occurrence that was missed while the command's sends were paused, since such a pause only delays
+            // work. Do not keep it if the schedule itself was paused at that time.
             Missed::One => sends_pause.contains(&ms) && !schedule_pause.contains(&ms),
             Missed::All => true,
             Missed::None => false,
@@ -116,8 +119,9 @@ impl CheckedSchedule {
         let at = *oldest_kept.or(due.last())?;
         record.upto_ms = at.as_millis();
 
-        // If the expression was edited while the schedule was paused, the new expression may have a due occurrence by
-        // now. The last occurrence of the former expression is then not the latest one.
+        // True if the expression was edited while the schedule was paused, and the new expression has a due occurrence
+        // by now. `at`, which comes from the former expression, is then not the latest occurrence. So it is sent only
+        // if `is_kept` accepts it.
         let is_overtaken = record.edited_ms.is_some_and(|ms| schedule_pause.contains(&ms))
             && self.cron.after(until).is_some_and(|next| next <= now.wall);
         let is_too_late =

@@ -1,7 +1,7 @@
 //! Parses a cron expression with its time zone, such as `0 3 * * * Europe/Berlin`, and computes its occurrences.
 //!
-//! The crate `croner` does most of the work. This file adds the zone, days such as `L-2`, and a correction for times
-//! that daylight saving time skips.
+//! The crate `croner` does most of the work. This file adds the zone, days such as `L-2` (two days before the last of
+//! the month), and a correction for times that daylight saving time skips.
 
 use catga_core::Timestamp;
 use croner::JobType;
@@ -18,8 +18,9 @@ pub(super) struct Cron {
     pub(super) text: String,
     /// The expression without its zone, as translated for croner.
     pattern: croner::Cron,
-    /// The `N` of a day `L-N`, which croner lacks. `pattern` then matches each day that `L-N` can be in some month, and
-    /// [`after`](Self::after) picks the right one.
+    /// The `N` if the day is `L-N` (`N` days before the last of the month), which croner does not support. `pattern`
+    /// then matches each day that `L-N` can be in some month, such as 26 to 29 for `L-2`, and [`after`](Self::after)
+    /// picks the right one.
     days_before_last: Option<i8>,
     zone: TimeZone,
 }
@@ -81,9 +82,9 @@ impl Cron {
         let from = self.zoned(time)?;
         let next = self.pattern.find_next_occurrence(&from, false).ok()?.timestamp();
 
-        // A fixed time that the zone skips must run at the end of the gap. croner drops it if the gap ends on a day
-        // that does not match, as in America/Nuuk, whose clocks jump from 23:00 to 0:00. So the changes of the zone's
-        // offset before `next` are checked here.
+        // When the clocks jump forward over a fixed time, such as 2:30, that time must run at the end of the gap.
+        // croner drops it if the gap ends on a day that the pattern does not match, as can happen in America/Nuuk,
+        // whose clocks jump from 23:00 to 0:00. So look for such a gap before `next`.
         let changes = self.zone.following(from.timestamp()).map(|change| change.timestamp());
         let mut earlier_changes = changes.take_while(|change| *change < next);
         let gap_end = earlier_changes.find(|change| self.is_skipped_by(*change));

@@ -34,7 +34,8 @@ const SUNDAY: u32 = 7;
 /// An expression in the syntax of croner.
 pub(super) struct Translated {
     pub(super) text: String,
-    /// The `N` of a day `L-N`. `text` then has the range of all days that `L-N` can be in some month.
+    /// The `N` of a day `L-N`. `text` then has the range of all days that `L-N` can be in some month, such as `26-29`
+    /// for `L-2`.
     pub(super) days_before_last: Option<i8>,
 }
 
@@ -147,8 +148,8 @@ impl Field {
         let last = self.value(last)?;
         let max = self.max;
 
-        // A range of times with a step becomes a list. When daylight saving time changes the clocks, croner treats the
-        // values of a list as fixed times, but not those of such a range.
+        // A range of times with a step becomes a list. croner treats the values of a list as fixed times, which run
+        // exactly once even if daylight saving time skips or repeats them. It does not do that for a range with a step.
         if self.is_time() && size > 1 {
             let end = if first <= last { last } else { last + max + 1 };
             let times = (first..=end).step_by(size as usize);
@@ -172,7 +173,8 @@ impl Field {
 
     /// Reads a value of this field from its number or its name. Returns `None` for any other text, such as `*`.
     fn value(&self, text: &str) -> Option<u32> {
-        // A `+` before the weekday is no sign. It tells croner that the day of the month must match too.
+        // Do not parse `+1` as the number 1: a `+` before the weekday is not a plus sign. It tells croner that the day
+        // of the month must match too.
         if text.starts_with('+') {
             return None;
         }

@@ -1,16 +1,17 @@
-//! The task of one schedule: it waits for each occurrence, and sends the schedule's command.
+//! The task of one schedule: it waits for each *occurrence* (each time of the cron expression), and sends the
+//! schedule's command.
 //!
 //! The task is a loop. Each round reads the schedule's record, and finds the first of these states that applies:
 //!
 //! | state | the task | and goes on when |
 //! |---|---|---|
-//! | held, after a restore | waits | an operator resumes the jobs |
+//! | restored from a backup, and not resumed | waits | an operator resumes the jobs |
 //! | wall clock not confirmed | asks the other members | they confirm the clock |
 //! | record out of date | commits the [updated record](super::catch_up) | the effect has a verdict |
 //! | paused, or not due | sleeps | the time comes, or the record or a pause changes |
 //! | previous occurrence not ended | waits | its send has run or is a dead letter, and its saga has ended |
 //! | due | commits the send and the advanced record as one effect | the effect has a verdict |
-//! | stopped, since making the command ends the process | raises a finding | never, in this task |
+//! | stopped, since making the command crashes the process | raises a finding | never, in this task |
 
 use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -90,8 +91,8 @@ impl CheckedSchedule {
 
                 let until =
                     if edit.former.is_some() { edit.effective_at } else { Now::of(commands).wall };
-                // The supervisor counts crashes for each item. All occurrences are the same item, `()`, since each
-                // restart would attempt another occurrence and the count would never grow.
+                // The supervisor counts crashes per item, so use the same item, `()`, for all occurrences. With an item
+                // for each occurrence the count would never grow, since each restart may attempt a different one.
                 let _attempt = match work.begin(()) {
                     Ok(attempt) => attempt,
                     Err(crashed) => return self.stop(scheduler, &crashed).await,
@@ -107,7 +108,8 @@ impl CheckedSchedule {
         }
     }
 
-    /// Waits until an extra occurrence that an operator has requested, or else the `next` one, can be sent.
+    /// Waits until the `next` occurrence can be sent. If an operator has requested an extra occurrence, it waits for
+    /// that one instead.
     ///
     /// Returns false if it has only slept, and the caller must check the time again.
     async fn wait_until_sendable(
@@ -130,7 +132,8 @@ impl CheckedSchedule {
         };
         let due = Time::new(Clock::Wall, due_ms);
 
-        // A due schedule that sends nothing for long is reported, unless an operator has paused its sends.
+        // Note whether the schedule is due, so that the health can report it if it stays due for long. That does not
+        // apply while an operator has paused the command's sends.
         let is_expected = now.has_reached(due) && !pauses.is_paused(Pausable::Sends, self.command);
         work.set_waiting(is_expected);
         if is_expected {
@@ -149,7 +152,8 @@ impl CheckedSchedule {
         Ok(true)
     }
 
-    /// Stops the schedule until the next start, because making its command keeps ending the process. Never returns.
+    /// Stops the schedule until the node restarts, because making its command keeps crashing the process. Never
+    /// returns.
     async fn stop(&self, scheduler: &Scheduler, why: &Interrupted) -> Result<(), Fault> {
         let name = &self.name;
         let message =
@@ -163,8 +167,8 @@ impl CheckedSchedule {
     /// Waits until the previous occurrence has ended, since occurrences never overlap. Its send must have run or be a
     /// dead letter, and its saga must have ended.
     ///
-    /// A dead letter whose attempts have ended the process still blocks the schedule, since each further occurrence
-    /// would end the process again.
+    /// The exception is a dead letter whose attempts have crashed the process. It keeps blocking the schedule, since
+    /// each further occurrence would crash the process again.
     async fn wait_for_previous(
         &self,
         scheduler: &Scheduler,
@@ -193,8 +197,8 @@ impl CheckedSchedule {
 
     /// Adds the send of one occurrence to `writes`, and notes it in `record`.
     ///
-    /// That is the extra occurrence if an operator has requested one. Otherwise it is the next of the occurrences that
-    /// `cron` has up to `until`, unless those are skipped.
+    /// If an operator has requested an extra occurrence, that one is sent. Otherwise [`advance`](Self::advance) chooses
+    /// among the occurrences of `cron` up to `until`, and may skip them all.
     fn fire(
         &self,
         scheduler: &Scheduler,
@@ -223,7 +227,8 @@ impl CheckedSchedule {
                 send.write(commands, &record.send, Some(now.ready()), writes);
                 record.skipped = None;
             }
-            // The fault restarts the task, so this occurrence is tried again until the next one is due.
+            // The command cannot be made, and the next occurrence is not due yet. Return the fault, which restarts the
+            // task and tries this occurrence again.
             Err(fault) if cron.after(at).is_none_or(|next| next > now.wall) => return Err(fault),
             Err(error) => {
                 tracing::error!(target: LOG_TARGET, schedule = self.name, %at, %error, "a schedule skips an occurrence: its command cannot be made");

@@ -1,4 +1,5 @@
-//! Leads from a send or a saga back to the schedule that has made it.
+//! Finds the schedule that has made a send or a saga. A schedule makes one send for each *occurrence*: each time of its
+//! cron expression.
 //!
 //! This serves two purposes. A pause of a schedule also holds back the send of its last occurrence. And an occurrence
 //! that does not succeed raises a finding about its schedule, since no caller gets its answer.
@@ -24,7 +25,8 @@ impl<'a> Occurrence<'a> {
     /// Finds the occurrence whose send has the name `id`, or whose saga has the key `id`. Returns `None` if no schedule
     /// has made that send.
     ///
-    /// The send or the saga must not have ended, since a schedule remembers only its latest occurrence.
+    /// Call this only before the send or the saga has ended. Afterwards the schedule may make its next occurrence, and
+    /// it remembers only the latest one.
     pub(crate) async fn find(
         sends: &'a SendRuntime,
         command: &str,
@@ -44,8 +46,8 @@ impl<'a> Occurrence<'a> {
 
     /// The wall time since which the send `id` is paused, or `None` if it is not paused.
     ///
-    /// Any send is paused with the sends of its `command`. The send of an occurrence is also paused with its schedule.
-    /// If both are paused, the earlier time counts.
+    /// A send is paused if an operator has paused all sends of its `command`, or the schedule that has made it. If both
+    /// are paused, the earlier time counts.
     pub(crate) async fn paused_since_ms(
         sends: &'a SendRuntime,
         command: &str,

@@ -1,6 +1,7 @@
 //! The record that the journal has for each schedule, under the key `catga.schedule/NAME`.
 //!
-//! It says how far the schedule has got, so that a new leader neither repeats nor loses an occurrence.
+//! It says how far the schedule has got, so that a new leader neither repeats nor loses an *occurrence*: a time of the
+//! cron expression, at which the schedule sends its command.
 
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
@@ -15,8 +16,8 @@ pub(crate) const PREFIX: &str = "catga.schedule/";
 /// The stored state of one schedule.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ScheduleRecord {
-    /// The normalized expression that is in effect. After an edit, it is the former expression until all its missed
-    /// occurrences are sent or skipped.
+    /// The normalized expression that is in effect. If a new release changes the expression, the former one stays here
+    /// until all its missed occurrences are sent or skipped.
     #[prost(string, tag = "1")]
     pub(crate) cron: String,
     /// The occurrences up to this wall time are sent or skipped.
@@ -28,28 +29,30 @@ pub(crate) struct ScheduleRecord {
     /// The id of the last occurrence's send. It is also the name of that send, and the key of its saga.
     #[prost(string, tag = "4")]
     pub(super) send: String,
-    /// The incarnation of the journal in which the record was created. See [`restore`](crate::scheduler::restore).
+    /// The journal's incarnation (a number that changes with each restore) when the record was created. See
+    /// [`restore`](crate::scheduler::restore).
     #[prost(fixed64, tag = "5")]
     pub(crate) incarnation: u64,
     /// The name of the command of the last send.
     #[prost(string, tag = "6")]
     pub(super) command: String,
-    /// Set if the last occurrence that has run has not succeeded: the message of the finding about it.
+    /// The message of the finding `schedule-rejected`. It is set if the last occurrence that ran did not succeed.
     #[prost(string, optional, tag = "7")]
     pub(super) rejected: Option<String>,
-    /// Set if the last occurrence was skipped because its command could not be made: the message of the finding.
+    /// The message of the finding `schedule-skipped`. It is set if the last occurrence was skipped because its command
+    /// could not be made.
     #[prost(string, optional, tag = "8")]
     pub(super) skipped: Option<String>,
     /// The wall time at which an operator has requested an extra occurrence. It is cleared when that occurrence is
     /// sent.
     #[prost(uint64, optional, tag = "9")]
     pub(super) extra_ms: Option<u64>,
-    /// The wall time at which a release has replaced `cron`. It is set only while `cron` still has occurrences from
-    /// before that time.
+    /// The wall time at which a new release changed the expression. It is set only while `cron`, the former expression,
+    /// still has unsent occurrences from before that time.
     #[prost(uint64, optional, tag = "10")]
     pub(super) edited_ms: Option<u64>,
-    /// The wall time at which the sends of the command were paused, until the schedule has caught up with that pause.
-    /// After several pauses without catching up, it is the start of the first.
+    /// The wall time at which an operator paused the command's sends. It is cleared once `upto_ms` has reached the end
+    /// of the pause. If another pause begins before that, this stays the start of the first pause.
     #[prost(uint64, optional, tag = "11")]
     pub(super) held_ms: Option<u64>,
 }
@@ -95,7 +98,7 @@ mod tests {
     use super::*;
     use crate::command::stored::decode;
 
-    /// The golden journals lack an edit during a pause.
+    /// The journals in `tests/golden` have no schedule that was edited during a pause, so they miss these two fields.
     #[test]
     fn the_stored_times_of_an_edit_and_of_paused_sends_are_read() {
         let stored = bytes::Bytes::from_static(&[1, 0x50, 7, 0x58, 9]);

@@ -1,5 +1,5 @@
-//! The requests of operators about schedules: list them, fire one now, and remove the record of a schedule that the
-//! program no longer has.
+//! What operators can do with schedules: list them, fire one now, and remove the record of a schedule that the program
+//! no longer has.
 
 use catga_core::{Fault, FaultCode, Timestamp};
 use serde::Serialize;

@@ -51,12 +51,14 @@ impl DueSend<'_> {
         let commands = &scheduler.commands;
         let may_be_remote = self.send.record.job.is_some() || !self.sends.calls.links.0.is_empty();
         if may_be_remote && remote::rebind(&self.sends.calls, &mut self.send.record).await? {
-            // Which application runs the send must be recorded first. The new pointer then starts the attempt.
+            // `rebind` has changed which application runs the send, and that must be recorded before any attempt. The
+            // rewritten send is due at once, so the scheduler runs it again right away.
             let writes = self.send.rewrite(commands, Some(Now::of(commands).ready()));
             return commands.committer.commit_writes(writes, &self.context).await.map(drop);
         }
 
-        // Looked up before the attempt. Once the send has ended, its schedule may go on to the next occurrence.
+        // Find out whether a schedule has made this send. Do that before the attempt: a schedule remembers only its
+        // latest send, and may make the next as soon as this one has ended.
         let occurrence =
             Occurrence::find(self.sends, &self.send.record.command.name, self.name).await?;
         let texts = &scheduler.node.error_texts;
@@ -79,7 +81,8 @@ impl DueSend<'_> {
             Ok(rejection) => {
                 commands.sends.add(-1);
                 report.count_success(rejection.as_deref());
-                // If the command is a saga, it has only begun. The saga reports to the schedule when it ends.
+                // Report the result to the schedule, unless the command is a saga. A saga has only begun at this point,
+                // and reports to the schedule when it ends.
                 if let Some(occurrence) = occurrence
                     && !scheduler.catalog.is_saga(&report.command)
                 {
@@ -123,16 +126,17 @@ impl DueSend<'_> {
     }
 
     /// Changes the record in memory after an attempt has failed with `error`, so that a retry by an operator does not
-    /// fail for the same reason. It also notes whether the attempts have ended the process.
+    /// fail for the same reason. It also notes whether the attempts have crashed the process.
     fn adapt_record_to(&mut self, error: &JobError) {
         let StoredSend { record, offset, .. } = &mut self.send;
         if error.own == Some(OwnError::NoSaga) {
             record.key = None;
         }
 
-        // A retry needs a new id in two cases. Either the saga with the id as its key exists already, or another
-        // application has recorded a final error under the id, and would only repeat that error. A call that has
-        // expired keeps its id: it may have run, and must not run a second time under a new one.
+        // Give the send a new id if a retry under the old id would fail again. That is so if a saga already has this id
+        // as its key, or if another application has recorded a final error under the id and would only repeat that
+        // error. A call that has expired without an answer keeps its id: it may have run, and would run a second time
+        // under a new id.
         let is_recorded_by_callee =
             record.job.is_some() && error.hints().code != Some(FaultCode::Expired);
         let is_id_used = error.own == Some(OwnError::SagaExists) || is_recorded_by_callee;
@@ -155,13 +159,13 @@ impl DueSend<'_> {
             // `limits.deadline` bounds a handler with a `Tx`.
             _ => NO_TIME_LIMIT,
         };
-        // The supervisor counts crashes for each item. The offset is part of the item, so that the count restarts
-        // when an operator retries it.
+        // The supervisor counts crashes per `item`. An operator's retry rewrites the send's record, so including the
+        // record's offset restarts the count.
         let item = (record.id.as_str(), self.send.offset.0);
         let attempted = {
             let handler = pin!(self.call_handler());
             if record.job.is_some() {
-                // The handler runs in another application, so it is never suspected of having ended this process.
+                // Bypass the supervisor: a handler in another application cannot crash this process.
                 Ok(handler.await)
             } else {
                 self.work.attempt(item, time_limit, handler).await
@@ -170,8 +174,8 @@ impl DueSend<'_> {
         // The outer error is an interruption, such as a timeout. The inner one comes from the handler.
         let Handled { rejection, uncommitted } = attempted??;
 
-        // The handler has answered, which ends the streaks of failures. This is done before the commit, since the
-        // commit fails if the send was replaced meanwhile.
+        // The handler has answered, so reset the supervisor's counts of failures in a row. Do that before the commit,
+        // which fails if the send was replaced meanwhile.
         for subject in streak_subjects(&record.command.name, Some(self.name)) {
             scheduler.node.supervisor.streaks.end(subject);
         }
@@ -192,8 +196,8 @@ impl DueSend<'_> {
             return Ok(Some(()));
         }
 
-        // If the send has a key, another send or a call may just have begun the saga of that key. A second look finds
-        // that saga, and the send joins it.
+        // The commit had a conflict. If the send has a saga key, another send or a call may just have begun the saga
+        // with that key. Call the handler again: it now finds that saga, and returns writes that only remove the send.
         if attempted.key.is_some()
             && let Ok(Handled { uncommitted: Some(writes), .. }) =
                 Box::pin(self.call_handler()).await
@@ -201,8 +205,9 @@ impl DueSend<'_> {
             return Ok(commands.committer.commit_writes(writes, &self.context).await?.map(drop));
         }
 
-        // An operator's retry may have rewritten the record just as the attempt began. A handler without a `Tx` has had
-        // its effect nevertheless. So the rewritten record is removed, or the handler would run a second time.
+        // The conflict may also come from an operator's retry that rewrote the record just as the attempt began. A
+        // handler without a `Tx` has done its work in spite of the conflict. In that case, remove the rewritten record,
+        // or the handler would run a second time.
         let is_plain = self.scheduler.catalog.is_plain(&attempted.command.name);
         let current = Box::pin(StoredSend::read(&*commands.node.journal, self.name)).await?;
         let Some(mut current) = current else { return Ok(None) };
@@ -216,7 +221,8 @@ impl DueSend<'_> {
     }
 }
 
-/// True if `name` is paused, or was resumed less than `limits.retry_period` ago. The period restarts after a pause.
+/// True if `name` is paused, or was resumed less than `limits.retry_period` ago. A failing send is then still retried,
+/// since the retry period restarts when a pause ends.
 fn is_resumed_lately(scheduler: &Scheduler, kind: Pausable, name: &str) -> bool {
     let node = &scheduler.node;
     let unpaused_for = scheduler.commands.pauses.unpaused_for(kind, name, node.host.wall_ms());

@@ -23,11 +23,11 @@ use crate::sends::saga_start::begin_by_send;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
 
-/// The error of a send without a key whose saga exists already.
+/// The error if a send has no saga key, and a saga with the send's id as its key exists already.
 const SAGA_EXISTS: &str = "an earlier send has begun its saga, as when an inbox runs a message again after \
                            `remembered`; discard this send if it is a duplicate, or retry it to begin another saga";
 
-/// The error of a send with a key whose command is no saga.
+/// The error if a send has a saga key, but its command is not a saga.
 const NO_SAGA: &str = "it has a key, and its command is no saga of this application; retry this send to run it \
                        without the key, or discard it";
 
@@ -35,7 +35,8 @@ const NO_SAGA: &str = "it has a key, and its command is no saga of this applicat
 pub(super) struct Handled {
     /// The text of the rejection, if the handler has rejected the command.
     pub(super) rejection: Option<String>,
-    /// The writes that remove the send and must still be committed; `None` if the handler's own effect had them.
+    /// The writes that remove the send and must still be committed; `None` if they were committed with the handler's
+    /// own effect.
     pub(super) uncommitted: Option<Writes>,
 }
 
@@ -46,7 +47,8 @@ impl DueSend<'_> {
         let record = &self.send.record;
         let commands = &scheduler.commands;
         let command = &record.command;
-        // A command that this build cannot decode is a transient error, since another release may be able to.
+        // If this build cannot decode the command, the error is transient, since another release may be able to decode
+        // it.
         let (entry, payload) =
             scheduler.catalog.entry_and_payload(command).map_err(JobError::transient_because)?;
         scheduler.catalog.check_fields(&commands.node, command);
@@ -110,7 +112,8 @@ impl DueSend<'_> {
         Ok(Handled { rejection, uncommitted })
     }
 
-    /// Decides whether the send is done although its saga existed before. Fails if an operator must look at it.
+    /// Handles a send whose saga exists already. Returns `Ok` if the send counts as done, and a permanent error if an
+    /// operator must look at it.
     fn accept_existing_saga(&self) -> Result<(), JobError> {
         let record = &self.send.record;
         if record.key.is_some() {
@@ -118,15 +121,15 @@ impl DueSend<'_> {
             return Ok(());
         }
 
-        // The send of a schedule has an empty context. A schedule repeats an occurrence, with the same id, if the clock
-        // is set far back.
+        // Accept a schedule's send, which is recognized by its empty context. If the clock is set far back, a schedule
+        // makes a send for the same time again, and that send has the same id.
         if record.context == StoredContext::default() {
             return Ok(());
         }
         Err(JobError::permanent_because(SAGA_EXISTS.to_owned()).with_own(OwnError::SagaExists))
     }
 
-    /// Reports that the send begins nothing, since its key has a saga already.
+    /// Reports that the send begins no saga, since a saga with its key exists already.
     ///
     /// Usually that is intended, because a request was repeated. But if the program reuses a key, for example because a
     /// sequence of order numbers was reset, this report is the only trace of a new order that never runs.
@@ -157,15 +160,15 @@ impl DueSend<'_> {
                 }
                 Ok(Some((entry.rejection)(&error)))
             }
-            // A permanent error here means that the handler has answered, but that its answer cannot be recorded. A
-            // send records no answer, so it is done.
+            // A reply ends the send. So does a permanent `Err`, which here means that the handler has answered but its
+            // answer cannot be recorded: a send has no need to record an answer.
             Ok(_) | Err(JobError { kind: JobErrorKind::Permanent, .. }) => Ok(None),
             Err(error) => Err(error),
         }
     }
 }
 
-/// Classifies a fault with which the saga of a send has failed to begin.
+/// Decides whether a `fault` from beginning the send's saga is permanent or transient.
 fn error_of_saga_start(fault: Fault) -> JobError {
     if fault.is_permanent() || fault.code() == FaultCode::WrongState {
         return JobError::new(JobErrorKind::Permanent, fault.into());

@@ -13,7 +13,7 @@ use crate::sends::SendRuntime;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
 
-/// What the reports about one attempt need to know of the send. It does not borrow the send's record, since the record
+/// The details of a send that are needed to report one attempt. It does not borrow the send's record, since the record
 /// is consumed when a failure is stored.
 pub(super) struct AttemptReport<'a> {
     pub(super) sends: &'a SendRuntime,
@@ -63,7 +63,7 @@ impl AttemptReport<'_> {
         is_recorded: bool,
     ) {
         let mut setback = failures.setback(Duration::ZERO, is_recorded);
-        // A dead letter has a finding of its own.
+        // If the send has become a dead letter, the streak adds no finding: the dead letter has its own.
         setback.is_reported |= is_recorded && !is_retried;
         self.extend_streaks(setback);
         if !is_recorded {
@@ -104,7 +104,8 @@ impl AttemptReport<'_> {
     }
 }
 
-/// The streaks in which a send counts: that of all sends of its `command`, and that of the sends with its `name`.
+/// The streaks in which a send counts: one for all sends of its `command`, and, if a `name` is given, one for the sends
+/// with that name.
 pub(super) fn streak_subjects<'a>(
     command: &'a str,
     name: Option<&'a str>,

@@ -40,7 +40,7 @@ pub(super) fn envelope(app: &str, name: &str, event: &RecordedEvent) -> BrokerMe
     set("correlationid", meta.correlation.as_deref().unwrap_or_default());
     set("traceparent", traceparent.as_deref().unwrap_or_default());
 
-    // OpenTelemetry reads the trace from a plain header, and not from the attribute.
+    // Also set the trace as a plain header, since OpenTelemetry does not read the CloudEvents attribute.
     if let Some(traceparent) = traceparent {
         message.headers.insert("traceparent".to_owned(), traceparent);
     }
@@ -53,8 +53,8 @@ pub(super) fn envelope(app: &str, name: &str, event: &RecordedEvent) -> BrokerMe
 /// Derives the id of an event's message, a UUID, from the stored fields of the event. Receivers recognize a repeated
 /// message by this id, so the derivation must never change between releases.
 ///
-/// The journal's incarnation is left out, so that a restore changes no id. The offset alone would not be unique, since
-/// a restored journal reuses the offsets of lost events.
+/// The hash leaves out the journal's incarnation, which changes with a restore: an event must keep its id. A restored
+/// journal reuses the offsets of lost events, so the hash also covers the event's time, command and content.
 fn event_id(event: &RecordedEvent) -> String {
     let meta = &event.meta;
     let offset = meta.position.offset.0;
@@ -73,7 +73,7 @@ fn event_id(event: &RecordedEvent) -> String {
     uuid::Builder::from_custom_bytes(hash.digest128().to_be_bytes()).into_uuid().to_string()
 }
 
-/// The type of a received message: its attribute `type`, or else its header `type`. A blank type counts as none.
+/// The type of a received message: its attribute `type`, or else its header `type`. A blank type yields `None`.
 pub(super) fn type_of(message: &BrokerMessage) -> Option<&str> {
     let name = message.attribute("type").or_else(|| message.header("type"));
     name.map(str::trim).filter(|name| !name.is_empty())

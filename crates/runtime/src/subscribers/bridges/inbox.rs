@@ -6,17 +6,17 @@
 //! stores the id of the message as an idempotency key, and the message is acknowledged only afterwards.
 //!
 //! The path of one message:
-//! - [`intake`] runs on the node that owns the inbox, and starts the reader for the kind of source.
+//! - [`intake`] runs on the one node that runs the inbox (its *owner*), and starts the reader for the kind of source.
 //! - [`attempts`] takes a message from a reader, and retries it until its command or its failure is recorded.
 //! - [`mapping`] turns the message into a command.
 //! - [`message_key`] recognizes a message that is delivered again.
 //! - [`message_effect`] runs the command, and commits the effect.
 //!
 //! The readers of the three kinds of source, which all connect and reconnect through [`connection`]:
-//! - [`queue_intake`] reads a queue, one message at a time.
+//! - [`queue_intake`] reads a queue, one message at a time, and acknowledges each once its effect is recorded.
 //! - [`topic_intake`] finds the partitions of a topic, and [`partition`] reads one of them. [`partition_record`] is the
-//!   stored position in a partition, and [`former_bookmarks`] are positions that the inbox had to leave.
-//!   [`offsets_ahead`] carries the positions over to a renamed inbox.
+//!   stored position in a partition, and [`former_bookmarks`] are earlier positions, kept in case the brokers' address
+//!   was wrong. [`offsets_ahead`] carries the positions over to a renamed inbox.
 //! - [`table_intake`] reads the table of commands in the program's own database, and [`attempt_limit`] bounds how many
 //!   rows run at once. [`restore_hold`] stops the inbox after that database was restored, and [`waiting_rows`] reports
 //!   rows that this release cannot read.
@@ -62,8 +62,8 @@ use crate::command::admission::check_key_retention;
 use crate::command::catalog::Catalog;
 use crate::command::command_tables::CommandTables;
 
-/// The category that is reserved for inboxes. The stream `catga.inbox/NAME` has the failed messages of an inbox, and
-/// the record `catga.inbox/NAME/PARTITION` has its position in a partition.
+/// The category that is reserved for inboxes. The stream `catga.inbox/NAME` stores an inbox's failed messages, and the
+/// record `catga.inbox/NAME/PARTITION` stores its position in a partition.
 const CATEGORY: &str = "catga.inbox";
 
 /// Turns the messages of a queue or a topic into commands, each of which takes effect once.
@@ -84,13 +84,13 @@ pub struct Inbox {
     source: Source,
     /// The mappings are tried in this order, and the first one that returns a command wins.
     mappings: Vec<CommandMapping>,
-    /// True if a message without a command is skipped, instead of becoming a dead letter.
+    /// True if a message that maps to no command is skipped, instead of becoming a dead letter.
     ignores_others: bool,
     personal_trust: PersonalTrust,
     /// True if the id of each message is recorded as an idempotency key.
     deduplicates: bool,
     allows_missing_ids: bool,
-    /// How long the journal remembers the id of a message; none for the default.
+    /// How long the journal remembers the id of a message; `None` for the default.
     key_retention: Option<Duration>,
     /// The principal of the inbox's commands.
     principal: Option<Arc<str>>,
@@ -98,7 +98,7 @@ pub struct Inbox {
     is_own_database: bool,
     /// True if the key of a message becomes the key of the saga that its command begins.
     has_saga_keys: bool,
-    /// Takes the messages. None until the inbox is passed to `Builder::take`.
+    /// The function that reads the source and runs the commands. `None` until the inbox is passed to `Builder::take`.
     pub(crate) run: Option<RunIntake>,
 }
 
@@ -107,7 +107,7 @@ impl Inbox {
     /// subscriber may have the same name.
     pub fn new(name: &'static str, source: impl Into<Source>) -> Self {
         let source = match source.into() {
-            // Some adapters need the name of the inbox, and return another topic that has it.
+            // Let the adapter replace the topic with one that knows the inbox's name, if it needs that name.
             Source::Topic(topic) => Source::Topic(topic.for_inbox(name).unwrap_or(topic)),
             queue => queue,
         };
@@ -121,7 +121,7 @@ impl Inbox {
             mappings: Vec::new(),
             ignores_others: false,
             personal_trust: PersonalTrust::Undecided,
-            // A queue has no offsets, so only the id shows that a message is delivered again.
+            // Always deduplicate a queue: it has no offsets, so only the id reveals a redelivery.
             deduplicates: is_queue,
             allows_missing_ids: false,
             key_retention: None,
@@ -141,8 +141,8 @@ impl Inbox {
 
     /// Sends the command that `map` returns for a message.
     ///
-    /// If `map` returns none, the message goes to the next [`command`](Self::command) or `map` of this inbox. If `map`
-    /// fails, the message becomes a dead letter.
+    /// If `map` returns `None`, the message goes to the next [`command`](Self::command) or `map` of this inbox. If
+    /// `map` fails, the message becomes a dead letter.
     pub fn map<C: Command>(
         mut self,
         map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
@@ -174,8 +174,8 @@ impl Inbox {
     /// Makes the [key](BrokerMessage::key) of each message the key of its saga, as an inbox of the program's own
     /// database always does.
     ///
-    /// A message whose key a saga already has joins that saga. So a key must name one piece of work, such as an order.
-    /// If a message has no key, its saga gets a generated key.
+    /// If a saga with that key already exists, the message joins it instead of beginning another. So a key must name
+    /// one piece of work, such as an order. If a message has no key, its saga gets a generated key.
     pub fn keyed_sagas(self) -> Self {
         Self { has_saga_keys: true, ..self }
     }
@@ -221,12 +221,13 @@ impl Inbox {
         self.mappings.iter().any(CommandMapping::is_custom)
     }
 
-    /// Describes this inbox to a table of commands: its name, and the rows that it can read. The fields about the
-    /// journal are left empty.
+    /// Describes this inbox to the table of commands in the program's own database: its name, and the commands and
+    /// versions that it can read. The caller fills in `incarnation` and `restores` if it needs them.
     fn consumer(&self) -> Consumer {
         let mut consumer = Consumer::default();
         consumer.inbox = self.name;
-        // A custom mapping may be able to read any row, so with one the table holds back no row.
+        // The table holds back the rows that the inbox cannot read. A custom mapping might read any row, so in that
+        // case declare no restrictions.
         if !self.has_custom_mapping() {
             let versions =
                 self.mappings.iter().map(|mapping| (mapping.command_name, mapping.version));
@@ -236,8 +237,8 @@ impl Inbox {
         consumer
     }
 
-    /// Adds the source to `tables` if it is the program's own database. The node can then find a saga whose row is
-    /// committed but not taken yet.
+    /// Adds the source to `tables` if it is the program's own database. When the journal does not know a saga, the node
+    /// searches these tables: the saga's command may still be waiting there as a row.
     pub(super) fn add_table_to(&self, tables: &CommandTables) {
         if let Source::Queue(queue) = &self.source
             && self.is_own_database
@@ -273,12 +274,12 @@ impl Inbox {
         StreamName::new(CATEGORY, name)
     }
 
-    /// The key of the record that has this inbox's position in `partition`.
+    /// The key of the record that stores this inbox's position in `partition`.
     fn partition_key(&self, partition: &str) -> StreamName {
         Self::partition_key_of(self.name, partition)
     }
 
-    /// The key of the record that has the position of the inbox `name` in `partition`.
+    /// The key of the record that stores the position of the inbox `name` in `partition`.
     fn partition_key_of(name: &str, partition: &str) -> StreamName {
         StreamName::new(CATEGORY, &(name, partition))
     }

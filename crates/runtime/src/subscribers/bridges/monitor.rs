@@ -1,4 +1,4 @@
-//! Tracks the outages and the backlog of a bridge, for its [`SubscriberStatus`].
+//! Tracks the outages and the backlog of a *bridge* (an inbox or an outbox), for its [`SubscriberStatus`].
 //!
 //! It also carries an operator's `subscribers skip NAME` to the messages or events that the bridge is retrying.
 
@@ -11,13 +11,13 @@ use parking_lot::Mutex;
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 use crate::{SubscriberState, SubscriberStatus};
 
-/// The state of one bridge as operators see it. It has lanes only while this node owns the bridge.
+/// The state of one bridge as operators see it. It has [`Lane`]s only while this node runs the bridge.
 #[derive(Debug, Default)]
 pub(crate) struct BridgeMonitor {
     /// The lanes, by the name under which each is supervised.
     lanes: Mutex<VecMap<String, Lane>>,
-    /// The flag that the next skip sets. Each [`RetriedItem`] that is not skipped yet shares it, so the pointer is dead
-    /// if there is nothing to skip.
+    /// The flag that the next skip sets. All [`RetriedItem`]s that are not skipped yet share it. If there are no such
+    /// items, the `Weak` cannot be upgraded, and there is nothing to skip.
     skip_flag: Mutex<Weak<AtomicBool>>,
 }
 
@@ -64,7 +64,7 @@ impl BridgeMonitor {
         true
     }
 
-    /// Forgets all lanes. Called when this node no longer owns the bridge.
+    /// Forgets all lanes. Called when this node no longer runs the bridge.
     pub(crate) fn clear(&self) {
         self.lanes.lock().clear();
     }

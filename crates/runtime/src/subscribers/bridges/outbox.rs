@@ -1,13 +1,14 @@
 //! An outbox publishes recorded events to a broker. This file has [`Outbox`], with which a program declares the events
 //! to publish and their destination.
 //!
-//! At run time an outbox is a cluster-wide subscriber. The node that owns it reads a page of events from the journal,
-//! maps each event to a message, and publishes the messages. The cursor passes a message's event only once the broker
-//! has confirmed the message, or the event is set aside as or behind a dead letter. So a failover may repeat a message,
-//! but loses none.
+//! At run time an outbox is a cluster-wide subscriber. One node at a time runs it: that node reads a page of events
+//! from the journal, maps each event to a message, and publishes the messages. The cursor passes an event only once the
+//! broker has confirmed its message, or once the event is a dead letter or waits behind a dead letter of its stream. So
+//! a failover may repeat a message, but loses none.
 //!
 //! - [`target`] maps one event to its message, and makes the calls to the broker.
-//! - [`publishing`] decides which messages may be in flight together, and moves the cursor.
+//! - [`publishing`] decides which messages may be in flight together. Its `publish_window` moves the cursor in memory
+//!   with `Recorder::advance`, and `Recorder::commit` later stores the cursor in the journal.
 //! - [`event_set`] lets a program name several event types as a tuple.
 
 pub(super) mod event_set;

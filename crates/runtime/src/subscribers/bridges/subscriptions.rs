@@ -1,4 +1,5 @@
-//! Wraps an outbox or an inbox in a [`Subscription`], so that the node runs it like a cluster-wide subscriber.
+//! Wraps an outbox or an inbox in a [`Subscription`], so that the node runs it like a cluster-wide subscriber. Also
+//! gives the inboxes the node's handlers at the start.
 
 use std::sync::Arc;
 
@@ -21,11 +22,13 @@ impl Subscription {
         Self { from, ..Self::of(name, Each::Cluster, events, target) }
     }
 
-    /// Subscribes an inbox to the events that keep failed messages, so that it can make dead letters of them.
+    /// An inbox records each failed message as an event. This subscribes the inbox to those events, so that it can make
+    /// dead letters of them.
     pub(crate) fn of_inbox(inbox: Inbox) -> Self {
         let name = inbox.name;
         let target = SubscriptionTarget::Inbox(Box::new(InboxTarget::new(inbox)));
-        // All failed messages of an inbox are in one stream, and a dead letter must not hold back the later ones.
+        // Use `Pass`, so that a dead letter does not block the later events of its stream: all failed messages of an
+        // inbox share one stream.
         Self { on_failure: OnFailure::Pass, ..Self::of(name, Each::Cluster, &[FAILED], target) }
     }
 }

@@ -1,10 +1,11 @@
-//! Records where a new subscriber with `from = "now"` begins, on a node that does not own it.
+//! Records where a new subscriber with `from = "now"` begins, on a node that is not its *owner* (the node that delivers
+//! its events).
 //!
 //! In a rolling release, a follower may get the new subscriber long before the leader does. The follower acknowledges
 //! commands meanwhile, and the subscriber must get their events. So the follower records the cursor when it starts.
 //!
-//! The record is an ordinary cursor. A leader that lacks the subscriber therefore reports it as ownerless, and forgets
-//! no event after it.
+//! The record is an ordinary cursor. If the leader's release lacks the subscriber, the leader reports that no node runs
+//! this subscriber, and keeps all events after the cursor.
 
 use catga_core::{Fault, NO_CONTEXT, Offset, StartFrom};
 
@@ -21,8 +22,10 @@ pub(crate) async fn record(owner: &Owner, head_at_start: Offset) -> Result<(), F
     let journal = &*commands.node.journal;
     let keys = RecordKeys::of(subscription.name);
 
-    // An inbox has no events before it has an owner, and a node with an outdated release must record nothing. A
-    // subscriber that returns after a rollback will continue at the cursor of its successor.
+    // Even a `from = "now"` subscriber without a cursor gets none in three cases:
+    // - It is an inbox. Its events are its own failed messages, and it has none before it first runs.
+    // - This node's release cannot read all events of the journal.
+    // - It was handed over to a new name, and returns in a rollback. It continues at that name's cursor.
     if subscription.from != StartFrom::Now
         || subscription.target.inbox().is_some()
         || commands.releases.outdated().is_some()
@@ -40,7 +43,7 @@ pub(crate) async fn record(owner: &Owner, head_at_start: Offset) -> Result<(), F
         return Ok(());
     };
 
-    // The write fails if another node has recorded a cursor first, and that cursor serves as well.
+    // The write fails if another node has recorded a cursor first, which is just as good.
     let has_cursor = commands.node.current_journal().await?.record(&keys.cursor).await?.is_some();
     if has_cursor { Ok(()) } else { Err(fault) }
 }

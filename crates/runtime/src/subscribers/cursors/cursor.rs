@@ -34,11 +34,12 @@ pub(crate) struct ProcessedRange {
 /// What a cursor alone does not say: where the subscriber began, and what it has processed beyond the cursor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Coverage {
-    /// The offset after which the subscriber began. None if an earlier build of Catga has written the cursor.
+    /// The offset after which the subscriber began. `None` if an earlier build of Catga has written the cursor.
     pub(crate) began: Option<Offset>,
     /// The processed ranges beyond the cursor, in order. The cursor jumps over each range when it gets there.
     ///
-    /// They arise if events overtake earlier ones because of a `concurrency`, or if a handover moves the cursor back.
+    /// They arise if the option `concurrency` lets events overtake earlier ones. They also arise if a renamed
+    /// subscriber moves back to the cursor of its former name, after it has processed later events.
     pub(crate) ahead: Vec<ProcessedRange>,
 }
 
@@ -47,7 +48,7 @@ impl EventPosition {
         Self { offset: event.meta.position.offset, index: event.meta.index }
     }
 
-    /// Reads the event at this position; none if the journal has forgotten it.
+    /// Reads the event at this position; `None` if the journal has forgotten it.
     pub(crate) async fn read(self, journal: &dyn Journal) -> Result<Option<RecordedEvent>, Fault> {
         let mut scan = EventScan::default();
         scan.at = Offset(self.offset.0.saturating_sub(1));

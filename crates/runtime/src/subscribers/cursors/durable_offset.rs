@@ -1,7 +1,7 @@
 //! Finds the events that subscribers may still need, so that retention keeps them.
 //!
 //! A subscriber needs the events after its stored cursor, since it continues there after a restart or a failover. It
-//! also needs its dead letters and the events that are parked behind them.
+//! also needs its dead letters and the *parked* events, which wait behind a dead letter of their stream.
 
 use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
@@ -14,17 +14,18 @@ use crate::history::search::read_upto;
 use crate::subscribers::renames::ownerless::runs_on_balanced_node;
 use crate::subscribers::{Subscription, recorded_subscribers};
 
-/// The cursor that is stored under the current name of a subscriber, or under a past name.
+/// The cursor that is stored under the current name of a subscriber, or under the `past_name` of one of its methods.
 struct NamedCursor {
     name: &'static str,
     stored: StoredCursor,
 }
 
 impl Subscription {
-    /// The offset up to which no restart or failover delivers an event to this subscriber again.
+    /// The offset up to which this subscriber is done with all events, even after a restart or a failover.
     ///
-    /// The result may lie beyond the stored cursor, if the events in between are not for this subscriber. The search
-    /// for the next event that it takes stops at `needed`.
+    /// The result may lie beyond the stored cursor, if the events in between are not for this subscriber. `needed` is
+    /// the offset up to which retention wants to forget events. The search for the subscriber's next event may stop
+    /// there.
     pub(crate) async fn delivered_upto(
         &self,
         needed: Offset,
@@ -44,11 +45,11 @@ impl Subscription {
 
         let is_processed = |event: &RecordedEvent| {
             let position = EventPosition::of(event);
-            // If the method for this event has a past name with a cursor, that cursor decides.
+            // If the method that handles this event has a `past_name` with a cursor, use that cursor.
             let StoredCursor { cursor, coverage, .. } =
                 self.past_name_of(event).and_then(cursor_of).unwrap_or(own);
-            // The ranges ahead count too. The cursor's jump over them is recorded only with the next event, which may
-            // never come.
+            // `coverage.ahead` has the ranges beyond the cursor that are already processed, so their events count too.
+            // The stored cursor passes such a range only with the next event, which may never come.
             cursor.is_past(position) || coverage.ahead.iter().any(|range| range.contains(position))
         };
         let earliest = cursors.iter().map(|named| named.stored.cursor.upto).min();
@@ -56,7 +57,7 @@ impl Subscription {
         read_upto(journal, stored, needed, &Filter::Names(self.events), &is_processed).await
     }
 
-    /// The cursor under `name` at which the subscriber would continue; none if it is missing or unusable.
+    /// The cursor under `name` at which the subscriber would continue; `None` if it is missing or unusable.
     async fn stored_cursor(
         &self,
         name: &str,
@@ -78,10 +79,12 @@ impl Subscription {
     }
 }
 
-/// The name and the cursor of each ownerless subscriber: it has a cursor in the journal, but it is not among this
-/// node's `own` subscribers, and no balanced node runs it.
+/// The name and the cursor of each *ownerless* subscriber: one that has a cursor in the journal, but that no node seems
+/// to run. It is not among this node's `own` subscribers, nor, with balanced execution, among those of a reachable
+/// peer.
 ///
-/// A cursor does not say which events its subscriber takes. So a later handover may need every event after it.
+/// An operator may later hand such a cursor over to a renamed subscriber. The cursor does not say which types of events
+/// that subscriber takes, so all events after it must be kept.
 pub(crate) async fn ownerless_cursors(
     commands: &Commands,
     own: &[String],
@@ -111,7 +114,7 @@ pub(crate) async fn streams_with_dead_letters(
     Ok(queue.entries.iter().map(|entry| entry.stream.clone()).collect())
 }
 
-/// The offset of the oldest event that is a dead letter or a deferred event of any subscriber.
+/// The offset of the oldest failed event of any subscriber, whether it is a dead letter or is still being retried.
 pub(crate) async fn oldest_dead_letter(journal: &dyn Journal) -> Result<Option<Offset>, Fault> {
     let mut oldest = None;
     for name in recorded_subscribers(journal).await? {

@@ -1,8 +1,10 @@
-//! The progress of a cluster-wide subscriber in the memory of its owner: the cursor, and the queue of failed events.
+//! The progress of a cluster-wide subscriber: the cursor, and the queue of failed events. The *owner*, the node that
+//! delivers the events, keeps it in memory. The queue also has the *parked* events, which wait behind a failed event of
+//! their stream.
 //!
-//! This file changes the queue, and converts the progress to and from its [records](super::records). The progress
-//! notes each change of the queue, so that a long queue need not be written as a whole each time. [`movement`] has the
-//! methods that move the cursor.
+//! This file changes the queue, and converts the progress to and from its [records](super::records). A `QueueRecord`
+//! holds the whole queue. The changes of a long queue are added as `ChangesRecord`s, so that it need not be written as
+//! a whole each time. [`movement`] has the methods that move the cursor.
 
 mod movement;
 
@@ -19,7 +21,7 @@ use crate::command::commit::Writes;
 use crate::subscribers::dead_letters::parked::ParkedRange;
 use crate::subscribers::dead_letters::queue::{DeadLetterQueue, FailedEvent, QueueChange};
 
-/// The bytes that a record of changes costs besides its value: two copies of its key, and an entry in an index.
+/// The overhead of one `ChangesRecord` in bytes, besides its value: two copies of its key, and an entry in an index.
 const RECORD_BYTES: usize = 128;
 
 /// Which events a subscriber has processed, and which of them have failed or are parked.
@@ -29,8 +31,8 @@ const RECORD_BYTES: usize = 128;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SubscriberProgress {
     pub(crate) cursor: Cursor,
-    /// The offset up to which the requests of operators about dead letters are handled. It is meaningless while the
-    /// queue is empty.
+    /// Operators' requests to retry or discard dead letters are handled up to this journal offset. It is meaningless
+    /// while the queue is empty.
     pub(crate) requests_upto: Offset,
     pub(crate) coverage: Coverage,
     /// This owner has seen every event between here and the cursor. Before this point it has jumped over events, or
@@ -39,12 +41,12 @@ pub(crate) struct SubscriberProgress {
     queue: Arc<DeadLetterQueue>,
     /// The changes of the queue that are not recorded yet.
     unrecorded: Vec<QueueChange>,
-    /// True if `unrecorded` does not describe how the queue has changed, so that it must be recorded as a whole.
+    /// True if the queue must be recorded as a whole, because `unrecorded` does not describe all its changes.
     must_rewrite: bool,
-    /// The number of records of changes that follow the record of the queue.
+    /// How many `ChangesRecord`s the journal has on top of the `QueueRecord`.
     stored_changes: u32,
-    /// The bytes that further records of changes may take, before the queue is recorded as a whole again. None if the
-    /// record of the queue has a version that no changes may follow.
+    /// How many more bytes may be spent on `ChangesRecord`s before the queue is recorded as a whole again. `None` if
+    /// the stored `QueueRecord` has the format for short queues, which allows no `ChangesRecord`s.
     change_budget: Option<usize>,
 }
 
@@ -74,12 +76,14 @@ impl SubscriberProgress {
     pub(crate) fn change(&mut self, change: QueueChange) {
         let had_ranges = self.queue.has_ranges();
         Arc::make_mut(&mut self.queue).apply(change.clone());
-        // The version in the record of the queue says whether there are ranges, so that record must change with them.
+        // Rewrite the whole queue when it gets its first range of parked events or loses its last one, since the
+        // version of the `QueueRecord` says whether there are ranges.
         self.must_rewrite |= had_ranges != self.queue.has_ranges();
         self.unrecorded.push(change);
     }
 
-    /// A copy of this progress in which the failed or released event at `position` has left the queue.
+    /// A copy of this progress in which the event at `position` has left the queue. That is a failed event, or a parked
+    /// one whose turn has come.
     pub(crate) fn without(&self, position: EventPosition) -> Self {
         let mut next = self.clone();
         next.change(QueueChange::Removed(position));
@@ -88,7 +92,8 @@ impl SubscriberProgress {
 
     /// Parks the event at `position`, which is the next one of `stream`.
     ///
-    /// The first `listed_max` parked events of the queue are listed one by one. Further ones extend a range.
+    /// The first `listed_max` parked events of the queue are stored one by one. A further event extends the last range
+    /// of its stream, which stores only its first and its last position.
     pub(super) fn park(&mut self, stream: StreamName, position: EventPosition, listed_max: usize) {
         let previous =
             self.queue.parked_of(&stream).and_then(|parked| parked.at_or_before(position));
@@ -103,7 +108,7 @@ impl SubscriberProgress {
             ParkedRange::single(position)
         };
 
-        // If the latest change has put a shorter form of this range, the new change makes it unnecessary.
+        // Drop the latest unrecorded change if it has parked a shorter form of this range. The new change replaces it.
         self.unrecorded.pop_if(|latest| {
             matches!(latest, QueueChange::Parked { range: shorter, .. } if shorter.first == range.first)
         });
@@ -120,8 +125,9 @@ impl SubscriberProgress {
         }
     }
 
-    /// Notes that a delivery has succeeded, so that no failed event is [doubtful](FailedEvent::is_doubtful) any more.
-    /// Each event that was doubtful has at least `attempts` left afterwards.
+    /// Called when a delivery has succeeded, which shows that there is no outage. A failed event is
+    /// [doubtful](FailedEvent::is_doubtful) if an outage may explain its failure. This clears that flag, and leaves
+    /// each such event with at least `attempts` attempts.
     pub(crate) fn end_doubts(&mut self, attempts: u32) {
         let doubtful: Vec<_> =
             self.queue.failed().filter(|event| event.is_doubtful).cloned().collect();
@@ -131,7 +137,7 @@ impl SubscriberProgress {
         }
     }
 
-    /// Returns the writes that record this progress. From then on, it counts its changes as recorded.
+    /// Returns the writes that record this progress. Afterwards `self` treats the changes of its queue as recorded.
     pub(crate) fn take_writes(&mut self, keys: &RecordKeys) -> Writes {
         let mut writes = Writes::default();
         self.take_queue_writes(keys, &mut writes);
@@ -146,7 +152,8 @@ impl SubscriberProgress {
         writes
     }
 
-    /// Adds to `writes` what records the queue: nothing, one more record of changes, or the whole queue.
+    /// Adds the writes for the queue to `writes`: nothing if it is unchanged, and otherwise either one more
+    /// `ChangesRecord` or the whole queue.
     fn take_queue_writes(&mut self, keys: &RecordKeys, writes: &mut Writes) {
         let changes = mem::take(&mut self.unrecorded);
         let with_changes = self.queue.is_long() || self.queue.has_ranges();
@@ -168,7 +175,7 @@ impl SubscriberProgress {
             }
         }
 
-        // The whole queue replaces all records of changes.
+        // Write the whole queue, and delete all `ChangesRecord`s.
         for number in 0..mem::take(&mut self.stored_changes) {
             writes.delete(keys.changes(number));
         }
@@ -189,7 +196,7 @@ pub(crate) struct RecordedProgress {
     pub(crate) progress: SubscriberProgress,
 }
 
-/// Reads the recorded progress of `subscriber`. None without a cursor.
+/// Reads the recorded progress of `subscriber`. `None` without a cursor.
 pub(crate) fn read_progress<'a>(
     journal: &'a dyn Journal,
     subscriber: &'a str,
@@ -202,7 +209,8 @@ pub(crate) fn read_progress<'a>(
         // in the same effect. So if a record is newer than the cursor, or a change is missing, the read starts again.
         'read: while let Some(head) = journal.record(&keys.cursor).await? {
             if previous_offset.replace(head.offset) == Some(head.offset) {
-                // The cursor is the same as in the last round, so no write explains the mismatch.
+                // The read has started again, but the cursor is unchanged. So no concurrent write explains the
+                // mismatch, and the records are inconsistent.
                 let why = "it does not belong to the cursor, or lacks changes";
                 return Err(unreadable(&keys.queue, why));
             }
@@ -248,7 +256,7 @@ pub(crate) fn read_progress<'a>(
     })
 }
 
-/// Reads the recorded queue of `subscriber`; none if the subscriber has no cursor.
+/// Reads the recorded queue of `subscriber`; `None` if the subscriber has no cursor.
 pub(crate) async fn read_queue(
     journal: &dyn Journal,
     subscriber: &str,

@@ -40,15 +40,15 @@ pub enum Delivered {
         /// False while the event is still retried.
         is_dead_letter: bool,
     },
-    /// The event was processed or skipped. A discarded event has this state too, once its discard is no longer among
-    /// the latest requests of operators.
+    /// The event was processed or skipped. An event that was discarded long ago has this state too, since only the
+    /// latest requests of operators are searched for discards.
     Passed,
     /// An operator has discarded the dead letter of the event.
     Discarded,
 }
 
 impl EventReader {
-    /// The state of an event that the subscriber takes; none if the subscriber began after that event.
+    /// The state of an event that the subscriber takes; `None` if the subscriber began after that event.
     pub fn state(&self, stream: &StreamName, offset: Offset, index: u32) -> Option<Delivered> {
         let position = EventPosition { offset, index };
         let progress = &self.progress;
@@ -94,13 +94,14 @@ impl Subscriptions {
         Ok(readers)
     }
 
-    /// The name of the subscriber whose cursor has the key `key`; none for any other key.
+    /// The name of the subscriber whose cursor has the key `key`; `None` for any other key.
     pub(crate) fn of_cursor(key: &StreamName) -> Option<String> {
         RecordKeys::subscriber_of(key)
     }
 }
 
-/// The progress of a subscriber that has no cursor in the journal. The status has a cursor, but not the beginning.
+/// The progress of a subscriber that has no cursor in the journal. The cursor comes from the subscriber's status, which
+/// does not say where the subscriber began.
 fn progress_from_status(subscription: &Subscription) -> SubscriberProgress {
     let mut progress = SubscriberProgress::beginning(Offset::ZERO);
     progress.cursor = Cursor::at(subscription.status.lock().cursor);

@@ -1,4 +1,5 @@
-//! Records the progress of a cluster-wide subscriber in the journal: its cursor and its queue of failed events.
+//! Records the progress of a cluster-wide subscriber in the journal: its cursor and its queue of failed events. Only
+//! the *owner* does so, the node that delivers the subscriber's events.
 //!
 //! A failed event and the writes of a subscriber's `Tx` are recorded at once, in one effect with the cursor. A cursor
 //! that has merely moved is recorded in batches, so a failover may deliver the latest events again.
@@ -6,7 +7,7 @@
 //! Every effect writes the record of the cursor, on condition that this record is unchanged since the owner last wrote
 //! or read it. This *fences* an owner that has been replaced: the journal rejects its effects.
 //!
-//! - [`acquisition`] creates the [`Recorder`] at the start of an epoch.
+//! - [`acquisition`] creates the [`Recorder`] at the start of an *epoch*, a period in which this node is the owner.
 //! - [`status`] copies the progress to the status that operators see.
 
 mod acquisition;
@@ -33,14 +34,15 @@ use crate::subscribers::renames::past_cursors::PastCursors;
 
 const LOG_TARGET: &str = "catga_runtime::read::subscription::recording";
 
-/// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many.
+/// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many. An
+/// outbox may repeat more, since it checks this limit only between its calls to the broker.
 const BATCH: usize = 64;
 
 /// The maximum delay between processing an event and recording the cursor, unless a delivery takes longer.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// The maximum number of effects that the cursor passes without being recorded, while none of them has an event for the
-/// subscriber. A new owner has to read these effects again.
+/// The cursor is also recorded once it has passed this many effects that have no event for the subscriber. That limits
+/// how many effects a new owner has to read again.
 const SKIPPED_MAX: u64 = 65_536;
 
 /// The progress of a subscriber in the memory of its owner, and how much of that progress is recorded.
@@ -49,20 +51,21 @@ pub(crate) struct Recorder<'o> {
     pub(crate) progress: SubscriberProgress,
     /// The events that the subscriber takes, and those that it took in earlier releases.
     pub(crate) names: EventNames,
-    /// The cursors of the subscriber's past names. Each effect records them too.
+    /// The cursors that are stored under the `past_name`s of the subscriber's methods. Each effect records them too.
     pub(crate) past: PastCursors,
-    /// The head of the journal when this owner began. It moves on while the subscriber is paused because it may have
-    /// run under another name, since that name may still be running.
+    /// This owner began to deliver at this offset. Up to it, the subscriber may have run under another name. At first
+    /// it is the head of the journal when the epoch began. A pause for a suspected rename moves it on, since another
+    /// node may still run the old name during the pause.
     pub(crate) idle_until: Offset,
     keys: RecordKeys,
-    /// The offset at which the record of the cursor was last written; none if the record does not exist. Each effect
-    /// requires that this still holds.
+    /// The offset at which the record of the cursor was last written; `None` if the record does not exist. Each effect
+    /// has the condition that the record was not written since.
     pub(crate) fence: Option<Offset>,
     /// The offset up to which the recorded cursor reaches.
     recorded_upto: Offset,
     /// The number of events that were processed since the cursor was recorded.
     unrecorded_events: usize,
-    /// When to record the cursor at the latest; none while no processed event is unrecorded.
+    /// When to record the cursor at the latest; `None` while no processed event is unrecorded.
     pub(crate) record_at: Option<Duration>,
 }
 
@@ -78,14 +81,15 @@ impl Recorder<'_> {
             && !self.past.has_passed(&self.owner.subscription, event)
     }
 
-    /// Adopts `next` as the progress after an event is processed. The progress is recorded later.
+    /// Moves the progress (the cursor and the queue) to `next` after an event is processed, in memory only. `commit`
+    /// stores it in the journal later, usually through `record_if_due` or `flush`.
     pub(crate) fn advance(&mut self, next: SubscriberProgress) {
         self.progress = next;
         self.count_processed_event();
     }
 
-    /// Parks `event` behind the failed event of its stream, and notes the range `passed` as processed. The progress is
-    /// recorded later.
+    /// Parks `event`, so that it waits behind the failed event of its stream, and notes the range `passed` as
+    /// processed. The progress is recorded later.
     pub(crate) fn park(&mut self, event: &RecordedEvent, passed: ProcessedRange) {
         let listed_max = self.owner.commands.node.limits.parked;
         self.progress.park(event.meta.stream.clone(), EventPosition::of(event), listed_max);
@@ -148,7 +152,8 @@ impl Recorder<'_> {
         }
 
         if next.queue().is_empty() {
-            // The owner reads no requests while the queue is empty. Those up to now cannot refer to this failure.
+            // Skip all operators' requests up to now, since they cannot refer to this failure. `requests_upto` is out
+            // of date, because the owner reads no requests while the queue is empty.
             next.requests_upto = commands.node.journal.applied().get();
         }
 
@@ -159,7 +164,8 @@ impl Recorder<'_> {
             next = self.progress.clone();
         }
 
-        // `on_failure` applies only to dead letters. A deferred event always holds its stream back.
+        // `on_failure` applies only to dead letters. A deferred event, which is still being retried, always holds back
+        // the later events of its stream.
         let parks = failed.is_deferred || subscription.on_failure == OnFailure::Park;
         let stream = event.meta.stream.clone();
         next.change(QueueChange::Failed { stream, parks, event: failed });
@@ -168,13 +174,14 @@ impl Recorder<'_> {
         Ok(())
     }
 
-    /// Why the queue is full, in words for an operator; none if it has room for one more event.
+    /// Why the queue is full, in words for an operator; `None` if it has room for one more event.
     pub(crate) fn full_reason(&self) -> Option<String> {
         let queue = self.progress.queue();
         let limits = &self.owner.commands.node.limits;
 
-        // Further parked events would be kept as ranges. After a rollback, the former release would find in such a
-        // range only the events of one of the joined names.
+        // A subscriber that joins several past names may not park more than `limits.parked` events. Further ones would
+        // be stored as ranges, which only say where they begin and end. That would break a rollback: each name then
+        // runs on its own again, and would find only its own types of events in such a range.
         if self.past.count() > 0 && queue.parked() >= limits.parked.max(1) {
             let why = "with a `past_name`, only `limits.parked` events can wait behind dead letters; retry or \
                        discard some";
@@ -238,8 +245,9 @@ impl Recorder<'_> {
         }
         commands.gate.admit_delivered(&staged.events).await?;
 
-        // A subscriber of an outdated release may have loaded a stream without the events that a newer release has
-        // renamed. What it has decided from that must not be recorded.
+        // Before recording events or conditions, make sure that this release can read all events of the journal.
+        // Otherwise the subscriber may have loaded a stream without the events that a newer release has renamed, and
+        // have decided on an incomplete state.
         let has_decided = !staged.events.is_empty() || !staged.conditions.is_empty();
         if has_decided && commands.releases.may_be_outdated() {
             Box::pin(commands.releases.confirm_release()).await?;

@@ -2,9 +2,9 @@
 //!
 //! The cursor is one record. A short queue of failed events is another one, which each change rewrites.
 //!
-//! Rewriting a long queue for each change would cost too much. So its record is followed by numbered records that hold
-//! only the changes. Once these are as large as the queue, the queue is written as a whole again. On average, a change
-//! then costs the same number of bytes in a queue of any length.
+//! Rewriting a long queue for each change would cost too much. So its `QueueRecord` is followed by numbered
+//! `ChangesRecord`s, which hold only the changes. Once these are as large as the queue, the queue is written as a whole
+//! again. On average, a change then costs the same number of bytes in a queue of any length.
 //!
 //! [`messages`] has the protobuf messages of these records.
 
@@ -27,11 +27,11 @@ pub(crate) const CATEGORY: &str = "catga.subscriber";
 /// The prefix of the keys of all these records.
 pub(crate) const PREFIX: &str = "catga.subscriber/";
 
-/// The version of a cursor and of a short queue. A record's version is the least that a reader must support.
+/// The format version of a cursor and of a short queue. A build refuses a record whose version it does not know.
 const VERSION: u32 = 1;
 
-/// The version of a queue that records of changes may follow. An earlier build would miss the changes, so this version
-/// makes it pause instead.
+/// The version of a `QueueRecord` that may have `ChangesRecord`s on top. An earlier build would miss the changes, so
+/// this version makes it pause instead.
 const WITH_CHANGES: u32 = 2;
 
 /// The version of a queue that also has [ranges](crate::subscribers::dead_letters::parked) of parked events. An earlier
@@ -41,20 +41,21 @@ const WITH_RANGES: u32 = 3;
 /// The keys of one subscriber's records.
 #[derive(Clone, Debug)]
 pub(crate) struct RecordKeys {
-    /// The cursor. Every effect of an owner writes this record, on condition that it is unchanged since the owner read
-    /// it. So the effects of a former owner are rejected.
+    /// The cursor. The node that delivers the events (the *owner*) writes this record in each of its effects, on
+    /// condition that no other node has changed it. So the effects of a former owner are rejected.
     pub(crate) cursor: StreamName,
     /// The queue of failed events. The record does not exist while the queue is empty.
     pub(crate) queue: StreamName,
-    /// The name of a subscriber that was handed over to this one. The owner deletes the record when it takes over.
+    /// The name of a subscriber that an operator has handed over to this one, as after a rename. The owner deletes the
+    /// record once it has taken over that subscriber's progress.
     pub(crate) predecessor: StreamName,
     /// The name of the subscriber to which this one was handed over, or an empty name if this one was removed. The
     /// record is deleted when this subscriber runs again.
     pub(crate) successor: StreamName,
     /// The [names of the events](crate::subscribers::renames::event_names) that the subscriber takes.
     pub(crate) events: StreamName,
-    /// The [former names](crate::subscribers::renames::former_names) of the subscriber. Events that it has taken over
-    /// keep the idempotency keys that derive from those names.
+    /// The [former names](crate::subscribers::renames::former_names) of the subscriber. An event that may have been
+    /// attempted under a former name keeps the idempotency key that it had then.
     pub(crate) former_names: StreamName,
 }
 
@@ -62,10 +63,10 @@ pub(crate) struct RecordKeys {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StoredCursor {
     pub(crate) cursor: Cursor,
-    /// The offset up to which the requests of operators about dead letters are handled.
+    /// Operators' requests to retry or discard dead letters are handled up to this journal offset.
     pub(crate) requests_upto: Offset,
     pub(crate) coverage: Coverage,
-    /// The number of records of changes that follow the record of the queue.
+    /// How many `ChangesRecord`s to apply on top of the `QueueRecord`.
     pub(crate) changes: u32,
 }
 
@@ -82,14 +83,14 @@ impl RecordKeys {
         }
     }
 
-    /// The name of the subscriber whose cursor has the key `key`; none for any other key.
+    /// The name of the subscriber whose cursor has the key `key`; `None` for any other key.
     pub(crate) fn subscriber_of(key: &StreamName) -> Option<String> {
         let escaped = key.as_str().strip_prefix(PREFIX)?.strip_suffix("/cursor")?;
         // `StreamName::new` has escaped these two characters.
         Some(escaped.replace("%2F", "/").replace("%25", "%"))
     }
 
-    /// The key of a record of changes. These records are numbered from 0.
+    /// The key of a `ChangesRecord`. These records are numbered from 0.
     pub(crate) fn changes(&self, number: u32) -> StreamName {
         StreamName::from_stored(format!("{}/{number}", self.queue.as_str()))
     }
@@ -108,7 +109,7 @@ impl RecordKeys {
         })
     }
 
-    /// Returns the queue, and whether records of changes may follow it.
+    /// Returns the queue, and whether its version allows `ChangesRecord`s on top.
     pub(super) fn decode_queue(&self, value: &[u8]) -> Result<(DeadLetterQueue, bool), Fault> {
         let record = QueueRecord::decode(value).map_err(|error| unreadable(&self.queue, error))?;
         check_version(&self.queue, record.version, WITH_RANGES)?;
@@ -148,7 +149,7 @@ impl StoredCursor {
     }
 }
 
-/// Encodes the whole queue. `with_changes` is true if records of changes may follow.
+/// Encodes the whole queue. `with_changes` is true if `ChangesRecord`s may follow.
 pub(super) fn queue_value(queue: &DeadLetterQueue, with_changes: bool) -> Bytes {
     // The lowest version that fits is written, so that as many builds as possible can read the queue.
     let version = if !with_changes {
@@ -162,7 +163,7 @@ pub(super) fn queue_value(queue: &DeadLetterQueue, with_changes: bool) -> Bytes 
     QueueRecord { version, entries }.encode_to_vec().into()
 }
 
-/// Encodes one record of changes.
+/// Encodes one `ChangesRecord`.
 pub(super) fn changes_value(changes: &[QueueChange]) -> Bytes {
     let changes = changes.iter().map(EntryRecord::of_change).collect();
     ChangesRecord { changes }.encode_to_vec().into()

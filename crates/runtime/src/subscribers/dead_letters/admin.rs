@@ -1,7 +1,7 @@
 //! Lists the dead letters of a subscriber for operators, and records their requests to retry or discard one.
 //!
-//! Any node can do both, since it only reads the subscriber's records and appends an event. The owner of the subscriber
-//! carries the [request](super::requests) out later.
+//! Any node can do both, since it only reads the subscriber's records and appends an event. The subscriber's owner,
+//! which is the node that delivers its events, carries out the [request](super::requests) later.
 
 use catga_core::{Fault, FaultCode, Offset, Position};
 use catga_host::BoxFuture;
@@ -64,7 +64,8 @@ impl SubscriberAdmin<'_> {
         let mut letters = Vec::new();
         for entry in &queue.entries {
             let Some(failed) = &entry.dead_letter else { continue };
-            // A deferred event needs an operator only if no node runs the subscriber, so that nothing retries it.
+            // Leave out a deferred event, since it is still retried automatically. But list it if no node runs the
+            // subscriber: nothing retries it then, so it needs an operator.
             if failed.is_deferred && runs_on_any_node {
                 continue;
             }
@@ -106,8 +107,9 @@ impl SubscriberAdmin<'_> {
 
     /// Records `request` for the dead letter at `position` and `index`.
     ///
-    /// With `expected`, the dead letter is checked first. The request is then recorded only if no other request for the
-    /// subscriber has been recorded since that check.
+    /// With `expected`, this first checks that the dead letter is not being retried, and is still as the operator has
+    /// seen it. The request is then recorded only if no other request for the subscriber has been recorded since that
+    /// check.
     pub(crate) async fn request(
         &self,
         subscriber: &str,
@@ -124,7 +126,8 @@ impl SubscriberAdmin<'_> {
         if let Some(expected) = expected {
             for checks in 1.. {
                 check_incarnation(&*node.journal, position)?;
-                // The condition is taken before the list is read, so that it covers every request that the list lacks.
+                // Build the condition before reading the list. Any request that the list does not reflect then makes
+                // the append fail.
                 let no_other_request =
                     unchanged(node.current_journal().await?, event.stream.clone()).await?;
                 let letters = self.dead_letters(subscriber).await?;
@@ -133,7 +136,8 @@ impl SubscriberAdmin<'_> {
                 if letter.is_none()
                     || !self.subscriptions.runs_on_any_node(subscriber, self.commands)
                 {
-                    // The checks below find the same, and return the fault that explains it.
+                    // The dead letter is missing, or no node runs the subscriber. The checks after the loop detect that
+                    // too, and return the right fault.
                     break;
                 }
 

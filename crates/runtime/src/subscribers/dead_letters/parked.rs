@@ -1,8 +1,8 @@
 //! The *parked* events of one stream, which wait behind a failed event so that the stream keeps its order.
 //!
-//! The first `limits.parked` events of a queue are listed one by one, in a format that every build of Catga reads.
-//! Further events extend a *range*, which stores only its first and its last position. So any number of events can
-//! wait. The events between the two ends are read from the history when their turn comes.
+//! A subscriber's first `limits.parked` parked events are stored one by one, in a format that every build of Catga
+//! reads. Further events extend a *range*, which stores only its first and its last position. So any number of events
+//! can wait. The events between the two ends are read from the history when their turn comes.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -14,7 +14,8 @@ use crate::subscribers::PAGE;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::cursors::recording::Recorder;
 
-/// All events of one stream from `first` to `last` that the subscriber takes. A listed event is a range of one.
+/// All events of one stream from `first` to `last` that the subscriber takes. An event that is stored individually has
+/// `first == last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ParkedRange {
     pub(crate) first: EventPosition,
@@ -26,8 +27,8 @@ pub(crate) struct ParkedRange {
 
 /// The parked events of one stream, as ranges that are in order and do not overlap.
 ///
-/// Each delivery of a released event clones this list and removes the first range. That must not copy the other ranges,
-/// so clones share them, and a removal only counts up `popped`.
+/// Each time a parked event is finally delivered, this list is cloned and its first range is removed. To keep that
+/// cheap, clones share `ranges`, and a removal only increments `popped`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Parked {
     ranges: Arc<VecDeque<ParkedRange>>,
@@ -63,15 +64,17 @@ impl ParkedRange {
         }
         let owner = recorder.owner;
 
-        // An earlier build has not recorded which events the subscriber took. It certainly took the first event of the
-        // range, so other events of that name belong to the range too.
+        // An event also belongs to the range if it has the same name as the range's first event, which the subscriber
+        // certainly took. This covers ranges from earlier builds of Catga, which did not record a subscriber's event
+        // types.
         let first_event = self.first.read(owner.journal()).await?;
         let is_taken = |event: &RecordedEvent| {
             recorder.takes(event)
                 || first_event.as_ref().is_some_and(|first| first.name == event.name)
         };
 
-        // The search goes on until it has a second event, at which the rest can begin, or has read the whole range.
+        // Stop at the end of the range, or as soon as a page adds an event to `found`. If the range is then read only
+        // in part, the last event found becomes the first of the rest.
         let mut found = vec![self.first];
         let mut read_upto = Cursor::before(self.first).upto;
         while found.len() == 1 && read_upto < self.last.offset {
@@ -81,12 +84,14 @@ impl ParkedRange {
             read_upto = page.upto;
         }
 
-        // An outdated release would have passed over the events that a newer release has renamed.
+        // Fail if this node's release is too old for the journal. The search above would then have missed events that a
+        // newer release stores under a new name.
         owner.commands.releases.confirm_release().await?;
 
         let is_read_in_part = read_upto < self.last.offset;
         let first_of_rest = if is_read_in_part { found.pop() } else { None };
-        // The count may be too low after a change of release, but the rest has at least its two ends.
+        // The stored count may be too low if a release has changed the subscriber's event types. The rest always
+        // contains at least two events, its first and its last.
         let count = self.count.saturating_sub(found.len() as u32).max(2);
         let rest = first_of_rest.map(|first| Self { first, count, ..self });
         Ok((found, rest))
@@ -126,7 +131,8 @@ impl Parked {
         ranges.drain(..mem::take(&mut self.popped));
         self.count += range.count as usize;
 
-        // The range need not be the last one: after a handover, earlier events may arrive after later ones.
+        // Insert in sorted order instead of appending: after the handover of a renamed subscriber, earlier events may
+        // be parked after later ones.
         match ranges.binary_search_by_key(&range.first, |other| other.first) {
             Ok(index) => {
                 let replaced = mem::replace(&mut ranges[index], range);

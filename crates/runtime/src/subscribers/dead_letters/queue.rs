@@ -1,4 +1,8 @@
-//! The queue of one subscriber: its failed events, and the events that are parked behind them.
+//! The queue of one subscriber: its failed events, and the later events of their streams, which are *parked* behind
+//! them.
+//!
+//! A failed event is *deferred* while it is retried automatically, and then becomes a *dead letter*. Once it is
+//! delivered or discarded, the events behind it are *released* for delivery.
 //!
 //! # Entries
 //!
@@ -19,9 +23,9 @@
 //! another delivery tells these cases apart. So an event is *doubtful* from its first failure until any delivery
 //! succeeds, and doubtful events in three streams count as an *outage*.
 //!
-//! During an outage the doubtful events are retried even without attempts left. Only the first three streams get a dead
-//! letter, which alerts operators. Further events stay deferred, for up to `limits.retry_period`. New events are still
-//! attempted, so a few bad events never stop the other streams.
+//! During an outage the doubtful events are retried even without attempts left. Events still become dead letters until
+//! three streams have one, which is enough to alert operators. Further events stay deferred instead, for up to
+//! `limits.retry_period`. New events are still attempted, so a few bad events never stop the other streams.
 
 use std::mem;
 use std::sync::Arc;
@@ -54,7 +58,7 @@ pub(crate) struct StreamEntry {
     pub(crate) stream: StreamName,
     /// True if later events of the stream are parked here. Each stream has at most one entry that parks.
     pub(crate) parks: bool,
-    /// The failed event, which may still be deferred. None once it is delivered or discarded: the parked events are
+    /// The failed event, which may still be deferred. `None` once it is delivered or discarded: the parked events are
     /// then *released*, and are delivered next.
     pub(crate) dead_letter: Option<FailedEvent>,
     pub(crate) parked: Parked,
@@ -73,9 +77,10 @@ pub(crate) struct FailedEvent {
     pub(crate) hints: RetryHints,
     /// The wall time of the last attempt.
     pub(crate) at: Timestamp,
-    /// The attempts that the owner will still make, between the events of other streams.
+    /// How many more attempts will be made automatically, between the events of other streams.
     pub(crate) attempts_left: u32,
-    /// True until the event has used up its first set of attempts. Only then do operators see it as a dead letter.
+    /// True until the event becomes a dead letter, normally by using up its first set of attempts. A retry that an
+    /// operator requests later does not make it deferred again.
     pub(crate) is_deferred: bool,
     /// True if an outage may be the cause: the error is transient, and no delivery has succeeded since the event first
     /// failed.
@@ -84,8 +89,8 @@ pub(crate) struct FailedEvent {
 
 /// A change of a queue.
 ///
-/// The journal stores these changes, and later builds apply them again. So the effect that [`DeadLetterQueue::apply`]
-/// gives to a change must stay the same.
+/// The journal stores these changes, and later builds apply them again. So [`DeadLetterQueue::apply`] must always treat
+/// a stored change in the same way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum QueueChange {
     /// An event has failed, or failed again. If `parks` is true, later events of its stream wait behind it.
@@ -220,12 +225,12 @@ impl DeadLetterQueue {
         self.parked_of(stream).is_some()
     }
 
-    /// The parked events of `stream`; none if the stream is not blocked.
+    /// The parked events of `stream`; `None` if the stream is not blocked.
     pub(crate) fn parked_of(&self, stream: &StreamName) -> Option<&Parked> {
         self.entries.iter().find(|entry| entry.blocks(stream)).map(|entry| &entry.parked)
     }
 
-    /// The entry that parks the events of `stream`, for a change. There is at most one.
+    /// Mutable access to the entry that parks the events of `stream`. There is at most one such entry.
     pub(crate) fn blocking(&mut self, stream: &StreamName) -> Option<&mut StreamEntry> {
         self.entries.iter_mut().find(|entry| entry.blocks(stream)).map(Arc::make_mut)
     }
@@ -263,8 +268,8 @@ impl DeadLetterQueue {
 
     /// Adds the failed `event` to the queue, or updates it there.
     fn fail(&mut self, stream: &StreamName, parks: bool, event: FailedEvent) {
-        // An event that fails again keeps its entry, unless it stops parking. That happens when a deferred event
-        // becomes a dead letter under `on_failure = "pass"`.
+        // An event that fails again keeps its entry, unless it no longer blocks its stream. That happens when a
+        // deferred event becomes a dead letter under `on_failure = "pass"`.
         let existing = self.entries.iter_mut().find(|entry| entry.has_failed(event.position));
         if let Some(entry) = existing
             && (parks || !entry.parks)
@@ -273,7 +278,8 @@ impl DeadLetterQueue {
             return;
         }
 
-        // The event leaves its former place, if it has one: the entry in which it parked, or the released events.
+        // Remove the event from where it was, if anywhere. It was either the failed event of a blocking entry, or the
+        // first of the released events.
         self.remove(event.position);
 
         match self.blocking(stream) {
@@ -314,7 +320,8 @@ impl DeadLetterQueue {
         self.entries.retain(|entry| entry.dead_letter.is_some() || entry.parked.count() > 0);
     }
 
-    /// Adds the queue of a predecessor after a handover. No event may be in both queues.
+    /// Adds the queue of a predecessor: a renamed subscriber that an operator has handed over to this one, its
+    /// successor. No event may be in both queues.
     pub(crate) fn inherit(&mut self, mut inherited: Self) {
         inherited.remove_empty();
         for own in mem::take(&mut self.entries) {
@@ -335,8 +342,8 @@ impl DeadLetterQueue {
         *self = inherited;
     }
 
-    /// Adds the queue of a past name. If both queues block a stream, the entry with the earlier event stays, and all
-    /// events of the other entry are parked in it.
+    /// Adds the queue of an earlier subscriber that this one continues through `past_name`. If both queues block a
+    /// stream, the entry with the earlier event stays, and all events of the other entry are parked in it.
     pub(crate) fn merge(&mut self, other: Self) {
         for mut added in other.entries {
             let own = if added.parks { self.blocking(&added.stream) } else { None };

@@ -1,8 +1,8 @@
 //! The requests of operators to retry or discard a dead letter, and how the owner of the subscriber carries them out.
 //!
-//! An operator may ask any node, but only the owner can change the queue. So the asked node records the request as an
-//! event, in a stream that belongs to the subscriber. The owner handles these events in order. A recorded request thus
-//! survives the failure of any node.
+//! An operator may ask any node, but only the owner (the node that delivers the subscriber's events) can change the
+//! queue of failed events. So the asked node records the request as an event, in a stream that belongs to the
+//! subscriber. The owner handles these events in order. A recorded request thus survives the failure of any node.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ const DISCARD: &str = "catga.dead-letter.discard-requested";
 /// Selects the requests for all subscribers.
 const REQUESTS: Filter = Filter::Names(&[RETRY, DISCARD]);
 
-/// The most requests that are read to answer a question of an operator.
+/// At most this many requests are read for one operator query, such as a listing of dead letters.
 const LISTED_MAX: usize = 1000;
 
 /// A request as it is read from the journal.
@@ -53,7 +53,7 @@ impl DeadLetterRequest {
 }
 
 impl RecordedRequest {
-    /// None if `event` is not a request, or its payload cannot be decoded.
+    /// `None` if `event` is not a request, or its payload cannot be decoded.
     fn decode(event: &RecordedEvent) -> Option<Self> {
         let request = match &*event.name {
             RETRY => DeadLetterRequest::Retry,
@@ -137,8 +137,9 @@ impl OwnershipEpoch<'_> {
         let progress = &self.recorder.progress;
         let mut next = progress.without(position);
 
-        // With one failed event less, the queue may no longer show an outage. An event that is being attempted only
-        // because of that outage would then look idle to operators. So it gets one attempt left, which marks it.
+        // Failures in several streams count as an outage, during which dead letters are retried even with no attempts
+        // left. After this discard, too few failures may remain for an outage. If such a retry is still running then,
+        // give its event one attempt. Otherwise operators would see the event as idle.
         for event in progress.queue().failed() {
             let is_outage_probe = self.retries.has_task(event.position) && event.attempts_left == 0;
             if is_outage_probe && !next.queue().is_outage() {

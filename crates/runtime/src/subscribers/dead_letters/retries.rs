@@ -1,7 +1,8 @@
 //! Schedules the retries of failed events, and moves slow attempts to tasks so that other streams can continue.
 //!
-//! The owner normally awaits each attempt itself. So an attempt that hangs delays all streams until its time limit,
-//! which is 5 minutes by default. That must not repeat with each further attempt and each further event.
+//! The subscriber's owner (the node that delivers its events) normally awaits each attempt in its main loop. So an
+//! attempt that hangs delays all streams until its time limit, which is 5 minutes by default. One such delay is
+//! acceptable, but it must not recur with every retry and every further event.
 //!
 //! After a slow failure the owner is therefore *impatient* for a while. It starts each attempt in a task, waits for it
 //! only briefly, and then goes on with other streams. An attempt that keeps conflicting moves to a task too.
@@ -24,8 +25,8 @@ use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::delivery::run::{Handled, Rerun, Unhandled, handle};
 
-/// How long one failing event may block all streams before it is deferred. So after a short failure, the events are
-/// still delivered in the order of the journal.
+/// How long one failing event may block all streams before it is set aside for later retries. If a failure is over
+/// within this time, all events are still delivered in journal order.
 pub(crate) const BLOCKING_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// The times of the next retries, and the attempts that run in tasks.
@@ -37,18 +38,20 @@ pub(crate) struct Retries {
     due_at: VecMap<EventPosition, Duration>,
     /// The attempts that continue in tasks, by their event.
     tasks: VecMap<EventPosition, RunTask>,
-    /// Notified when an attempt in a task has ended. The tasks of the window notify it too.
+    /// Notified when an attempt in a task has ended. The window, which delivers the events of a subscriber with a
+    /// `concurrency`, notifies it too.
     pub(crate) finished: Arc<Notify>,
-    /// A run that a task of the window has made. The next call of [`run`](Self::run) returns it instead of running the
-    /// subscriber.
+    /// The result of a run that the window has already made. The next call of [`run`](Self::run) returns it instead of
+    /// running the subscriber.
     pub(crate) from_window: Option<FinishedRun>,
     /// Until this time, each attempt starts in a task.
     impatient_until: Duration,
     /// The duration of the slowest successful run. An impatient owner waits longer than this for a task, so that a
     /// subscriber that is merely slow still gets one event at a time.
     slowest_success: Duration,
-    /// The last event whose failure did not count as an attempt, such as the failed probe of a circuit breaker. Such
-    /// an event may never run out of attempts, so an operator can skip it.
+    /// The last event whose failure used up no attempt. Either it made a circuit breaker's trial call (the *probe*)
+    /// without success, or it is waiting out an outage of the node. Such an event could be retried forever, so the
+    /// owner lets an operator skip it.
     pub(crate) last_probe: Option<EventPosition>,
 }
 
@@ -77,12 +80,14 @@ impl RunTask {
 }
 
 impl Retries {
-    /// The retries of a new owner. Each event waits for the rest of the time that its last error has asked for.
+    /// Creates the schedule for a new owner. If an event's last error asked for a wait, the event waits for whatever is
+    /// left of that time.
     pub(crate) fn resume(recorder: &Recorder<'_>) -> Self {
         let owner = recorder.owner;
         let mut retries = Self::default();
         for event in recorder.progress.queue().failed() {
-            // If the clock of the former owner was ahead, the event waits for the whole time again, but no longer.
+            // If the former owner's clock was ahead, `event.at` may lie in the future. `waited_ms` is then 0, so the
+            // event waits for the requested time once more, but never longer.
             let waited_ms = owner.wall_time().as_millis().saturating_sub(event.at.as_millis());
             let left = event.hints.wait().saturating_sub(Duration::from_millis(waited_ms));
             if !left.is_zero() {
@@ -92,7 +97,8 @@ impl Retries {
         retries
     }
 
-    /// The retry that is due first. None if no event is to be retried, or if the jobs of this node are held.
+    /// The retry that is due first. `None` if no event is to be retried, or if this node's jobs are held
+    /// (`CATGA_HOLD_JOBS`).
     pub(crate) fn next(&self, recorder: &Recorder<'_>) -> Option<NextRetry> {
         if recorder.owner.commands.node.supervisor.is_held() {
             return None;
@@ -103,7 +109,7 @@ impl Retries {
         retries.min_by_key(|retry| (retry.due_at, retry.position))
     }
 
-    /// When the owner must turn to `event` next. None while its task runs, or if the event waits for an operator.
+    /// When the owner must turn to `event` next. `None` while its task runs, or if the event waits for an operator.
     fn retry_of(&self, event: &FailedEvent, is_outage: bool) -> Option<NextRetry> {
         let position = event.position;
         if let Some(task) = self.tasks.get(&position) {
@@ -130,9 +136,10 @@ impl Retries {
         self.finished.notified()
     }
 
-    /// Waits until an attempt in a task has ended, and returns the position of its event. None if no task is left.
+    /// Waits until an attempt in a task has ended, and returns the position of its event. `None` if no task is left.
     ///
-    /// The owner calls this while it drains, so this also ends its impatience, which would start further tasks.
+    /// The owner calls this when it stops, as at a shutdown. No new task should start then, so this also ends the
+    /// owner's impatience.
     pub(crate) async fn next_ended(&mut self) -> Option<EventPosition> {
         self.impatient_until = Duration::ZERO;
         while !self.tasks.is_empty() {
@@ -147,7 +154,7 @@ impl Retries {
     /// Schedules the next attempt at an event that has just failed. The backoff grows with each used attempt.
     pub(crate) fn schedule(&mut self, event: &FailedEvent, commands: &Commands) {
         let earlier_failures = match event.attempts_left {
-            // Only an outage leads to another attempt, and that waits for the longest delay.
+            // With no attempts left, the event is retried only during an outage, and then with the longest backoff.
             0 => u32::MAX,
             left => commands.node.limits.delivery_attempts.saturating_sub(left).saturating_sub(1),
         };
@@ -172,7 +179,7 @@ impl Retries {
         self.tasks.remove(&position);
     }
 
-    /// Runs the subscriber for `event`, or takes the result of a task that has done so. Returns none if the run
+    /// Runs the subscriber for `event`, or takes the result of a task that has done so. Returns `None` if the run
     /// continues in a task.
     pub(crate) async fn run(
         &mut self,
@@ -186,7 +193,8 @@ impl Retries {
         let earlier_task = self.tasks.remove(&position);
         let started = host.now();
 
-        // The conflicts of this attempt have blocked the other streams long enough, so the owner does not wait at all.
+        // This attempt keeps conflicting, and has blocked the other streams long enough. Start the rerun in a task, and
+        // do not wait for it at all.
         if rerun.blocking_since.is_some_and(|since| started >= since + BLOCKING_TIME_MAX) {
             self.tasks.insert(position, self.spawn(owner, event, attempt, rerun));
             return Ok(None);
@@ -219,7 +227,8 @@ impl Retries {
         match &run.handled {
             Ok(_) => self.slowest_success = self.slowest_success.max(run.took),
             Err(Unhandled::Failed(_)) if run.took > BLOCKING_TIME_MAX => {
-                // The impatience must outlast the next attempt at this event, even after the longest backoff.
+                // Stay impatient long enough that the next attempt at this event starts in a task, even after the
+                // longest backoff.
                 let backoffs = 2 * BACKOFF.longest(u32::MAX);
                 let until = host.now().saturating_add(run.took).saturating_add(backoffs);
                 self.impatient_until = self.impatient_until.max(until);

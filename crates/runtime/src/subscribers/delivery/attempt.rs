@@ -1,4 +1,4 @@
-//! Makes one attempt of an owner at an event: runs the subscriber, and commits what it has staged.
+//! Makes one attempt to deliver an event: runs the subscriber, and commits the writes that it has staged in its `Tx`.
 //!
 //! The staged writes and the new cursor are one effect, so the writes for an event are never recorded twice. If the
 //! effect conflicts with a command, the subscriber runs again. All these runs count as one attempt.
@@ -19,7 +19,8 @@ use crate::subscribers::cursors::progress::SubscriberProgress;
 const LOG_TARGET: &str = "catga_runtime::read::subscription::delivery";
 
 impl OwnershipEpoch<'_> {
-    /// Makes attempt number `attempt` at `event`, counted from 1. If it succeeds, `next` becomes the progress.
+    /// Makes attempt number `attempt` at `event`, counted from 1. If it succeeds, `next` becomes the subscriber's
+    /// progress (its cursor and its queue of failed events).
     pub(super) async fn attempt(
         &mut self,
         event: &RecordedEvent,
@@ -31,7 +32,8 @@ impl OwnershipEpoch<'_> {
             return Ok(DeliveryOutcome::Failed(permanent(why)));
         }
 
-        // A bridge has no subscriber to run: an outbox publishes the event, and an inbox retries the message in it.
+        // A bridge has no subscriber to run: an outbox publishes the event, and an inbox retries the failed message
+        // that the event records.
         let recorder = &mut self.recorder;
         if let Some(publishing) = &mut self.publishing {
             return Box::pin(publishing.publish_one(recorder, event, next.clone())).await;
@@ -42,8 +44,9 @@ impl OwnershipEpoch<'_> {
 
         let mut rerun = Rerun::default();
         let was_outage = recorder.progress.queue().is_outage();
-        // Reruns may block the other streams only for a limited time, and then move to a task. A first attempt counts
-        // that time from its first conflict. A retry counts from its start, since its event has blocked them before.
+        // While the subscriber runs again after a conflict, the events of other streams wait. So after a time limit,
+        // the reruns move to a separate task. For a first attempt, the clock starts at its first conflict. For a retry
+        // it starts now, since this event has blocked the other streams before.
         let retry_began = (attempt > 1).then(|| owner.host().now());
 
         // Each round is one run of the subscriber. Only a conflict leads to another round, and `break` is a success.
@@ -55,7 +58,8 @@ impl OwnershipEpoch<'_> {
                 Some(Ok(staged)) => staged,
             };
 
-            // The success shows that the called systems work. After an outage, its events get all attempts again.
+            // This success shows that the systems which the subscriber calls are up. If they seemed to be down, each
+            // event that failed meanwhile gets a full set of attempts again.
             let new_attempts = if was_outage { commands.node.limits.delivery_attempts } else { 0 };
             let mut next = next.clone();
             next.end_doubts(new_attempts);
@@ -66,7 +70,8 @@ impl OwnershipEpoch<'_> {
                 break;
             };
 
-            // An effect is never dated before the event that caused it, whose node may have had a faster clock.
+            // Never date the effect before the event that caused it. The event may come from a node whose clock is
+            // ahead.
             let at = owner.wall_time().max(event.meta.at);
             let context = &event.meta.context();
             let conflict = match recorder.commit(writes, at, context, cause, next).await {
@@ -100,8 +105,8 @@ impl OwnershipEpoch<'_> {
     }
 }
 
-/// Reports `error` as the outcome of the attempt. While the node drains, the epoch ends instead: the drain may have
-/// caused the error, so the attempt must not count.
+/// Reports `error` as the outcome of the attempt. During a shutdown or an operator's pause, this returns `Draining`
+/// instead: stopping may have caused the error, so the attempt must not count.
 fn failed_unless_draining(
     owner: &Owner,
     error: DeliveryError,
@@ -111,7 +116,7 @@ fn failed_unless_draining(
 }
 
 /// Decides whether the subscriber runs again, after its writes have conflicted with the effect at `conflict`. `earlier`
-/// has the conflicts before this one.
+/// describes the attempt's previous conflicts.
 ///
 /// # Errors
 /// If another run would conflict in the same way, or if the attempt has used up `limits.reruns`.
@@ -122,7 +127,8 @@ fn plan_rerun(
     has_tags: bool,
     retry_began: Option<Duration>,
 ) -> Result<Rerun, DeliveryError> {
-    // This run has already seen the conflicting effect. So it has not read stale data, but creates an existing stream.
+    // The same effect has caused two conflicts in a row, although this run could see that effect. So the cause is not
+    // stale data: the subscriber tries to create a stream that already exists.
     if earlier.last_conflict == Some(conflict) && !has_tags {
         return Err(permanent(format!(
             "it emits to a stream that exists since offset {conflict}; load it and decide, or record \

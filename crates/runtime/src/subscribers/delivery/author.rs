@@ -1,7 +1,7 @@
-//! The steps in which a delivery differs from a command, while its `Tx` becomes an effect.
+//! Helps to turn a subscriber's `Tx` into an effect. This file has the steps that differ from those for a command.
 //!
 //! [`from_tx`](crate::command::effect::from_tx) applies the common rules, and calls an [`Author`] for the rest. A
-//! delivery has no caller, so it has no answer, and it can wait where a command would be rejected.
+//! delivery has no caller to answer, and it can wait where a command would be rejected.
 
 use catga_core::{Context, Fault, RecordedEvent, Staged, StreamName, Tx};
 
@@ -19,9 +19,9 @@ pub(super) struct DeliveryAuthor<'a> {
     /// The event that is delivered.
     event: &'a RecordedEvent,
     context: &'a Context,
-    /// The name from which the ids of the sends derive. It may be a former name of the subscriber.
+    /// The subscriber name from which the ids of sent commands derive. After a rename, it may be the former name.
     name: &'static str,
-    /// The cause of the staged events and sends; none if there are neither. Set by `prepare_sends`.
+    /// Says which event has led to the staged events and sends; `None` if neither is staged. Set by `prepare_sends`.
     cause: Option<Cause>,
     /// True if the subscriber itself has staged events. Set by `prepare_sends`.
     has_events: bool,
@@ -37,7 +37,7 @@ impl<'a> DeliveryAuthor<'a> {
         Self { owner, event, context, name, cause: None, has_events: false }
     }
 
-    /// The cause of the events that the subscriber has staged; none if it has staged no event.
+    /// The cause of the events that the subscriber has staged; `None` if it has staged no event.
     pub(super) fn into_cause_of_events(self) -> Option<Cause> {
         if self.has_events { self.cause } else { None }
     }
@@ -50,8 +50,8 @@ impl Author for DeliveryAuthor<'_> {
         fault.into()
     }
 
-    /// Waits until the features that `tx` uses are active. If it failed instead, a rolling upgrade would cause dead
-    /// letters.
+    /// Waits until the cluster has activated the features that `tx` uses, which may take until a rolling upgrade ends.
+    /// Failing instead would turn events into dead letters during the upgrade.
     async fn wait_for_upgrades(&self, tx: &Tx) -> Result<(), Unhandled> {
         // A transaction that already has a fault fails at once, since no upgrade can help it.
         drop(tx.finish_in_place()?);
@@ -97,7 +97,8 @@ impl Author for DeliveryAuthor<'_> {
         permanent(why).into()
     }
 
-    /// Accepts everything. Unlike a command, a delivery has no caller, and never queues for a stream or a tag.
+    /// Accepts every transaction. The checks that a command makes here concern its caller, or its turn at a contended
+    /// stream or tag, and a delivery has neither.
     fn accept(
         &mut self,
         _staged: &Staged,

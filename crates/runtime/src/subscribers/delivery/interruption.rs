@@ -1,8 +1,8 @@
 //! Stops a subscriber while an operator has paused it, and lets an operator cut its wait for a retry short.
 //!
-//! The pauses of operators are one record of the journal, which every node follows. When a subscriber is paused, its
-//! owner ends the epoch as it would at a shutdown. The next epoch waits for the end of the pause, and the failed events
-//! are then retried at once.
+//! All pauses by operators are stored in one journal record, which every node watches. When a subscriber is paused, the
+//! node that delivers its events stops as it would at a shutdown, and records the cursor. It then waits for the end of
+//! the pause, after which the failed events are retried at once.
 //!
 //! A subscriber that pauses itself after an error is in [`super::pause`].
 
@@ -22,7 +22,7 @@ impl Subscription {
     /// True if an operator has paused this subscriber, under its current name or a past name.
     pub(crate) fn is_paused_by_operator(&self, commands: &Commands) -> bool {
         let pauses = &commands.pauses;
-        // Each attempt asks this. `has_any` comes first, since it neither locks nor allocates.
+        // This runs before every attempt, so check `has_any` first, since it neither locks nor allocates.
         pauses.has_any()
             && self.cursor_names().iter().any(|name| pauses.is_paused(Pausable::Subscriber, name))
     }
@@ -52,7 +52,7 @@ impl Subscription {
 }
 
 impl Subscriptions {
-    /// Ends the wait of the subscriber `name` for its next attempt.
+    /// Makes the subscriber `name` retry at once, instead of waiting for its backoff to end.
     pub(crate) fn wake(&self, name: &str) {
         if let Some(subscription) = self.get(name) {
             subscription.wakes.advance(subscription.wakes.get().next());
@@ -67,7 +67,8 @@ pub(crate) async fn apply_pauses(
 ) -> Result<(), Fault> {
     commands.pauses.refresh(&commands.node).await?;
 
-    // The watermark rises to the offset of the record. So each change interrupts once, however often it is read.
+    // Advance `interruptions` to the offset at which the record was written. Reading the same record again then changes
+    // nothing, so each change interrupts a subscriber only once.
     let record_offset = commands.pauses.known.lock().offset.unwrap_or_default();
     for subscription in subscriptions {
         if subscription.is_paused_by_operator(commands) {

@@ -1,4 +1,5 @@
-//! Retries an event that is in the queue: a deferred event or a dead letter.
+//! Retries an event from the subscriber's queue of failed events. That is either a *deferred* event, which is retried
+//! automatically, or a *dead letter*, which normally waits for an operator.
 //!
 //! [`Retries`](crate::subscribers::dead_letters::retries::Retries) says when an event is due. This file makes the
 //! attempt and records its result:
@@ -27,7 +28,8 @@ use crate::subscribers::dead_letters::queue::FailedEvent;
 
 const LOG_TARGET: &str = "catga_runtime::read::subscription::processing";
 
-/// The delay between the attempts at a deferred event during an outage of the node.
+/// The delay between the attempts at a deferred event during an outage of the node's own parts, such as the journal or
+/// a view.
 const OUTAGE_INTERVAL: Duration = Duration::from_secs(5);
 
 impl OwnershipEpoch<'_> {
@@ -76,7 +78,8 @@ impl OwnershipEpoch<'_> {
 
         let mut failed = FailedEvent::new(&event, attempt, &failure.error, owner.wall_time());
         if failure.is_transient {
-            // While a system that the subscriber calls seems to be down, an event stays deferred past its last attempt.
+            // A *doubtful* event may have failed only because a called system is down. If that outage has already made
+            // enough dead letters to alert operators, keep the event deferred even after its last attempt.
             let stays_deferred = before.is_doubtful
                 && if_delivered.queue().withholds_dead_letters()
                 && is_within_retry_period(owner, before.at);
@@ -86,8 +89,9 @@ impl OwnershipEpoch<'_> {
         }
         self.retries.schedule(&failed, commands);
 
-        // An event without attempts left was attempted only to see whether an outage is over. Such a failure is not
-        // recorded unless it ends the deferral, so that a long outage adds nothing to the journal.
+        // An event with no attempts left is attempted only to see whether an outage is over. Do not record such a
+        // failure, or a long outage would keep adding to the journal. The exception is a failure that turns a deferred
+        // event into a dead letter.
         let was_outage_probe = failure.is_transient && before.attempts_left == 0;
         if was_outage_probe && failed.is_deferred == before.is_deferred {
             return Ok(());
@@ -109,7 +113,7 @@ fn give_up_forgotten(before: FailedEvent) -> FailedEvent {
     }
 }
 
-/// True if `error` reports an outage of the node for which the event waits without using up an attempt.
+/// True if `error` reports an outage of the node itself, and the event should wait it out without using up an attempt.
 fn waits_for_outage(owner: &Owner, error: &WorkError, failed_at: Timestamp) -> bool {
     match error.hints.outage() {
         None => false,

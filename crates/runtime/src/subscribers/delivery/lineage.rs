@@ -1,7 +1,8 @@
 //! Gives each subscriber the [`Lineage`] of the journal, the list of its restores, when the node starts.
 //!
-//! The idempotency key of a delivery depends on the incarnation in which its event was recorded. With the lineage, an
-//! event from before a restore is delivered with the same key as before.
+//! Each restore from a backup gives the journal a new *incarnation*, and a delivery's idempotency key depends on the
+//! incarnation in which its event was recorded. The lineage says which one that was, so an event from before a restore
+//! is delivered with the same key as before.
 
 use std::path::Path;
 
@@ -21,7 +22,8 @@ impl Subscriptions {
     ) -> Result<(), Fault> {
         let mut lineage = Lineage::read(&*commands.node.journal).await?;
 
-        // A node with an outdated release must not record the restore. It delivers no events either.
+        // Do not record the restore if this node's release is too old to read the journal's events. Such a node
+        // delivers no events anyway.
         if let Some(dir) = data_dir
             && commands.releases.outdated().is_none()
         {

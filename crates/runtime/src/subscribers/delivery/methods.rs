@@ -21,10 +21,11 @@ pub(crate) struct Method {
     pub(crate) events: &'static [&'static str],
     /// The option `imported_events`.
     takes_imported: bool,
-    /// The name of the subscriber that this method continues, if that differs from the current name.
+    /// The option `past_name`: the earlier subscriber whose cursor this method continues from. `None` if the option is
+    /// missing or equals the current name.
     pub(crate) past_name: Option<&'static str>,
-    /// Loads the cursors of the past names. It is a function pointer, so that a program without past names has none of
-    /// that code.
+    /// Loads the cursors of the past names. It is a function pointer, so that the code is left out of a program that
+    /// uses no `past_name`.
     pub(crate) join: Option<Join>,
 }
 
@@ -64,10 +65,11 @@ impl Subscription {
         }
         own.extend(added);
 
-        // The lists are leaked, because a filter of the journal needs static names. This happens only at the start.
+        // The lists are leaked, because a journal `Filter` needs static names. This happens only when the node is
+        // built.
         self.events = [self.events, other.events].concat().leak();
         self.categories = match [self.categories, other.categories] {
-            // An empty list means that the categories are unknown, and then those of both are unknown too.
+            // An empty list means that the categories are unknown, which makes the combined list unknown too.
             [[], _] | [_, []] => &[],
             known => known.concat().leak(),
         };
@@ -100,8 +102,8 @@ impl Subscription {
 
     /// The method that takes `event`.
     ///
-    /// There may be none, although the event was selected by its name. For example, a former name of the method's event
-    /// may be in use for another type of event.
+    /// Returns `None` if no method takes it, which can happen even though the event's name is in `self.events`. For
+    /// example, the method's event type may have been renamed, and another type may now use the old name.
     ///
     /// # Errors
     /// If two methods take the event.

@@ -1,4 +1,5 @@
-//! How an attempt to deliver an event can end, and how an [ownership epoch](super::ownership_epoch) can end.
+//! How an attempt to deliver an event can end, and why a node stops delivering a subscriber's events. Such a stop ends
+//! the node's [ownership epoch](super::ownership_epoch).
 
 use catga_core::Fault;
 
@@ -13,7 +14,7 @@ pub(crate) enum DeliveryOutcome {
     Failed(DeliveryError),
 }
 
-/// The failure with which an event is put into the queue, or stays there.
+/// The latest failure of an event. The event then enters the queue of failed events, or stays there.
 pub(super) struct LastFailure {
     pub(super) error: WorkError,
     /// True if the event keeps its remaining attempts. Otherwise it is a dead letter at once.
@@ -30,15 +31,16 @@ impl LastFailure {
     }
 }
 
-/// Why an owner stops delivering. [`owner`](super::owner) says what follows each reason.
+/// Why a subscriber's owner, the node that delivers its events, stops doing so. [`owner`](super::owner) says what
+/// follows each reason.
 #[derive(Debug)]
 pub(crate) enum StopReason {
     /// The node drains, or an operator [interrupts](super::interruption) the subscriber.
     Draining,
     /// The subscriber may have another owner now.
     LeadershipChanged,
-    /// The record of the cursor has changed since this owner read it. Either another owner has written it, or an effect
-    /// of this owner has counted after its outcome was in doubt.
+    /// The cursor's record has changed since this owner read it. Either another owner has written it, or one of this
+    /// owner's own effects, whose outcome was unknown, was committed after all.
     Fenced,
     /// This owner tried to record the first cursor of a new subscriber, and another node was faster.
     BegunElsewhere,

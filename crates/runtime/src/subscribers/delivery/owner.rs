@@ -1,8 +1,10 @@
 //! The task of a subscriber with `each = "cluster"`. It runs on every node, but only the owner delivers events.
 //!
-//! The owner is the leader, or on balanced nodes the node that the balancer selects. Each round of the task is an
-//! [epoch](super::ownership_epoch) if this node is the owner. Otherwise the node stands by. A [`StopReason`] ends the
-//! round:
+//! The owner is the leader. With balanced execution, where any node runs handlers, it is the node that the balancer
+//! selects.
+//!
+//! The task runs in rounds. On the owner, a round is one [epoch](super::ownership_epoch) of delivering events. On any
+//! other node, a round only waits. A [`StopReason`] ends the round:
 //!
 //! | reason                                | what follows                    |
 //! |---------------------------------------|---------------------------------|
@@ -38,20 +40,21 @@ use crate::subscribers::cursors::beginning;
 use crate::subscribers::renames::former_names::FormerNames;
 use crate::subscribers::{DRAINING, SIGNALLED, Subscription};
 
-/// What the deliveries of a cluster-wide subscriber need from this node, and the signals that end the current round.
+/// The shared context of a cluster-wide subscriber's deliveries, and the signals that end the current round.
 ///
-/// An attempt that runs in a task of its own has a clone.
+/// An attempt that runs in a separate task gets a clone of this.
 #[derive(Clone)]
 pub(crate) struct Owner {
     pub(crate) subscription: Arc<Subscription>,
     pub(crate) commands: Arc<Commands>,
     pub(crate) work: Work,
-    /// For the subscriber's name and each past name: the names under which its events were first attempted, as of the
-    /// last handover. The map is shared with the attempts that run in tasks.
+    /// If the subscriber was renamed, this says which events were first attempted under an earlier name. There is an
+    /// entry for the current name and for each `past_name`. The map is shared with the attempts that run in tasks.
     pub(crate) former_names: Arc<Mutex<VecMap<&'static str, FormerNames>>>,
     /// The number of ownership changes before this round. The next change ends the round.
     ownership_changes: Offset,
-    /// The round also ends when [`Subscription::interruptions`] reaches this value.
+    /// The round also ends when [`Subscription::interruptions`] reaches this value. An operator's pause or a shutdown
+    /// advances that watermark.
     ending_interruption: Offset,
 }
 
@@ -84,7 +87,8 @@ impl Owner {
                 let epoch =
                     Box::pin(OwnershipEpoch::run(&owner, head_at_start, follows_fault, settled));
                 match &owner.subscription.target {
-                    // The epoch of an inbox only keeps its dead letters. The intake beside it consumes the messages.
+                    // For an inbox, the epoch only manages the dead letters. The broker's messages are consumed by the
+                    // inbox's intake, which runs beside the epoch.
                     SubscriptionTarget::Inbox(target) => {
                         Box::pin(run_with_intake(&owner, target, settled, epoch)).await
                     }
@@ -125,7 +129,8 @@ impl Owner {
 
         let record = Box::pin(beginning::record(self, head_at_start));
         let recorded = race(self.stopped(), record).await?;
-        // The start of the node waits for the cursor, but only while another try may succeed.
+        // The node's start waits for this signal. Send it even after a failure, unless a retry may still record the
+        // cursor.
         let may_succeed_later = recorded.as_ref().is_err_and(|fault| fault.is_retryable());
         if !may_succeed_later {
             self.subscription.cursor_recorded.advance(SIGNALLED);
@@ -135,9 +140,11 @@ impl Owner {
         race(self.stopped(), resting(&self.work, pending())).await
     }
 
-    /// The subscriber name and the incarnation of the journal from which the idempotency key for `event` derives.
+    /// The two inputs that the idempotency key for `event` needs besides the event: the subscriber's name, and the
+    /// journal's incarnation, which changes with each restore.
     ///
-    /// They are those of the first attempt at the event, so that a rename or a restore does not change the key.
+    /// Both keep the values that they had at the event's first attempt, so that a rename or a restore does not change
+    /// the key.
     pub(crate) fn origin(&self, event: &RecordedEvent) -> DeliveryOrigin {
         let name = self.subscription.past_name_of(event).unwrap_or(self.subscription.name);
         let former = self.former_names.lock().get(&name).and_then(|names| names.name_of(event));
@@ -147,7 +154,7 @@ impl Owner {
         }
     }
 
-    /// Shows `state` in the status, and that this node does not deliver the events at the moment.
+    /// Sets the status to `state`, and marks this node as not delivering the events at the moment.
     fn report_not_owning(&self, state: SubscriberState) {
         if let Some(monitor) = self.subscription.target.monitor() {
             monitor.clear();
@@ -195,9 +202,10 @@ impl Owner {
         &*self.commands.node.host
     }
 
-    /// Waits until `feature` is active. Fails if the epoch ends first.
+    /// Waits until `feature` is active in the cluster, as after a rolling upgrade. Fails if the epoch ends first.
     pub(super) async fn activated(&self, feature: Feature) -> Result<(), StopReason> {
-        // The race would fail during a drain even for an active feature, and a running delivery could not complete.
+        // Return early if the feature is active. During a shutdown `stopped` is ready at once and would win the race
+        // below, so a running delivery could not complete.
         if self.commands.node.has(feature) {
             return Ok(());
         }

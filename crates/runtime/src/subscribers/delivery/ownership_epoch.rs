@@ -1,7 +1,9 @@
-//! The main loop of a subscriber's owner, for one *epoch*: a period in which this node owns the subscriber.
+//! The main loop of a subscriber's owner, for one *epoch*: a period in which this node is the one that delivers the
+//! subscriber's events.
 //!
-//! An epoch reads the progress from the journal when it begins, and keeps it in memory. If anything goes wrong with a
-//! write, the epoch ends, and the next one reads the progress again.
+//! An epoch reads the subscriber's progress (its cursor and its queue of failed events) from the journal when it
+//! begins, and keeps it in memory. If anything goes wrong with a write, the epoch ends, and the next one reads the
+//! progress again.
 //!
 //! | phase             | what happens                                              | next phase       |
 //! |-------------------|-----------------------------------------------------------|------------------|
@@ -18,8 +20,11 @@
 //! | draining          | the progress and the running attempts are recorded        | ended            |
 //! | any phase         | ownership changes, an effect fails, or the journal closes | ended            |
 //!
-//! While it is delivering, the loop takes turns between the requests of operators, a due retry, released events, and
-//! new events. [`Owner::run`] decides what follows the end of an epoch.
+//! Jobs are *held* on a node that was started with `CATGA_HOLD_JOBS`.
+//!
+//! While it is delivering, the loop takes turns between four kinds of work: operators' requests, a due retry,
+//! *released* events, and new events. An event is released when the failed event that it has waited behind leaves the
+//! queue. [`Owner::run`] decides what follows the end of an epoch.
 
 use std::convert::Infallible;
 use std::mem;
@@ -52,11 +57,12 @@ pub(crate) struct OwnershipEpoch<'o> {
     pub(crate) retries: Retries,
     /// The connection to the broker, if the subscription is an outbox.
     pub(super) publishing: Option<Publishing<'o>>,
-    /// Reports that a subscriber was handed over to this one.
+    /// Fires when an operator hands another subscriber's work over to this one, as after a rename.
     pub(super) handovers: Arc<RecordWatch>,
     /// Reports events that the journal has forgotten before the subscriber has read them.
     pub(super) miss_check: MissCheck,
-    /// The value of `Subscription::wakes` up to which the requests to retry at once are served.
+    /// An operator can ask to retry failed events now. `Subscription::wakes` counts those requests, and this is how
+    /// many of them have been handled.
     pub(super) served_wakes: Offset,
 }
 
@@ -65,7 +71,8 @@ impl<'o> OwnershipEpoch<'o> {
     ///
     /// - `head_at_start` is the head of the journal when the node started.
     /// - `follows_fault` is true if the previous epoch has ended with a fault of the journal.
-    /// - `settled` is signalled once the epoch has taken over what the subscriber has done under other names.
+    /// - `settled` is signalled once the epoch has dealt with renames. An inbox takes no message before that, since it
+    ///   could repeat work that was done under a former name.
     pub(super) async fn run(
         owner: &'o Owner,
         head_at_start: Offset,
@@ -100,7 +107,8 @@ impl<'o> OwnershipEpoch<'o> {
 
         let Err(reason) = Box::pin(epoch.deliver_all(&mut window, follows_fault, settled)).await;
 
-        // Only a drain ends the epoch in order. Otherwise the next epoch delivers the unrecorded events again.
+        // Record the progress only after a shutdown or an operator's pause. After any other reason, the next epoch
+        // delivers again the events whose processing was not recorded.
         if matches!(reason, StopReason::Draining)
             && let Err(why) = Box::pin(epoch.drain(window)).await
         {
@@ -123,7 +131,8 @@ impl<'o> OwnershipEpoch<'o> {
 
         while let Some(position) = self.retries.next_ended().await {
             match self.retry(position).await {
-                // An attempt that fails during the drain returns `Draining`, and does not count.
+                // `retry` returns `Draining` if the attempt has failed during the drain. That failure is not counted
+                // against the event.
                 Ok(()) | Err(StopReason::Draining) => self.retries.forget(position),
                 Err(reason) => return Err(reason),
             }
@@ -140,8 +149,8 @@ impl<'o> OwnershipEpoch<'o> {
     ) -> Result<Infallible, StopReason> {
         let owner @ Owner { subscription, commands, work, .. } = self.owner;
         if follows_fault {
-            // This write tests the journal before any delivery. While the journal takes no writes, each new epoch would
-            // otherwise deliver the same events again.
+            // Test with a write that the journal works again, before delivering anything. Otherwise, as long as writes
+            // fail, each new epoch would deliver the same events and then fail to record them.
             self.recorder.record().await?;
         }
 
@@ -160,15 +169,17 @@ impl<'o> OwnershipEpoch<'o> {
         let mut was_full = false;
         loop {
             owner.check_active()?;
-            // This is read before the requests are, so that a wait below misses no request that arrives in between.
+            // Read the offset before `serve_queue` reads the operators' requests. A request that arrives later then has
+            // a higher offset, and ends the waits below.
             let seen = commands.node.journal.applied().get();
 
             if self.handovers.take_lowest().is_some() {
-                // A handover may move the cursor, so the window must be empty.
+                // A handover may move the cursor, so first finish the concurrent deliveries in the window.
                 if let Some(window) = window {
                     window.finish(self).await?;
                 }
-                // A handover concerns only the current name, so the cursors of past names are kept apart meanwhile.
+                // With a `past_name`, `progress` combines the cursors of several names. A handover must change only the
+                // current name's cursor, so split them before it, and combine them again afterwards.
                 self.recorder.past.unshare(&mut self.recorder.progress);
                 Box::pin(take_over(&mut self.recorder)).await?;
                 Box::pin(other_names::settle(&mut self.recorder)).await?;

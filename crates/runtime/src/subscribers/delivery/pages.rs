@@ -35,11 +35,13 @@ impl OwnershipEpoch<'_> {
             return self.wait_for_effects(after).await;
         }
 
-        // The page ends where a range of processed events begins, so that the cursor can jump over that range.
+        // Some ranges of events ahead of the cursor may be processed already, as after a handover. End the page where
+        // the first such range begins, so that the cursor can jump over it.
         let end = self.recorder.progress.coverage.ahead.first().map(|range| range.after);
         let Some(page) = self.read_page(after, end, limit).await? else { return Ok(()) };
 
-        // An outbox publishes the whole page at once. If it completes the page, no event is due in the loop below.
+        // An outbox publishes the whole page at once. If that succeeds, the loop below skips every event, and only the
+        // final `reach` is left to do.
         if let Some(publishing) = &mut self.publishing {
             let is_complete =
                 Box::pin(publishing.publish_page(&mut self.recorder, &page.events)).await?;
@@ -58,7 +60,8 @@ impl OwnershipEpoch<'_> {
             }
             owner.check_active()?;
             if self.recorder.full_reason().is_some() {
-                // The queue could not take this event if it failed. The main loop waits for room.
+                // Stop while the queue of retries and dead letters is full: if this event failed, it would not fit. The
+                // main loop waits for room.
                 return Ok(());
             }
 
@@ -75,8 +78,8 @@ impl OwnershipEpoch<'_> {
 
     /// Reads a page of the subscriber's events after the offset `after`, and no further than the offset `end`.
     ///
-    /// If the read fails, this waits until it is time to try again, and returns none. An outage is waited out with a
-    /// backoff, and any other fault pauses the subscriber.
+    /// If the read fails, this waits until it is time to try again, and returns `None`. After a temporary fault it
+    /// waits for a backoff. Any other fault pauses the subscriber until an operator resumes it.
     pub(super) async fn read_page(
         &mut self,
         after: Offset,
@@ -85,8 +88,9 @@ impl OwnershipEpoch<'_> {
     ) -> Result<Option<Page>, StopReason> {
         let owner @ Owner { subscription, commands, work, .. } = self.owner;
 
-        // Events of a type that only an earlier release took may still be owed to the subscriber. A filter cannot hold
-        // their names, which are not static, so all events are read and then selected here.
+        // If the subscriber has dropped an event type in this release, the earlier events of that type must still be
+        // processed. The name of that type is read from the journal, but `Filter::Names` needs `'static` names. So in
+        // that case read all events, and filter them below.
         let current_names = Filter::Names(subscription.events);
         let has_former_names = self.recorder.names.owes_dropped_types_after(after);
         let filter = if has_former_names { &Filter::All } else { &current_names };
@@ -98,7 +102,7 @@ impl OwnershipEpoch<'_> {
                 return Ok(None);
             }
             Err(fault) => {
-                // This pause is at no event, so it never ends with a skip.
+                // There is no event to skip in this pause, so its result ("was the event skipped?") is `false`.
                 let pause = subscription.pause(work, fault.to_string()).map(|()| false);
                 Box::pin(self.serve_queue_during(Box::pin(pause))).await?;
                 return Ok(None);
@@ -113,8 +117,9 @@ impl OwnershipEpoch<'_> {
             page.events.retain(|event| event.meta.position.offset <= end);
         }
 
-        // Compacted events have lost their names, but they cannot have been for this subscriber: its cursor in the
-        // journal keeps its events from being forgotten. That cursor may only lag behind events that it does not take.
+        // Warn if the journal has forgotten events in this range that the subscriber should have got. A compaction
+        // removes the names of forgotten events, so `may_be_own` says whether those may have been for this subscriber.
+        // Here they cannot: the journal keeps a subscriber's events until its recorded cursor has passed them.
         let may_be_own = async { false };
         let wants =
             |event: &RecordedEvent| current_names.wants(&event.name) && self.recorder.is_due(event);

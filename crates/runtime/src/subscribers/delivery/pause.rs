@@ -3,7 +3,7 @@
 //! For example, a subscriber pauses at an event that it cannot decode. This file also sets the other states that
 //! operators see, `Running` and `Retrying`. Pauses that an operator begins are in [`super::interruption`].
 //!
-//! The task of the subscriber and the requests of operators agree about a skip through [`Skip`]:
+//! The subscriber's task and the code that serves operators coordinate a skip through the shared state [`Skip`]:
 //!
 //! | state                  | what happens                                          | next state   |
 //! |------------------------|-------------------------------------------------------|--------------|
@@ -25,15 +25,16 @@ use crate::{HistoryCursor, SubscriberState, SubscriberStatus};
 
 const LOG_TARGET: &str = "catga_runtime::read::subscription::pause";
 
-/// The reason for the pause of a subscriber on a node that was started with its jobs held.
+/// Why a subscriber pauses on a node that was started with `CATGA_HOLD_JOBS`, which stops all background jobs.
 pub(crate) const HELD: &str = "the jobs of this node are held";
 
 /// Whether an operator can skip the event for which the subscriber waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Skip {
-    /// The subscriber waits for no event that could be skipped.
+    /// There is no event to skip at the moment.
     Impossible,
-    /// The subscriber waits to repeat a postponed attempt, and an operator can skip its event.
+    /// An attempt was postponed, for example by an open circuit breaker. While the subscriber waits to repeat it, an
+    /// operator can skip the event.
     Possible,
     /// The subscriber is paused at this event, and an operator can skip it.
     PausedAt(HistoryCursor),
@@ -67,7 +68,8 @@ impl SubscriberAdmin<'_> {
     pub(crate) fn skip_event(&self, subscriber: &str) -> bool {
         let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
 
-        // A bridge that is not paused does its own retries, so its monitor knows what can be skipped.
+        // An outbox or an inbox retries failures in its own loop. Unless it is paused, pass the skip on to its monitor,
+        // which tracks the items that are being retried.
         if let Some(monitor) = subscription.target.monitor()
             && !subscription.is_paused()
         {
@@ -110,8 +112,9 @@ impl Subscription {
         status
     }
 
-    /// Ends the pause at `event`, and leaves `next` for the task to find. Returns false if the subscriber is not paused
-    /// at that event, or if another request has ended the pause.
+    /// Ends the pause at `event`, and stores `next` for the subscriber's task: `Requested` to skip the event, or
+    /// `Impossible` to attempt it again. Returns false if the subscriber is not paused at that event, or if another
+    /// request has ended the pause.
     fn end_pause(&self, event: HistoryCursor, next: Skip) -> bool {
         let mut skip = self.skip.lock();
         let is_paused = *skip == Skip::PausedAt(event);
@@ -142,7 +145,8 @@ impl Subscription {
         let stream = &event.meta.stream;
         let why = format!("{error}; {resume}, or skip its event {place} of `{stream}`");
 
-        // The event is skippable before the pause shows, so that an operator who sees the pause can skip at once.
+        // Make the event skippable before the status shows the pause, so that an operator who sees the pause can skip
+        // at once.
         let skippable = Skippable::new(&self.skip, Skip::PausedAt(event.into()));
         let correlation_id = event.meta.correlation.as_deref();
         self.report_pause(why, correlation_id);
@@ -176,8 +180,8 @@ impl Subscription {
         is_skipped
     }
 
-    /// Reports a pause without waiting for its end, which is up to the caller. Does nothing if the subscriber is paused
-    /// already, so a loop can call this in each round, and the pause is logged once.
+    /// Sets the status to `Paused` and returns at once; the caller does the waiting. Does nothing if the subscriber is
+    /// already paused, so a loop can call this in each round and the pause is still logged only once.
     pub(crate) fn pause_once(&self, error: String) {
         if !self.is_paused() {
             self.report_pause(error, None);
@@ -215,8 +219,8 @@ impl Subscription {
     }
 }
 
-/// Awaits `future`, and tells the supervisor that no work is due meanwhile. So the wait is reported neither as a stall
-/// nor as an outage. A pause needs no such report, since it has a finding of its own.
+/// Awaits `future`, and tells the supervisor that no work is due meanwhile. The supervisor then reports the wait
+/// neither as a stall nor as an outage. A paused subscriber still shows in the health, through a separate finding.
 pub(crate) async fn resting<T>(work: &Work, future: impl Future<Output = T>) -> T {
     work.recovered();
     work.set_waiting(false);

@@ -1,7 +1,9 @@
-//! Processes an event whose turn has come: parks it, or makes the first attempts at it.
+//! Processes an event whose turn has come: makes the first attempts at it, or *parks* it behind an earlier failed event
+//! of its stream.
 //!
 //! All streams wait during the first attempts, for up to [`BLOCKING_TIME_MAX`]. An event that still fails is then set
-//! aside in the queue, as a deferred event or a dead letter, and [`later_attempts`](super::later_attempts) takes over.
+//! aside in the subscriber's queue, as a *deferred* event if it will be retried and as a *dead letter* otherwise. From
+//! there, [`later_attempts`](super::later_attempts) takes over.
 //!
 //! A parked event is *released* once the failed event before it has left the queue. It then gets its first attempts
 //! here too. [`crate::subscribers`] has the table of all states of an event.
@@ -35,8 +37,9 @@ const STILL_RUNNING: &str = "an attempt has not returned yet, or keeps conflicti
 impl OwnershipEpoch<'_> {
     /// Processes `event`, which is the next one of its stream. Afterwards the range `passed` counts as processed.
     ///
-    /// `window_failures` is set if the [window](super::window) has already made the first attempts, and has handed in
-    /// the result of the last one. It is the number of failed attempts before that last one.
+    /// With a `concurrency`, the [window](super::window) may already have made the first attempts in a task, and left
+    /// the last attempt's result in `Retries::from_window`. `window_failures` then counts the failed attempts before
+    /// that last one.
     pub(super) async fn process(
         &mut self,
         event: &RecordedEvent,
@@ -54,7 +57,7 @@ impl OwnershipEpoch<'_> {
             self.recorder.record_with(Writes::default(), next).await?;
         }
 
-        // Each further round follows a pause that an operator has ended by resuming the subscriber.
+        // The loop repeats only if the subscriber pauses at this event and an operator then resumes it.
         loop {
             let pause_reason = if self.owner.commands.node.supervisor.is_held() {
                 Some(HELD.to_owned())
@@ -72,11 +75,11 @@ impl OwnershipEpoch<'_> {
         }
     }
 
-    /// Releases the failed event that blocks the stream of `event`, if that failed event is the later of the two.
+    /// Lets `event` go first, if its stream is blocked by a failed event that comes after `event` in the journal.
     ///
-    /// This happens only with past names, each of which had its own cursor. For example, the subscriber for `paid` may
-    /// have run ahead of the one for `placed`, and failed for that very reason. So `paid` is parked behind `placed`,
-    /// and gets new attempts in its turn.
+    /// This happens only if the subscriber replaces several earlier ones (`past_name`), each of which had its own
+    /// cursor. For example, the subscriber for `paid` may have run ahead of the one for `placed`, and failed for that
+    /// very reason. `paid` then becomes a parked event behind `placed`, and is attempted again after it.
     fn release_overtaking_event(&mut self, event: &RecordedEvent) {
         let stream = &event.meta.stream;
         let Recorder { progress, past, .. } = &mut self.recorder;
@@ -89,7 +92,8 @@ impl OwnershipEpoch<'_> {
         }
     }
 
-    /// The next released events, if they may be delivered now. None while the jobs of this node are held.
+    /// The next released events, if they may be delivered now. `None` while this node's jobs are held
+    /// (`CATGA_HOLD_JOBS`).
     pub(super) fn next_released(&self) -> Option<(StreamName, ParkedRange)> {
         let is_held = self.owner.commands.node.supervisor.is_held();
         let recorder @ Recorder { progress, past, .. } = &self.recorder;
@@ -98,8 +102,9 @@ impl OwnershipEpoch<'_> {
             return None;
         }
 
-        // An event that was parked under a past name may lie ahead of the cursor. It waits for the cursor, so that it
-        // overtakes no earlier event of its stream. It cannot wait if the queue is full, since the cursor then stands.
+        // An event that was parked under a past name may lie ahead of the cursor. Hold it back until the cursor has
+        // passed it, so that it overtakes no earlier event of its stream. The exception is a full queue: the cursor
+        // does not move then, so the event would wait forever.
         let waits_for_cursor =
             past.count() > 0 && progress.is_due(range.first) && recorder.full_reason().is_none();
         if waits_for_cursor { None } else { Some((stream, range)) }
@@ -111,7 +116,8 @@ impl OwnershipEpoch<'_> {
             let Some((stream, range)) = self.next_released() else { break };
             self.owner.check_active()?;
 
-            // The queue can remove only single events, so the first events of a range are listed one by one.
+            // The queue can remove only single events. So split the first events off the range, and store each of them
+            // separately.
             if !range.is_single() {
                 let (found, rest) = Box::pin(range.split(&self.recorder, &stream)).await?;
                 let singles = found.into_iter().map(ParkedRange::single);
@@ -131,7 +137,8 @@ impl OwnershipEpoch<'_> {
             };
 
             if let Some(decode_error) = Box::pin(self.deliver(&event, next.clone(), None)).await? {
-                // A new event would pause the subscriber here, but that would block the other streams.
+                // A released event that cannot be decoded becomes a dead letter. Pausing, as for a new event, would
+                // block the other streams.
                 self.recorder.dead_letter(&event, 1, &decode_error, next).await?;
             }
             self.recorder.record_if_due().await?;
@@ -167,8 +174,9 @@ impl OwnershipEpoch<'_> {
                     return Ok(Some(error.text));
                 }
                 DeliveryOutcome::Failed(DeliveryError::Postponed { error, wait, has_called }) => {
-                    // The event has waited for a circuit breaker, and its call has then failed as the breaker's probe.
-                    // The event itself may be the cause, so it is deferred, and another event makes the next probe.
+                    // Defer the event if it has already waited for an open circuit breaker, and has now made the
+                    // breaker's trial call (the *probe*) without success. The event itself may be the cause, so let
+                    // another event make the next probe.
                     if mem::replace(&mut was_postponed, true) && has_called {
                         self.retries.last_probe = Some(EventPosition::of(event));
                         break LastFailure::transient(error);
@@ -189,8 +197,9 @@ impl OwnershipEpoch<'_> {
                     subscription.retrying(event, attempts + 1, &error.text);
                     let wait = count_early_failure(owner, &error, &mut attempts, started);
 
-                    // The window has done its own waiting. And the wait is there to keep the order between streams,
-                    // which is lost anyway while another event is deferred.
+                    // Waiting here keeps the events of all streams in journal order. Set the event aside at once if the
+                    // window has already done that waiting, or if another event is deferred, since the order is then
+                    // lost anyway.
                     let may_wait = window_failures.is_none()
                         && !next.queue().failed().any(|failed| failed.is_deferred);
                     match wait {
@@ -213,17 +222,19 @@ impl OwnershipEpoch<'_> {
     }
 }
 
-/// Adds a failure to `attempts`, the count of the first attempts at an event, and returns the wait before the next one.
+/// Counts a failure during the first attempts at an event by incrementing `attempts`, and returns how long to wait
+/// before the next attempt.
 ///
-/// Returns none if the event must be set aside instead. That is the case if it has no attempt left, or if the wait
-/// would end more than [`BLOCKING_TIME_MAX`] after the first attempt has `started`.
+/// Returns `None` if the event must be set aside instead: it has no attempt left, or the wait would end more than
+/// [`BLOCKING_TIME_MAX`] after `started`, the time of the first attempt.
 pub(super) fn count_early_failure(
     owner: &Owner,
     error: &WorkError,
     attempts: &mut u32,
     started: Duration,
 ) -> Option<Duration> {
-    // An outage of the node's own parts is not the fault of the event, so it uses up no attempt.
+    // An outage of the node's own parts, such as the journal or a view, is not the event's fault, so it uses up no
+    // attempt.
     let is_outage = error.hints.outage().is_some();
     let backoff = if is_outage {
         owner.work.failed(error)

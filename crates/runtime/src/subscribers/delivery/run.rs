@@ -1,10 +1,10 @@
-//! Runs a cluster-wide subscriber once for one event, and returns what it has staged.
+//! Runs a cluster-wide subscriber once for one event, and returns the writes that it has staged in its `Tx`.
 //!
-//! A run commits nothing, so it can happen in a task beside other deliveries. The owner commits the result in
-//! [`attempt`](super::attempt).
+//! A run commits nothing, so it can happen in a task beside other deliveries. The owner (the node that delivers the
+//! subscriber's events) commits the result in [`attempt`](super::attempt).
 //!
-//! A subscriber's `Tx` passes the same rules as the `Tx` of a command, in [`effect::from_tx`]. [`DeliveryAuthor`] has
-//! what a delivery does differently.
+//! A subscriber's `Tx` passes the same rules as the `Tx` of a command, in [`effect::from_tx`]. [`DeliveryAuthor`]
+//! supplies the steps in which a delivery differs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,16 +28,18 @@ pub(crate) type Handled = Result<Option<Staged>, Unhandled>;
 /// Why a run of the subscriber has no result to commit.
 pub(crate) enum Unhandled {
     Failed(DeliveryError),
-    /// The epoch has ended during the run.
+    /// The owner has had to stop during the run, for example because the node shuts down.
     Stopped(StopReason),
 }
 
 /// What one run of a subscriber has staged. The owner commits it together with the cursor.
 pub(crate) struct Staged {
     pub(super) writes: Writes,
-    /// The cause of the staged events, which their own subscribers will see. None without such events.
+    /// Says which event has led to the staged events, and is passed on to their subscribers. `None` if no event is
+    /// staged.
     pub(super) cause: Option<Cause>,
-    /// True if the writes have a condition on a tag. Such a condition covers the views that the subscriber has read.
+    /// True if the subscriber has called `tx.require(tag)`. The commit then conflicts if the views that the subscriber
+    /// has read were missing an event with that tag.
     pub(super) has_tags: bool,
     /// The conflicts before this run.
     pub(super) rerun: Rerun,
@@ -51,11 +53,11 @@ pub(crate) struct Rerun {
     pub(super) last_conflict: Option<Offset>,
     /// True if the previous run had a condition on a tag.
     pub(super) had_tags: bool,
-    /// The time since which the events of other streams have been waiting because of these conflicts.
+    /// Since when this attempt's reruns have kept the events of other streams waiting.
     pub(crate) blocking_since: Option<Duration>,
 }
 
-/// Runs the subscriber once. This changes nothing in the owner, so it may run beside other deliveries.
+/// Runs the subscriber once. This changes none of the owner's state, so it may run beside other deliveries.
 pub(crate) async fn handle(
     owner: &Owner,
     event: &RecordedEvent,
@@ -65,7 +67,8 @@ pub(crate) async fn handle(
     let Owner { subscription, commands, work, .. } = owner;
     let Some(target) = subscription.target_of(event)? else { return Ok(None) };
 
-    // Every run passes here, so retries and released events count against the `concurrency` too.
+    // Enforce the subscriber's `concurrency` here, where every run passes. So it also limits retries, and events that
+    // have waited behind a failed one.
     let _permit = match &subscription.concurrency {
         Some(concurrency) => concurrency.permits.acquire().await.ok(),
         None => None,
@@ -89,14 +92,16 @@ async fn handle_with_tx(
 ) -> Handled {
     let Owner { subscription, commands, work, .. } = owner;
 
-    // A rerun must see the effect with which it has conflicted, or it would conflict with that effect again.
+    // After a conflict, also wait until the views include the conflicting effect. Otherwise this run would hit the same
+    // conflict.
     let wanted = event.meta.position.offset.max(rerun.last_conflict.unwrap_or_default());
     subscription.catch_up(commands, work, wanted, rerun.had_tags).await?;
 
     let id_key = commands.secrets.for_delivery(event.meta.position.offset).await?;
     let guard = subscription.views.guarded.begin(commands.node.journal.applied().get());
     let source: Arc<dyn Source> = commands.streams.clone();
-    // The `Tx` derives its ids from the original name and position, so a handover or a restore changes none of them.
+    // Give the `Tx` the subscriber name and the journal incarnation that the event's first attempt had. It derives its
+    // ids from them, so the ids stay the same after a rename or a restore.
     let mut original = event.meta.clone();
     let origin = owner.origin(event);
     original.position.incarnation = origin.incarnation;
@@ -122,15 +127,16 @@ async fn handle_with_tx(
     let mut author = DeliveryAuthor::new(owner, event, context, origin.name);
     let Draft { writes, requires_tag, .. } = effect::from_tx(&tx, &run, &mut author).await?;
 
-    // The last conflict may have been with the end of a stream. Every further run would then conflict too.
+    // After a conflict, fail if the subscriber appends to a stream that has ended. Every further run would conflict
+    // with that end too.
     if rerun.last_conflict.is_some() {
         for staged_event in &writes.events {
             commands.streams.check_not_ended(&staged_event.stream).await?;
         }
     }
 
-    // A run that writes nothing needs no effect, unless it has a condition on a tag. It may then have decided to write
-    // nothing only because a view lags, and the commit checks that.
+    // A run that writes nothing needs no effect, unless it has required a tag. In that case it may have written nothing
+    // only because a view was lagging. Committing the empty effect checks the tag, and forces a rerun if so.
     if writes.events.is_empty() && writes.records.is_empty() && !requires_tag {
         return Ok(None);
     }

@@ -1,4 +1,5 @@
-//! Supervises one call of a subscriber: waits for the views that it reads, limits its time, and exports its span.
+//! Supervises one call of a subscriber: waits for the views that it reads, limits its time, makes the text of its error
+//! safe to log, and exports its span.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::base::work_error::WorkError;
 use crate::command::Commands;
 use crate::subscribers::Subscription;
 
-/// The most characters of an error that are logged and reported. An error may quote a whole response.
+/// An error text is cut to this many characters before it is logged or reported, since it may quote a whole response.
 const ERROR_CHARS_MAX: usize = 4000;
 
 impl Subscription {
@@ -31,7 +32,7 @@ impl Subscription {
         attempt: u32,
         delivery: impl Future<Output = Result<(), DeliveryError>>,
     ) -> Result<(), DeliveryError> {
-        // The subscriber must find the event in the views that it reads.
+        // Wait until the views that the subscriber reads have folded this event.
         let offset = event.meta.position.offset;
         if !self.views.are_at(offset) {
             let has_tags = false;
@@ -47,7 +48,8 @@ impl Subscription {
 
         let tracer = commands.node.tracer.as_deref().filter(|tracer| tracer.is_exporting());
         let started = tracer.map_or(Duration::ZERO, |tracer| tracer.host().now());
-        // The supervisor recognizes the event by this pair, also after a crash of the process.
+        // This pair identifies the event to the supervisor, which uses it to recognize an event that crashes the
+        // process.
         let item = (event.meta.position.offset.0, event.meta.index);
         let time_limit = self.attempt_timeout.unwrap_or(commands.node.limits.attempt_timeout);
         let watch = commands.node.error_texts.watch();
@@ -79,8 +81,8 @@ impl Subscription {
     /// Waits until the views of the subscriber's service have folded the effects up to `wanted`. Fails after
     /// `limits.visible_wait`.
     ///
-    /// `has_tags` is true after the conflict of a run that had conditions on tags. The wait then includes all guarded
-    /// views, which those conditions cover.
+    /// `has_tags` is true if the previous run called `tx.require(tag)` and then conflicted. The wait then also includes
+    /// the *guarded* views: all views that such a condition protects, including those of other services.
     pub(super) async fn catch_up(
         &self,
         commands: &Commands,
@@ -101,10 +103,12 @@ impl Subscription {
             let message = format!("the views of its service did not reach offset {wanted} in time");
             let error = WorkError::from(Fault::new(FaultCode::PositionNotReached, message));
             if has_tags {
-                // Other events need not wait for the guarded views. So this event fails, and can be set aside.
+                // Only this rerun needs the guarded views. Fail the event, so that it can be set aside and other events
+                // can go on.
                 DeliveryError::Failed(error)
             } else {
-                // Every other event would wait for the views of the service too, so nothing is gained by going on.
+                // Postpone the attempt. Setting the event aside would gain nothing, since the next event would wait for
+                // the same views.
                 DeliveryError::Postponed { wait: work.failed(&error), error, has_called: false }
             }
         })

@@ -51,7 +51,8 @@ pub(crate) trait DeliveryTarget: Send + Sync {
 
     fn name(&self) -> &'static str;
 
-    /// True if `event` has the type that the subscriber takes. An imported event also needs `imported_events`.
+    /// True if `event` has the type that the subscriber takes. An imported event is taken only if the subscriber has
+    /// the option `imported_events`.
     fn takes(&self, event: &RecordedEvent) -> bool;
 
     /// Decodes `event`, and returns the future that runs the layers and the subscriber.
@@ -67,9 +68,9 @@ pub(crate) trait DeliveryTarget: Send + Sync {
 /// What the idempotency key of a delivery derives from, besides the event.
 #[derive(Clone, Copy)]
 pub(crate) struct DeliveryOrigin {
-    /// The name of the subscriber, which may be a former one.
+    /// The name that the subscriber had at the event's first attempt, so that a rename does not change the key.
     pub(crate) name: &'static str,
-    /// The incarnation of the journal in which the event was recorded.
+    /// The incarnation of the journal in which the event was recorded. Each restore from a backup begins a new one.
     pub(crate) incarnation: u64,
 }
 
@@ -89,7 +90,8 @@ impl dyn DeliveryTarget + '_ {
 
             let call = self.call(event, &delivery, &context, tx)?;
             let call = CurrentJob::of_delivery(self.name(), event).handle().scope(call);
-            // `has_called` can be read only inside the scope of the call site, so it travels out with the error.
+            // `CallSite::has_called` works only inside the `scope` below, so read it there and return it with the
+            // error.
             let call = call.map_err(|error| (error, CallSite::has_called()));
             let (delivered, postponed_for) = CallSite::Attempt.scope(call).await;
 
@@ -118,7 +120,7 @@ pub(crate) enum DeliveryError {
     Postponed {
         error: WorkError,
         wait: Duration,
-        /// True if the attempt has really called another system, for example as the probe of a circuit breaker.
+        /// True if the attempt has really called another system, for example as a circuit breaker's trial call.
         has_called: bool,
     },
     /// The event cannot be decoded; another attempt is useless.
@@ -174,7 +176,8 @@ impl<H: Subscriber, L: Layer> DeliveryTarget for LayeredSubscriber<H, L> {
 
 /// True if the subscriber has returned a permanent fault.
 ///
-/// The code `denied` does not count. Errors of other systems can begin with that word too, and may mean an outage.
+/// The code `denied` is not treated as permanent. A code can be parsed from the start of an error text, and another
+/// system's error may begin with "denied" during a mere outage.
 fn is_permanent(hints: RetryHints) -> bool {
     hints.code.is_some_and(|code| code != FaultCode::Denied && Fault::new(code, "").is_permanent())
 }

@@ -1,7 +1,9 @@
-//! The waits of an owner: for new events, for room in the queue of failed events, and for the end of a pause.
+//! The waits of a subscriber's owner (the node that delivers its events): for new events, for room in the queue of
+//! failed events, and for the end of a pause.
 //!
-//! None of these waits keeps the owner from its queue. For example, a subscriber that is paused at an undecodable event
-//! still retries its deferred events, and an operator can still discard its dead letters.
+//! The owner keeps serving its queue of failed events during all of these waits. For example, a subscriber that is
+//! paused at an undecodable event still makes the retries that are due, and an operator can still discard its dead
+//! letters.
 
 use std::time::Duration;
 
@@ -20,7 +22,7 @@ enum Wakeup {
     /// The journal has applied a new effect.
     Effect,
     JournalClosed,
-    /// The deadline has come, an operator has asked to retry at once, or the caller's own signal is ready.
+    /// The deadline has come, an operator has asked to retry at once, or the `signal` argument is ready.
     Other,
 }
 
@@ -45,8 +47,8 @@ impl OwnershipEpoch<'_> {
 
     /// Awaits `pause` and returns its output, which is true if an operator has skipped an event.
     ///
-    /// Meanwhile the owner handles requests and makes retries. That keeps the order, since the events in the queue
-    /// precede the event that has caused the pause.
+    /// Meanwhile the owner handles operators' requests and retries failed events. That breaks no order, since the
+    /// events in the queue precede the event that has caused the pause.
     pub(super) async fn serve_queue_during(
         &mut self,
         mut pause: BoxFuture<'_, bool>,
@@ -54,7 +56,7 @@ impl OwnershipEpoch<'_> {
         self.recorder.flush().await?;
         let owner = self.owner;
 
-        // The first wait ends at once, so that earlier requests are handled too.
+        // Start at zero, so that the first wait ends at once and requests from before the pause are handled too.
         let mut seen = Offset::ZERO;
         while self.recorder.progress.queue().has_failed_events() {
             let retry_at = self.retries.next(&self.recorder).map(|retry| retry.due_at);
@@ -67,7 +69,8 @@ impl OwnershipEpoch<'_> {
                 Ok(Wakeup::Effect | Wakeup::Other) => seen = owner.journal().applied().get(),
             }
 
-            // A node with an outdated release must run no job, so it only waits for the end of the pause.
+            // A node whose release is too old for the journal must deliver nothing. It stops serving the queue, and
+            // only waits for the end of the pause.
             if Box::pin(owner.commands.releases.confirm_release()).await.is_err() {
                 break;
             }
@@ -76,10 +79,11 @@ impl OwnershipEpoch<'_> {
         race(owner.stopped(), pause).await
     }
 
-    /// Waits for something that may make room in the full queue: a retry, or an operator's request after `seen`.
+    /// Waits for something that may make room in the full queue: a retry, or an operator's request that is recorded
+    /// after the offset `seen`.
     ///
-    /// If no event is deferred or released, only an operator can make room. The subscriber then shows as paused, with
-    /// the reason `why`.
+    /// If the queue has only dead letters and events that wait behind them, only an operator can make room. The
+    /// subscriber then shows as paused, with the reason `why`.
     pub(super) async fn wait_for_room(
         &mut self,
         why: String,
@@ -95,12 +99,13 @@ impl OwnershipEpoch<'_> {
         self.wait_for_effects(seen).await
     }
 
-    /// Waits for an effect after `seen`. The wait also ends when the cursor must be recorded, a retry is due, a task
-    /// has ended, or a handover has arrived.
+    /// Waits for an effect after `seen`. The wait also ends when the cursor must be recorded, a retry is due, or an
+    /// attempt in a separate task has ended. It ends too when an operator hands another subscriber over to this one.
     pub(super) async fn wait_for_effects(&mut self, seen: Offset) -> Result<(), StopReason> {
         let owner @ Owner { subscription, work, .. } = self.owner;
         if self.next_released().is_some() {
-            // Released events are waiting, so the owner only lets other tasks run.
+            // Do not wait: some events are no longer blocked by a failed one, and are ready for delivery. Only let
+            // other tasks run.
             yield_now().await;
             return Ok(());
         }
@@ -108,12 +113,13 @@ impl OwnershipEpoch<'_> {
         let retry_at = self.retries.next(&self.recorder).map(|retry| retry.due_at);
         let deadline = self.recorder.record_at.into_iter().chain(retry_at).min();
 
-        // A resume cannot end the pause of a full queue. Its notification is still consumed here, since it would
-        // otherwise end a later pause.
+        // Also wake up on `resumed`, which announces a skip or a resume. A resume changes nothing here, since it cannot
+        // make room in a full queue. But its notification must be consumed, or it would end a later pause.
         let signal = unless(subscription.resumed.notified(), self.retries.finished());
         let signal = unless(self.handovers.changed(), signal);
 
-        // A deferred event whose attempts do not count can fail forever, so an operator may skip it during the wait.
+        // Some failures use up no attempt, such as a circuit breaker's failed trial call, so their event could be
+        // retried forever. During the wait, let an operator skip the last such event, which makes it a dead letter.
         let queue = self.recorder.progress.queue();
         let probe = self.retries.last_probe.and_then(|position| queue.get(position));
         let probe = probe.filter(|failed| failed.is_deferred);
@@ -141,8 +147,8 @@ impl OwnershipEpoch<'_> {
     }
 }
 
-/// Waits for the first of these: an effect after `seen`, a request to retry at once after `served_wakes`, the
-/// `deadline`, and `signal`.
+/// Waits until one of these happens: the journal applies an effect after `seen`, an operator asks to retry at once
+/// (`wakes` exceeds `served_wakes`), the `deadline` passes, or `signal` is ready.
 async fn wait_for_work(
     owner: &Owner,
     seen: Offset,

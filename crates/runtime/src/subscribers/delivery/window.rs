@@ -1,11 +1,15 @@
 //! Delivers the events of several streams at once, for a subscriber with a `concurrency`.
 //!
 //! The *window* holds the events that are read but not yet processed, each in a [slot]. Tasks make the first attempts
-//! at these events. The owner [processes](super::processing) their results one at a time, as they come.
+//! at these events. The main loop of the *owner*, the node that runs the subscriber, [processes](super::processing)
+//! their results one at a time, as they come.
 //!
 //! So events are processed out of order. Suppose that the events at offsets 5 and 9 are slow, and those between them
-//! are done. The cursor stays before 5, and the gap from 6 to 8 is recorded as a range that the cursor later jumps
-//! over. Such a range can begin only at the start of an effect, so the events of one effect are processed in order.
+//! are done. The cursor stays before 5. The finished events from 6 to 8 leave a *gap* in the window, which is recorded
+//! as a processed range that the cursor later jumps over.
+//!
+//! Such a range cannot begin in the middle of an effect. So if one effect has several events, their results are
+//! processed in order.
 
 mod slot;
 
@@ -32,8 +36,8 @@ const EVENTS_MAX: usize = 4096;
 /// The window reads no further page once the payloads of its events have this size.
 const BYTES_MAX: usize = 16 << 20;
 
-/// The window reads no further page once it has this many gaps for each concurrent stream. Every effect of the owner
-/// records all gaps, so their number must stay small.
+/// The window reads no further page once its number of gaps reaches this value times the `concurrency`. Each write of
+/// the cursor includes all gaps, so their number must stay small.
 const GAPS_MAX: usize = 4;
 
 /// The future of a method of [`Lookahead`].
@@ -41,30 +45,33 @@ type Step<'a> = BoxFuture<'a, Result<(), StopReason>>;
 
 /// The option `concurrency` of a subscriber, with the state that outlasts a single window.
 pub(crate) struct Concurrency {
-    /// The most streams whose events are delivered at once.
+    /// How many streams may be delivered at once.
     pub(super) streams: usize,
-    /// One permit for each run of the subscriber. Retries and released events run outside the window, and need one too.
+    /// Each run of the subscriber takes one permit. That includes the runs outside the window, for failed events and
+    /// for the events that have waited behind them.
     pub(super) permits: Semaphore,
     /// Creates an empty window for a number of streams.
     pub(super) new_window: fn(usize) -> Box<dyn Lookahead>,
-    /// The events that have succeeded, but that a finished window could not record, because an earlier event of the
-    /// same effect was not processed. The next window does not deliver them again.
+    /// Events that were delivered, but not yet recorded when their window finished, because an earlier event of the
+    /// same effect was still unprocessed. The next window does not deliver them again.
     unrecorded: Mutex<VecSet<EventPosition>>,
 }
 
-/// The interface of a [`Window`]. It is a trait, so that a program without a `concurrency` has none of that code.
+/// The interface of a [`Window`]. It is a trait, so that the window's code is left out of a program in which no
+/// subscriber has a `concurrency`.
 pub(crate) trait Lookahead: Send {
     /// Processes some events. If there is nothing to do, waits for the result of a task or for an effect after `seen`.
     fn deliver<'a>(&'a mut self, epoch: &'a mut OwnershipEpoch<'_>, seen: Offset) -> Step<'a>;
 
-    /// Waits for the running attempts and records those that succeed. All other events leave the window, and stay due.
+    /// Waits for the running attempts and records those that succeed. All other events are dropped from the window, and
+    /// will be read again.
     fn finish<'a>(&'a mut self, epoch: &'a mut OwnershipEpoch<'_>) -> Step<'a>;
 }
 
 /// The events that are read but not yet processed.
 #[derive(Default)]
 struct Window {
-    /// The most tasks that run at once.
+    /// How many tasks may run at once.
     streams: usize,
     /// One slot for each event, in the order of the journal.
     slots: VecDeque<Slot>,
@@ -90,7 +97,7 @@ impl Lookahead for Window {
             for step in 0..PAGE {
                 epoch.owner.check_active()?;
                 if epoch.recorder.full_reason().is_some() {
-                    // The queue could not take another failed event. The main loop waits for room.
+                    // The queue of failed events is full. Return to the main loop, which waits for room.
                     break;
                 }
 
@@ -102,7 +109,7 @@ impl Lookahead for Window {
                 } else if step == 0 {
                     return epoch.wait_for_effects(seen).await;
                 } else {
-                    // Time has passed in the earlier steps, so the main loop looks for other work before any wait.
+                    // Do not wait here. The earlier steps took time, so the main loop must first check for other work.
                     break;
                 }
             }
@@ -116,7 +123,8 @@ impl Lookahead for Window {
                 let running = self.collect_results()?;
                 if let Some(index) = self.next_in_order(|slot, _| slot.has_succeeded()) {
                     match self.process(index, epoch).await {
-                        // A drain is the usual reason to finish, and must not keep other successes from being recorded.
+                        // Ignore `Draining`. A shutdown is the usual reason for this call, and the remaining successes
+                        // must still be recorded.
                         Ok(()) | Err(StopReason::Draining) => continue,
                         Err(reason) => return Err(reason),
                     }
@@ -161,8 +169,9 @@ impl Window {
         let Owner { subscription, commands, .. } = epoch.owner;
         let mut free = self.streams - self.collect_results()?;
 
-        // Staged effects and failures take memory, so no task starts while the owner is far behind with them. But the
-        // owner is not behind if it cannot process any, as when they all wait for a slow event of their effect.
+        // Results with staged writes or an error take memory, so start no task while many of them wait to be processed.
+        // This limit applies only if the owner can process a slot right now. It cannot, for example, if all results
+        // wait for one slow event earlier in their effect.
         let backlog =
             self.slots.iter().filter(|slot| slot.result().is_some() && !slot.lets_next_begin());
         let is_owner_behind =
@@ -196,7 +205,7 @@ impl Window {
         let payload_bytes =
             || self.slots.iter().map(|slot| slot.event.payload.len()).sum::<usize>();
 
-        // An empty window reads with any number of gaps, since only reading moves the cursor over them.
+        // An empty window ignores the limit on gaps, since only further reading can move the cursor past them.
         self.read_upto.max(progress.cursor.upto) < epoch.owner.journal().applied().get()
             && (self.slots.is_empty() || progress.coverage.ahead.len() < GAPS_MAX * self.streams)
             && self.slots.len() < EVENTS_MAX
@@ -207,7 +216,9 @@ impl Window {
     async fn read(&mut self, epoch: &mut OwnershipEpoch<'_>) -> Result<(), StopReason> {
         let progress = &mut epoch.recorder.progress;
         if self.read_upto == Offset::ZERO {
-            // A new window passes over the events that an earlier window has processed ahead of the cursor.
+            // On the first read, tell `progress` that this window skips the events which an earlier window has
+            // processed ahead of the cursor. Parked events (those behind a failed one) are stored as ranges, and a
+            // range must not grow over the skipped events.
             progress.note_skipped_until(progress.end());
         }
 
@@ -224,15 +235,15 @@ impl Window {
             self.slots.push_back(Slot { event, is_first_of_stream, state });
         }
 
-        // Without a slot, no event will be processed that could move the cursor.
+        // Normally the cursor moves when a slot is processed. If there is no slot, move it to the end of the page here.
         if self.slots.is_empty() {
             epoch.recorder.reach(page.upto).await?;
         }
         Ok(())
     }
 
-    /// The index of the earliest slot that `is_wanted`, among those that are the first of both their stream and their
-    /// effect. `is_wanted` gets a slot and its index.
+    /// The index of the earliest slot that may be processed next, and for which `is_wanted(slot, index)` is true. A
+    /// slot may be processed next if no earlier slot has the same stream or the same effect.
     fn next_in_order(&self, is_wanted: fn(&Slot, usize) -> bool) -> Option<usize> {
         let mut previous_offset = Offset::ZERO;
         for (index, slot) in self.slots.iter().enumerate() {
@@ -248,7 +259,8 @@ impl Window {
 
     /// Lets the owner process the event of a slot, and removes the slot.
     ///
-    /// After an error the slot stays. Otherwise its event would fall into a gap, and count as processed.
+    /// After an error the slot stays. If it were removed, a neighbouring slot's gap would later include this event, and
+    /// mark it as processed.
     async fn process(
         &mut self,
         index: usize,
@@ -257,14 +269,15 @@ impl Window {
         let gap = self.gap_around(index);
         let slot = &mut self.slots[index];
 
-        // The owner takes the result of the task in place of its own first run of the subscriber.
+        // Pass the task's result to the owner, which uses it instead of running the subscriber itself.
         let mut failures = None;
         if let SlotState::Ended(attempted) = mem::replace(&mut slot.state, SlotState::Barred) {
             failures = Some(attempted.failures);
             epoch.retries.from_window = Some(attempted.into_finished_run(epoch.owner));
         }
         let processed = epoch.process(&slot.event, gap, failures).await;
-        // The result is unused if the event was parked. It must not be taken for that of another event.
+        // Clear the result, so that the next event does not take it. It is still there if this event was parked behind
+        // a failed one.
         epoch.retries.from_window = None;
         processed?;
 

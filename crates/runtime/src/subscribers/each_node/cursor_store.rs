@@ -8,8 +8,8 @@
 //! | `cursors.known/mail.known`  | a marker that `mail` has had a cursor, and the offset after which it began |
 //! | `cursors.known/mail.former` | the [`FormerNames`], if another subscriber was handed over to `mail`       |
 //!
-//! The marker tells a lost cursor from a new subscriber. Since it is in a second directory, it also survives the loss
-//! of the whole directory `cursors`.
+//! If the cursor file is missing, the marker shows whether it was lost or the subscriber is new. The marker is in a
+//! second directory, so it also survives the loss of the whole directory `cursors`.
 //!
 //! Each file also names the incarnation of the journal, which changes with a restore. A file from another incarnation
 //! is not used, and neither is a cursor that was written for another subscriber.
@@ -48,10 +48,10 @@ pub struct CursorStore {
     /// The `.cursor` files.
     cursors: NamedFiles,
     /// The `.known` files, which mark the subscribers that have had a cursor. The payload of a file is the incarnation
-    /// of the journal. The position in its header is the offset after which the subscriber began.
+    /// of the journal. Its header field `position` holds the offset after which the subscriber began.
     known: NamedFiles,
-    /// The `.former` files. The payload of a file is the [`FormerNames`] of a subscriber. The position in its header is
-    /// the incarnation of the journal.
+    /// The `.former` files. The payload of a file is the [`FormerNames`] of a subscriber. Here the header field
+    /// `position` holds no offset, but the incarnation of the journal.
     former: NamedFiles,
 }
 
@@ -68,8 +68,9 @@ pub(crate) struct CursorKey {
 pub(crate) struct CursorFile {
     key: CursorKey,
     slots: SlotFile,
-    /// The [stamp](crate::base::stamp) that the file had when it was opened. It identifies the history of the journal
-    /// up to the cursor. None in files that earlier releases of Catga wrote.
+    /// The [stamp](crate::base::stamp) that the file had when it was opened: a hash that identifies the effect at the
+    /// cursor, and so reveals if the journal has lost that effect. `None` in files that earlier releases of Catga
+    /// wrote.
     pub(super) stamp: Option<u64>,
 }
 
@@ -84,13 +85,13 @@ impl CursorStore {
     }
 
     /// Reads the marker of the subscriber of `key`, and returns the offset after which the subscriber began, or zero if
-    /// that offset is unknown. None if the subscriber has had no cursor in this incarnation. Blocks the thread.
+    /// that offset is unknown. `None` if the subscriber has had no cursor in this incarnation. Blocks the thread.
     pub(crate) fn began(&self, key: CursorKey) -> Result<Option<Offset>, SegmentError> {
         match read_whole(&*self.known.files, &self.known.path(key.subscriber), FileKind::Cursor) {
             Ok(Some((began, incarnation))) if *incarnation == key.incarnation.to_le_bytes() => {
                 Ok(Some(Offset(began)))
             }
-            // The marker may be intact, so it must not count as missing.
+            // The read has failed, but the marker may be intact. Report the error instead of "no marker".
             Err(error) if may_be_temporary(&error) => Err(error),
             // The marker is missing, damaged, or from another incarnation.
             _ => Ok(None),
@@ -120,7 +121,8 @@ impl CursorStore {
         let found = match read {
             Ok(found) => found,
             Err(error) if may_be_temporary(&error) => return Err(error),
-            // The file is damaged for good. That changes only idempotency keys, so the subscriber can still run.
+            // The file is damaged for good, so go on without former names. The only consequence is that events from
+            // before the handover get other idempotency keys.
             Err(error) => {
                 tracing::warn!(target: LOG_TARGET, subscriber, %error, "events that were handed over get the keys of the new name");
                 None
@@ -147,7 +149,7 @@ impl CursorStore {
         Ok(())
     }
 
-    /// Opens the cursor file of `key`, and reads the cursor. None if the file does not exist. Blocks the thread.
+    /// Opens the cursor file of `key`, and reads the cursor. `None` if the file does not exist. Blocks the thread.
     pub(crate) async fn open(
         &self,
         key: CursorKey,
@@ -181,7 +183,7 @@ impl CursorStore {
         Ok(files.into_iter().map(name_and_path).collect())
     }
 
-    /// Reads the cursor of `subscriber` from the file at `path`. None if the file does not exist. Blocks the thread.
+    /// Reads the cursor of `subscriber` from the file at `path`. `None` if the file does not exist. Blocks the thread.
     pub(crate) fn read(
         &self,
         path: &Path,
@@ -196,8 +198,8 @@ impl CursorStore {
 
     /// Deletes the files of `subscriber`, whose cursor is at `path`. A missing file is no error. Blocks the thread.
     ///
-    /// If the subscriber `is_handed_over`, its marker stays. When a rollback runs the subscriber again, it then finds
-    /// that its cursor is missing, and pauses instead of beginning anew.
+    /// If the subscriber `is_handed_over` to a new name, its marker stays. When a rollback runs the subscriber again,
+    /// it then finds that its cursor is missing, and pauses instead of beginning anew.
     pub(crate) fn remove(
         &self,
         path: &Path,

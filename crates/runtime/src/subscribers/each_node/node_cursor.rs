@@ -1,7 +1,8 @@
 //! The cursor of one subscriber with `each = "node"`: its position in memory, and the state of its file.
 //!
 //! Deliveries move the cursor in memory, and a [background thread](super::node_cursors) saves it. If the file cannot be
-//! written, deliveries continue, and the health has a finding.
+//! written, deliveries continue, and the health has a finding. An operator can also replace the cursor with that of
+//! another subscriber, as after a rename.
 //!
 //! When the node starts, the file decides where the subscriber begins. A second file, the *marker*, shows whether the
 //! subscriber has had a cursor on this node before.
@@ -34,8 +35,8 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::read::subscription::node_cursor";
 
-/// How many effects without an event for the subscriber the cursor may pass before it asks to be written. Until it is
-/// written, a restart reads these effects again.
+/// A write of the cursor is requested once it has passed this many effects that have no event for the subscriber. That
+/// limits how many effects a restart has to read again.
 const SKIPPED_MAX: u64 = 65_536;
 
 /// The cursor of a subscriber with `each = "node"`, in memory and in its file.
@@ -66,8 +67,8 @@ pub(crate) enum SaveMode {
 /// The cursor in memory.
 #[derive(Debug)]
 struct CursorState {
-    /// None while the stored cursor is unusable. The file is then left as it is, until an operator resumes the
-    /// subscriber or hands another one over to it.
+    /// `None` while the stored cursor is unusable. The file is then left as it is, until an operator resumes the
+    /// subscriber, or gives it the cursor of another one (a *handover*, as after a rename).
     cursor: Option<Cursor>,
     /// The cursor's offset when the task that writes the cursors was last woken.
     notified: Offset,
@@ -76,16 +77,16 @@ struct CursorState {
     /// True from a handover until the loop that delivers events has [taken](NodeCursor::take_inherited) the new cursor.
     /// Meanwhile that loop is still at its old position, and must not move the cursor.
     is_inherited: bool,
-    /// The ranges of events whose idempotency keys derive from the name of a subscriber that was handed over.
+    /// After a handover: the ranges of events whose idempotency keys still derive from the former subscriber's name.
     former_names: FormerNames,
 }
 
 /// The cursor on disk.
 #[derive(Debug, Default)]
 struct FileState {
-    /// None until the file is created.
+    /// `None` until the file is created.
     file: Option<CursorFile>,
-    /// The cursor that was written last. None after a failed sync, which may have lost that write.
+    /// The cursor that was written last. `None` after a failed sync, which may have lost that write.
     written: Option<Cursor>,
     /// The latest cursor that is known to be durable.
     synced: Option<Cursor>,
@@ -118,8 +119,9 @@ impl NodeCursor {
             Ok(Some((file, cursor))) => {
                 tracing::info!(target: LOG_TARGET, subscriber, offset = %cursor.upto, "the subscriber continues after its cursor");
                 is_new = false;
-                // Only the marker proves that the file was created durably. Without it, a sync of the file's name may
-                // have failed, and a second sync would not make up for that. So `save` then creates the file again.
+                // Keep using the file only if the marker exists, which proves that the file was created durably.
+                // Otherwise the sync of its directory entry may have failed, and repeating a failed sync proves
+                // nothing. `file_state` then stays empty, so that `save` creates the file again.
                 if store.began(key)?.is_some() {
                     file_state = FileState::durable(file, cursor);
                 }
@@ -164,7 +166,8 @@ impl NodeCursor {
         let this = Self { store, journal, key, is_new, current, file, moved };
 
         // The marker is written after the cursor. In the other order, a crash in between would look like a lost cursor.
-        // An existing cursor does not show where its subscriber began, and zero stands for that.
+        // The marker stores where the subscriber began. If the cursor already existed, that offset is unknown, and zero
+        // is stored.
         let began = if is_new { cursor.unwrap_or_default().upto } else { Offset::ZERO };
         if this.save(SaveMode::WriteAndSync).await
             && let Err(error) = this.store.remember(key, began).await
@@ -183,7 +186,7 @@ impl NodeCursor {
         current.cursor.ok_or_else(|| current.error.clone().unwrap_or_default())
     }
 
-    /// The latest durable cursor: a restart begins there or later. None if no cursor is on disk.
+    /// The latest durable cursor: a restart begins there or later. `None` if no cursor is on disk.
     ///
     /// Retention is about to forget events up to the offset `to_forget`. If the durable cursor is before that offset,
     /// this also asks for the current cursor to be written. Otherwise the next start could not tell whether the
@@ -228,7 +231,8 @@ impl NodeCursor {
             Err(_) => self.journal.applied().get(),
         };
 
-        // The names are made durable first, so that no event is delivered from the new cursor with a wrong key.
+        // Store the former names before setting the cursor. Otherwise a crash could leave the new cursor without them,
+        // and events would be delivered with the wrong idempotency keys.
         let mut names = self.current.lock().former_names.clone();
         names.append(self.store.former_names(predecessor, self.key.incarnation)?);
         let end = Cursor::at(predecessor_ran_until);
@@ -255,8 +259,8 @@ impl NodeCursor {
         if was_inherited { current.cursor } else { None }
     }
 
-    /// Moves the cursor to `upto`, past effects that have no event for the subscriber. Losing such a move repeats no
-    /// delivery, so it asks for a write only after [`SKIPPED_MAX`] effects.
+    /// Moves the cursor to `upto`, past effects that have no event for the subscriber. If a crash loses such a move, no
+    /// delivery is repeated. So this asks for a write only after [`SKIPPED_MAX`] effects.
     pub(super) fn skip_to(&self, upto: Offset) {
         let mut current = self.current.lock();
         if current.is_inherited {
@@ -271,7 +275,7 @@ impl NodeCursor {
     }
 
     /// Why the file of a new subscriber could not be created, if that is the case. Without the file, the next start
-    /// would take the subscriber for new again.
+    /// would treat the subscriber as new again.
     pub(super) async fn creation_error(&self) -> Option<String> {
         let has_file = self.file.lock().await.file.is_some();
         let current = self.current.lock();
@@ -364,7 +368,8 @@ impl FileState {
             return Ok(false);
         }
 
-        // A failed sync may lose the write. `written` then stays empty, so that the next save writes the cursor again.
+        // A failed sync may lose the write. So clear `written` until the sync has succeeded: after a failure, the next
+        // save writes the cursor again.
         let written = self.written.take();
         file.sync().await.map_err(|error| error.to_string())?;
         self.written = written;

@@ -29,7 +29,7 @@ const SYNC_AFTER: Duration = Duration::from_secs(1);
 /// How long a stopping node waits for the last write.
 const FINAL_WRITE_WAIT: Duration = Duration::from_secs(10);
 
-/// The stored cursors of all subscribers with `each = "node"`, including the cursors of their past names.
+/// The stored cursors of all subscribers with `each = "node"`, including those under their methods' `past_name`s.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeCursors {
     pub(crate) all: Vec<Arc<NodeCursor>>,
@@ -79,8 +79,9 @@ impl NodeCursors {
             task.await;
             // If the subscriber has no cursor, its thread has set `failure`.
             let Some(cursor) = subscription.own_node_cursor() else { continue };
-            // Without a file, a subscriber with `from = "now"` would be new again at the next start, and would skip the
-            // events in between. A subscriber with `from = "start"` would only repeat events.
+            // With `from = "now"`, fail the start if the file could not be created. The subscriber would be new again
+            // at the next start, and would skip the events in between. With `from = "start"`, it would only repeat
+            // events.
             if subscription.from == StartFrom::Now
                 && let Some(error) = cursor.creation_error().await
             {
@@ -103,7 +104,7 @@ impl NodeCursors {
     /// Writes the cursors as they move, and syncs them [later](SYNC_AFTER). It never returns and it blocks, so it needs
     /// a thread of its own.
     pub(crate) async fn run(self, host: Arc<dyn Host>) {
-        // When the next sync is due. None while all cursors are durable.
+        // When the next sync is due. `None` while all cursors are durable.
         let mut sync_at: Option<Duration> = None;
         loop {
             let now = host.now();
@@ -169,7 +170,8 @@ impl Subscription {
         let beginning = self.beginning(now);
         for subscriber in self.cursor_names() {
             let key = CursorKey { subscriber, incarnation: journal.incarnation() };
-            // No file is created for a past name. If it has none, its methods use the subscriber's own cursor.
+            // No file is created for a past name. If a past name has no file, its methods use the subscriber's own
+            // cursor.
             if subscriber == self.name || !matches!(store.open(key).await, Ok(None)) {
                 let store = store.clone();
                 let journal = journal.clone();
@@ -186,7 +188,7 @@ impl Subscription {
         self.node_cursors.get().map_or(&[], Vec::as_slice)
     }
 
-    /// The cursor under the subscriber's own name. None if the node stores no cursors.
+    /// The cursor under the subscriber's own name. `None` if the node stores no cursors.
     pub(crate) fn own_node_cursor(&self) -> Option<&Arc<NodeCursor>> {
         self.node_cursors().first()
     }

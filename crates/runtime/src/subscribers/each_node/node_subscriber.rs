@@ -57,12 +57,14 @@ impl<'a> NodeSubscriber<'a> {
         let mut miss_check = commands.node.misses.check_for_reader("subscriber", subscription.name);
         let forgotten = ForgottenEvents::of(subscription.categories);
         'pages: loop {
-            // An operator may have handed another subscriber over to this one, which replaces the cursor.
+            // An operator may have given this subscriber the cursor of another one (a *handover*, as after a rename).
+            // If so, continue at that cursor.
             let inherited = stored_cursors.first().and_then(|own| own.take_inherited());
             cursor = inherited.unwrap_or(cursor);
             subscription.status.lock().cursor = cursor.upto;
 
-            // The subscriber tells the supervisor that it is resting only if it has caught up with the journal.
+            // Wait for the next effect. If the subscriber has caught up with the journal, `resting` tells the
+            // supervisor that no work is due, so that the wait does not count as a stall.
             let next_effect = journal.applied().reach(cursor.upto.next());
             let wait = unless(subscription.resumed.notified(), next_effect);
             let has_next_effect = if journal.applied().get() > cursor.upto {
@@ -95,8 +97,9 @@ impl<'a> NodeSubscriber<'a> {
                         if cursor.is_past(position) {
                             continue;
                         }
-                        // The delivery may pause for long, and retention may meanwhile forget the effects before this
-                        // event. The stored cursors pass them now, so that a restart does not report them as missed.
+                        // Before delivering, move the stored cursors past the effects before this event. The delivery
+                        // may pause for long, and retention may forget those effects meanwhile. A restart from the old
+                        // cursors would then report them as missed.
                         let previous_effect = Cursor::after(position).upto;
                         if previous_effect > cursor.upto {
                             self.skip_stored_cursors_to(previous_effect);
@@ -134,8 +137,9 @@ impl<'a> NodeSubscriber<'a> {
         }
     }
 
-    /// The cursor at which the deliveries begin: the earliest stored cursor that a method uses. If the node stores no
-    /// cursors, the subscriber begins as a new one.
+    /// The cursor at which the deliveries begin. It is the earliest stored cursor that a method of the subscriber uses.
+    /// A method uses the cursor of its `past_name` if the node has one, and otherwise the subscriber's own. If the node
+    /// stores no cursors, the subscriber begins as a new one.
     ///
     /// For each stored cursor that is unusable, this first pauses until an operator resumes the subscriber.
     async fn first_cursor(&self, now: Offset) -> Result<Cursor, Stopped> {
@@ -195,7 +199,7 @@ impl<'a> NodeSubscriber<'a> {
                 target.deliver(event, origin, attempt, None).await
             };
             let delivered = if commands.node.supervisor.is_held() {
-                // The node was started with its jobs held, so the subscriber pauses without an attempt.
+                // The node was started with its jobs on hold, so the subscriber pauses without an attempt.
                 Err(DeliveryError::Permanent(WorkError::plain(HELD)))
             } else {
                 subscription.attempt(commands, work, event, attempt, delivery).await
@@ -247,7 +251,8 @@ impl<'a> NodeSubscriber<'a> {
     fn origin_if_due(&self, event: &RecordedEvent) -> Option<DeliveryOrigin> {
         let subscription = &self.subscription;
 
-        // The loop reads from the earliest cursor of all methods, so the cursor of this event's method may be ahead.
+        // Skip the event if its method has already processed it. A method with a `past_name` may have a cursor of its
+        // own, and the subscriber reads from the earliest cursor of all methods.
         let past_name = subscription.past_name_of(event);
         let stored = subscription.node_cursor_of(past_name);
         let method_cursor = stored.and_then(|stored| stored.get().ok());
@@ -255,7 +260,8 @@ impl<'a> NodeSubscriber<'a> {
             return None;
         }
 
-        // The idempotency key derives from the name under which the event may have been attempted first.
+        // Before a handover or a rename, the event may have been attempted under another subscriber name. Derive the
+        // idempotency key from that name, so that the key stays the same.
         let former_name = stored.and_then(|stored| stored.former_name_of(event));
         let key_name = former_name.or(past_name).unwrap_or(subscription.name);
         Some(DeliveryOrigin { name: key_name, incarnation: subscription.origin(event) })

@@ -6,8 +6,9 @@
 //! `events-passed-over`.
 //!
 //! The missed events are not delivered afterwards, since later events of their streams have been delivered already.
-//! Nor does the owner wait at such an event: a single canary that adds a type would then stop the subscriber, and so
-//! would a single old node while a release removes a type.
+//! Making the owner wait at such an event would be worse: the subscriber would stop whenever a single node takes a type
+//! that the owner does not. That node could be a canary that adds the type, or the last old node while a release
+//! removes it.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -41,15 +42,15 @@ struct Watcher<'a> {
     passed_over: VecMap<Arc<str>, PassedOver>,
 }
 
-/// The positions between which owners have passed over the events of one type.
+/// The positions of the first and the last missed event of one type.
 struct PassedOver {
     first: Position,
-    /// None if the latest such event has been reported.
+    /// `None` once the latest missed event has been reported.
     last: Option<Position>,
 }
 
-/// Watches the cursor of `subscription` until the future is dropped. Only the events after `now` are checked, which is
-/// the head of the journal when the node started.
+/// Watches the cursor of `subscription` until the future is dropped. `now` is the head of the journal when the node
+/// started, and only later events are checked.
 pub(crate) async fn watch(
     subscription: &Subscription,
     node: &NodeContext,
@@ -64,8 +65,8 @@ pub(crate) async fn watch(
         passed_over: VecMap::new(),
     };
     loop {
-        // Moves of the cursor matter only while the owner lacks a type. One watch is enough even then, because each
-        // effect that writes the names of the events also writes the cursor.
+        // Watch the cursor while the owner lacks a type, and otherwise only the record of its event types. Watching the
+        // cursor also catches a change of the types, because each effect that writes them writes the cursor too.
         let watches_cursor = watcher.owner_lacks_a_type();
         let key = if watches_cursor { &watcher.keys.cursor } else { &watcher.keys.events };
         let writes = node.journal.watch_records(key.as_str());
@@ -99,13 +100,14 @@ impl Watcher<'_> {
         let journal = &*self.node.journal;
         let subscriber = self.subscription.name;
 
-        // The cursor is read before the names of the events. In the other order, a new owner could begin between the
-        // two reads, and its moves of the cursor would be blamed on the previous owner.
+        // Read the cursor before the event types. In the other order, a new owner could begin between the two reads,
+        // and its moves of the cursor would be blamed on the previous owner.
         let Some(cursor_record) = journal.record(&self.keys.cursor).await? else { return Ok(()) };
         let latest_events = EventNames::read(journal, subscriber).await?;
 
-        // If the cursor was written after the names, the latest owner has moved it. Otherwise that owner has only just
-        // begun, and the moves are judged by the names of the previous owner.
+        // If the cursor was written after the event types, the latest owner has moved it, so use that owner's types.
+        // Otherwise the latest owner has only just begun: the previous owner moved the cursor, so keep its types for
+        // the scan.
         if EventNames::recorded_at(journal, subscriber).await? < Some(cursor_record.offset) {
             self.owner_events.clone_from(&latest_events);
         }

@@ -30,7 +30,7 @@ use crate::subscribers::cursors::records::RecordKeys;
 use crate::subscribers::{SubscriberAdmin, Subscription};
 
 impl SubscriberAdmin<'_> {
-    /// Deletes the cursor and the dead letters of the subscriber `name`, which no node may run.
+    /// Deletes the cursor and the dead letters of the subscriber `name`. Fails if a node still has that subscriber.
     pub(crate) fn remove_subscriber<'a>(
         &'a self,
         name: &'a str,
@@ -42,8 +42,8 @@ impl SubscriberAdmin<'_> {
 
             let cursor_at = self.check_ownerless(name).await?;
             let mut writes = removal_writes(&*self.commands.node.journal, name, cursor_at).await?;
-            // An empty successor marks the removal. If a rollback runs the subscriber again, it continues after this
-            // offset, and so repeats nothing.
+            // A successor record with an empty name marks the removal. If a rollback runs the subscriber again, it
+            // continues after the offset of that record, and so repeats nothing.
             writes.put(RecordKeys::of(name).successor, Bytes::new());
             // An inbox also has failed messages, which are stored apart from its dead letters.
             writes.append(Box::pin(discard_all(self.commands, name)).await?);
@@ -51,7 +51,7 @@ impl SubscriberAdmin<'_> {
         })
     }
 
-    /// Records that `successor` is to continue the work of the subscriber `name`, which no node may run.
+    /// Records that `successor` is to continue the work of the subscriber `name`. Fails if a node still has `name`.
     pub(crate) fn hand_over_subscriber<'a>(
         &'a self,
         name: &'a str,
@@ -64,7 +64,8 @@ impl SubscriberAdmin<'_> {
                     format!("this node has no subscriber `{successor}`; ask a node that has it");
                 return Err(Fault::new(FaultCode::NotFound, message));
             };
-            // If an operator has paused `name`, a running successor would deliver the paused events.
+            // Reject the handover if an operator has paused `name` but not the successor, which would then deliver the
+            // events that the pause holds back.
             if !subscription.is_paused_by_operator(self.commands) {
                 self.commands.pauses.check_unpaused(Pausable::Subscriber, name)?;
             }
@@ -86,7 +87,7 @@ impl SubscriberAdmin<'_> {
                 let predecessor = Inheritance { name: name.to_owned(), cursor_at, progress };
                 Box::pin(check_events(journal, &predecessor, subscription)).await?;
             }
-            // The record of the request has room for one predecessor.
+            // The request record holds only one predecessor, so an earlier handover to `successor` must finish first.
             let request_key = RecordKeys::of(successor).predecessor;
             if journal.record(&request_key).await?.is_some() {
                 return Err(wrong_state(format!(
@@ -146,10 +147,12 @@ impl SubscriberAdmin<'_> {
     }
 }
 
-/// Checks that all methods of `subscription` can continue the subscriber `name`, which took `predecessor_events`.
+/// Checks that all methods of `subscription` can continue the subscriber `name`. `predecessor_events` are the event
+/// types that `name` took.
 ///
-/// A handover moves the successor's only cursor, which counts for the events of all its methods. That would be wrong
-/// for a method that has a `past_name`, and for one of several methods whose events `name` never took.
+/// A handover moves the successor's cursor, which all its methods share. So it is rejected if a method has a
+/// `past_name`, and with it a separate cursor. It is also rejected if there are several methods and `name` never took
+/// the events of one of them, since that method would then miss or repeat events.
 fn check_methods(
     subscription: &Subscription,
     name: &str,
@@ -194,9 +197,10 @@ async fn check_events(
     };
     let predecessor_events = EventNames::read(journal, name).await?;
 
-    // The predecessor may be a joined subscriber that is rolled back, and the successor one of its past names. The
-    // predecessor then holds the dead letters of its past names, although their cursors have passed these events. The
-    // handover would take the events for delivered.
+    // Reject the handover if the predecessor holds dead letters of one of its past names. This happens in a rollback.
+    // Suppose `new` has taken in `old` through `past_name`, and with it the dead letters of `old`. The rollback hands
+    // `new` (the predecessor) back to `old` (the successor). The cursor of `old` has already passed those events, so
+    // the handover would drop the dead letters as if they were delivered.
     if predecessor_events.is_distinct_from(successor)
         && queue.failed().any(|letter| !predecessor_events.takes_any(&[&letter.event_name]))
     {
@@ -205,8 +209,9 @@ async fn check_events(
         )));
     }
 
-    // If the two share no type of event, the successor has not paused for the predecessor. It may then be ahead of its
-    // recorded cursor, so the events after that cursor count as passed too.
+    // A successor that shares an event type with the predecessor normally pauses until the handover. One that shares
+    // none keeps running, so it may be further than its recorded cursor shows. For such a successor, assume that it has
+    // also passed the events after that cursor.
     let may_be_ahead = !predecessor_events.takes_any(subscription.events);
     let has_passed = |position: EventPosition| {
         successor_progress.has_processed(position)

@@ -1,11 +1,12 @@
-//! The record of the types of events that a subscriber takes, and of the types that it took in earlier releases.
+//! A journal record that lists the event types that a subscriber takes now, and those that it took in earlier releases.
 //!
 //! The node that delivers a subscriber's events (its owner) writes this record to the journal. Other releases learn
 //! from it what a subscriber did, even if their program lacks that subscriber.
 //!
 //! The record also keeps a release from dropping events unnoticed. Suppose the subscriber `mail` stops taking
-//! `order.placed` at offset 100, while its cursor is at 90. The events of that type between 90 and 100 are still owed
-//! to `mail`. Their deliveries fail, so that an operator decides whether to retry or to discard them.
+//! `order.placed` at offset 100, while its cursor is at 90. The events of that type between 90 and 100 are still *owed*
+//! to `mail`: it should have got them, but no longer can. They become dead letters, so that an operator decides whether
+//! to retry or to discard them.
 
 use std::collections::BTreeMap;
 
@@ -32,13 +33,14 @@ pub(crate) struct EventNames {
     /// The subscribers that are known not to be this subscriber under another name. Sorted, for a binary search.
     #[prost(string, repeated, tag = "3")]
     distinct_from: Vec<String>,
-    /// The topic and the commands of an inbox that reads a topic. None for all other subscribers.
+    /// For an inbox that reads a broker's topic: that topic, and the commands that it takes from there. `None` for all
+    /// other subscribers.
     #[prost(message, optional, tag = "4")]
     pub(super) topic: Option<TakenTopic>,
 }
 
 impl EventNames {
-    /// The names as this release declares them for `subscription`, without anything from earlier releases.
+    /// The record for `subscription` as this release declares it, without anything from earlier releases.
     pub(crate) fn of(subscription: &Subscription) -> Self {
         let current = subscription.events.iter().map(|name| (*name).to_owned()).collect();
         let topic = subscription.target.inbox().and_then(Inbox::topic);
@@ -61,7 +63,7 @@ impl EventNames {
     }
 
     /// The offset at which the record of `subscriber` was last written: since then, the subscriber has run as the
-    /// record says. None if no owner has written the record.
+    /// record says. `None` if no owner has written the record.
     pub(super) async fn recorded_at(
         journal: &dyn Journal,
         subscriber: &str,
@@ -99,8 +101,8 @@ impl EventNames {
             || self.former.get(name).is_some_and(|upto| event.meta.position.offset.0 <= *upto)
     }
 
-    /// The types whose delivery this subscriber's own cursor tracks. A type that the cursor of a `past_name` tracks is
-    /// [left out](Self::leave_out).
+    /// The event types that this subscriber tracks with its own cursor. A method with a `past_name` was once a separate
+    /// subscriber, and still uses that subscriber's cursor. So its types are [left out](Self::leave_out).
     pub(crate) fn current(&self) -> impl Iterator<Item = &str> {
         self.current.iter().map(String::as_str)
     }
@@ -111,15 +113,15 @@ impl EventNames {
     }
 
     /// Removes the type `name` for a method with a `past_name`, because the cursor of the past name tracks that type.
-    /// If a second method takes the same type, the entry of the second method stays.
+    /// If two methods take the type, it is listed twice, and only one entry is removed.
     pub(super) fn leave_out(&mut self, name: &str) {
         if let Some(index) = self.current.iter().position(|current| current == name) {
             self.current.remove(index);
         }
     }
 
-    /// True if the subscriber is known not to take the type `name`. An empty record may be a missing one, and so
-    /// proves nothing.
+    /// True if the subscriber is known not to take the type `name`. False for an empty record, since a missing record
+    /// reads as empty too.
     pub(super) fn lacks(&self, name: &str) -> bool {
         !self.current.is_empty() && !self.takes(name)
     }

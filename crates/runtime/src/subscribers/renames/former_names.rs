@@ -15,11 +15,13 @@ use crate::command::commit::Writes;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition, ProcessedRange};
 use crate::subscribers::cursors::records::{RecordKeys, unreadable};
 
-/// Ranges of a subscriber's events, each with the name from which the keys of its events derive.
+/// Ranges of a subscriber's events. Each range has the subscriber name that is used in its events' idempotency keys.
 ///
-/// With `each = "cluster"`, this is a record in the journal. A handover writes it, and so does a subscriber that
-/// [takes the turn](super::turns). Earlier builds of Catga neither read nor write the record. With `each = "node"`, the
-/// ranges are in a [file](crate::subscribers::each_node::cursor_store).
+/// With `each = "cluster"`, this is a record in the journal, which a handover writes. A subscriber also rewrites its
+/// record unchanged before it delivers events that another name takes too. The record that was written last thus shows
+/// [which name has delivered last](super::turns). Earlier builds of Catga neither read nor write the record.
+///
+/// With `each = "node"`, the ranges are in a [file](crate::subscribers::each_node::cursor_store).
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct FormerNames {
     /// The ranges may overlap. The first range that contains an event decides its name.
@@ -35,7 +37,7 @@ struct NamedRange {
     /// The range begins after this offset.
     #[prost(uint64, tag = "2")]
     after: u64,
-    /// With `done`, the [`Cursor`] at which the range ends.
+    /// `upto` and `done` together are the [`Cursor`] at which the range ends.
     #[prost(uint64, tag = "3")]
     upto: u64,
     #[prost(uint32, tag = "4")]
@@ -72,8 +74,8 @@ impl FormerNames {
         self.ranges.extend(other.ranges);
     }
 
-    /// The name from which the keys of `event` derive. None if no range contains the event, as with an event after the
-    /// last handover. The caller then uses the subscriber's own name.
+    /// The name from which the keys of `event` derive. `None` if no range contains the event, as with an event after
+    /// the last handover. The caller then uses the subscriber's own name.
     pub(crate) fn name_of(&self, event: &RecordedEvent) -> Option<&'static str> {
         let range = self.ranges.iter().find(|range| range.contains(event))?;
         Some(interned(&range.name))

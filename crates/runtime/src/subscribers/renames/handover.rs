@@ -17,8 +17,8 @@
 //! | removed         | empty successor link   | `mail` returns, and begins after its removal | running     |
 //!
 //! To take over, the owner of `confirmations` [merges](super::inheritance) the progress of both names and deletes the
-//! records of `mail`, all in one effect. Only the successor link of `mail` stays. If a rollback runs `mail` again, that
-//! link tells it where to continue, so it repeats nothing.
+//! records of `mail`, all in one effect. Only `mail`'s link to its successor stays. If a rollback runs `mail` again,
+//! that link tells it where to continue, so it repeats nothing.
 
 use std::time::Duration;
 
@@ -38,12 +38,12 @@ use crate::subscribers::delivery::owner::Owner;
 
 const LOG_TARGET: &str = "catga_runtime::read::subscription::handover";
 
-/// How often a successor checks whether a returning subscriber has copied the successor's cursor.
+/// The polling interval while a successor waits for a returning predecessor to copy its cursor; see [`take_over`].
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What a link leads to.
 enum LinkTarget {
-    /// Another subscriber, whose work the subscriber with the link is to continue.
+    /// Another subscriber. The subscriber that has the link is to continue its work.
     Subscriber(Inheritance),
     /// A removal, which an operator has requested at the offset `at`.
     Removed { at: Offset },
@@ -67,7 +67,8 @@ pub(crate) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
     let journal = &*commands.node.journal;
     let keys = RecordKeys::of(subscription.name);
 
-    // A subscriber that has not moved its cursor may be returning from a rollback over several renames.
+    // A subscriber that has not moved its cursor may have been brought back by a rollback. Its work may have been
+    // handed over several times since it last ran, so follow the whole chain of successors.
     let is_new = recorder.progress.is_at_beginning();
     let follow_successor = if is_new { Follow::AllLinks } else { Follow::OneLink };
     let links = [(keys.successor, follow_successor), (keys.predecessor, Follow::OneLink)];
@@ -75,13 +76,14 @@ pub(crate) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
         apply_link(recorder, link_key, follow).await?;
     }
 
-    // A handover changes the names from which the keys of deliveries derive.
+    // Reload the former names, which a handover changes. An event that a predecessor may have attempted keeps the
+    // idempotency key that was derived from the predecessor's name.
     let former_names = FormerNames::read(journal, subscription.name).await?;
     owner.former_names.lock().insert(subscription.name, former_names);
 
     // A release may bring `mail` back beside `confirmations`. `mail` then begins at a copy of the cursor of
-    // `confirmations`, and would miss events if that cursor moved first. So `confirmations` waits here until the link
-    // of `mail` is gone.
+    // `confirmations`, and would miss events if that cursor moved first. So `confirmations` waits here until `mail` has
+    // made the copy, which deletes `mail`'s successor link.
     let own_names = subscription.cursor_names();
     for sibling in subscription.siblings() {
         if own_names.contains(&sibling.as_str()) {
@@ -108,8 +110,8 @@ pub(crate) async fn was_handed_over(
     Ok(matches!(target, Some(LinkTarget::Subscriber(_))))
 }
 
-/// Lets the subscriber of `recorder` continue the work to which its link `link_key` leads, and deletes the link in the
-/// same effect. Does nothing if there is no such link.
+/// Follows the link `link_key`, lets `recorder`'s subscriber continue the work that is found there, and deletes the
+/// link in the same effect. Does nothing if there is no such link.
 async fn apply_link(
     recorder: &mut Recorder<'_>,
     link_key: StreamName,
@@ -124,8 +126,8 @@ async fn apply_link(
     let mut writes = Writes::default();
     match resolve_link(journal, subscriber, &link_key, follow).await {
         Ok(Some(LinkTarget::Removed { at })) => continue_after_removal(subscriber, &mut next, at),
-        // This program has both names, so each keeps its records. All links are followed only for a subscriber that
-        // returns after a handover, and that subscriber begins at the position of its successor.
+        // This program has both names, so each keeps its own records. `AllLinks` means that this subscriber is
+        // returning after it was handed over. It then starts at its successor's position.
         Ok(Some(LinkTarget::Subscriber(sibling)))
             if subscription.siblings().contains(&sibling.name) =>
         {
@@ -156,8 +158,9 @@ async fn apply_link(
                 writes.delete(RecordKeys::of(name).successor);
             } else {
                 tracing::info!(target: LOG_TARGET, subscriber, predecessor = name, "taking over a subscriber");
-                // `requests_upto` is not kept current while the queue is empty. Requests to retry or discard the
-                // inherited dead letters count from the handover on.
+                // `requests_upto` says how far operators' retry and discard requests have been read, and is stale while
+                // the queue is empty. Set it so that all requests since the handover apply to the inherited dead
+                // letters.
                 if next.queue().is_empty() {
                     next.requests_upto = link.offset;
                 }
@@ -168,8 +171,9 @@ async fn apply_link(
         }
         // The linked subscriber has no cursor any more, so there is nothing to continue.
         Ok(None) => {}
-        // A subscriber with progress of its own goes on without the handover, and the health keeps reporting the
-        // predecessor. A new subscriber fails in the next arm instead, since it could repeat the predecessor's work.
+        // The linked subscriber's records are unreadable. If this subscriber has progress of its own, it goes on
+        // without the handover, and the health keeps reporting the predecessor. A new subscriber fails in the next arm
+        // instead, since it could repeat the predecessor's work.
         Err(fault) if fault.code() == FaultCode::Unreadable && !next.is_at_beginning() => {
             tracing::error!(target: LOG_TARGET, subscriber, %fault, "cannot take over a subscriber");
         }
@@ -190,14 +194,15 @@ fn continue_after_removal(subscriber: &str, progress: &mut SubscriberProgress, r
     let is_new = progress.is_at_beginning();
     progress.reach(removed_at);
     if is_new {
-        // The skipped events were not processed, so the subscriber must still count as new. On a balanced node, only a
-        // new subscriber pauses before it repeats the work of another name.
+        // Move the beginning too, so that the subscriber still counts as new: it has processed none of the skipped
+        // events. A subscriber pauses if it might repeat the work of another name, but on a balanced node it does so
+        // only while it is new.
         progress.coverage.began = Some(removed_at);
     }
 }
 
-/// Finds what the link `link_key` of `subscriber` leads to. None if there is no such link, or if it leads neither to a
-/// cursor nor to a removal.
+/// Finds what the link `link_key` of `subscriber` leads to. `None` if there is no such link, or if it leads neither to
+/// a cursor nor to a removal.
 async fn resolve_link(
     journal: &dyn Journal,
     subscriber: &str,
@@ -243,8 +248,8 @@ async fn resolve_link(
     Ok(None)
 }
 
-/// The writes that delete all records of `subscriber` but its links. Their condition is that the subscriber has not run
-/// since its cursor was written at `cursor_at`.
+/// The writes that delete all of `subscriber`'s records except its links. They succeed only if its cursor is unchanged
+/// since `cursor_at`, which shows that the subscriber has not run in the meantime.
 pub(super) async fn removal_writes(
     journal: &dyn Journal,
     subscriber: &str,
@@ -253,8 +258,8 @@ pub(super) async fn removal_writes(
     let keys = RecordKeys::of(subscriber);
     let mut writes = Writes::default();
 
-    // The cursor says how many records with changes of the dead letters exist. An unreadable cursor must not prevent
-    // the removal, so it counts as having none.
+    // Changes to the dead-letter queue are stored in numbered records, and the cursor record has their count. If the
+    // cursor is unreadable, assume zero, so that the removal still works.
     let record = journal.record(&keys.cursor).await?;
     let stored = record.and_then(|record| keys.decode_cursor(&record.value).ok());
     for number in 0..stored.map_or(0, |stored| stored.changes) {

@@ -1,8 +1,11 @@
 //! Merges the records of a predecessor into those of its successor, in a [handover](super::handover).
 //!
-//! When the subscriber `mail` is handed over to `confirmations`, both may have processed events already. Afterwards an
-//! event counts as processed if either of them has processed it. `confirmations` also gets the dead letters of `mail`,
-//! the types of events that `mail` took, and the ranges of events whose idempotency keys derive from the name `mail`.
+//! When the subscriber `mail` (the predecessor) is handed over to `confirmations` (the successor), both may have
+//! processed events already. Afterwards an event counts as processed if either of them has processed it.
+//! `confirmations` also gets the dead letters of `mail`, the types of events that `mail` took, and the ranges of events
+//! whose idempotency keys derive from the name `mail`.
+//!
+//! This file also checks whether a handover would lose an event.
 
 use std::sync::Arc;
 
@@ -44,8 +47,8 @@ impl Inheritance {
 
     /// Finds the first event that a handover to `successor` would lose.
     ///
-    /// An event is lost if the predecessor has yet to deliver it, and the successor has passed it without taking its
-    /// type. `has_passed` says whether the successor has passed a position.
+    /// An event is lost if the predecessor has not delivered it, and the successor's cursor has already skipped it
+    /// because the successor does not take its type. `has_passed` says whether the successor has passed a position.
     pub(super) async fn first_passed_over(
         &self,
         journal: &dyn Journal,
@@ -55,7 +58,7 @@ impl Inheritance {
         let predecessor_events = EventNames::read(journal, &self.name).await?;
         let successor_events = EventNames::read(journal, successor).await?;
         let Some(successor_since) = EventNames::recorded_at(journal, successor).await? else {
-            // No owner has run the successor yet.
+            // The successor has never run, so it has skipped nothing.
             return Ok(None);
         };
         if successor_events.takes_all_of(&predecessor_events) {
@@ -78,8 +81,8 @@ impl Inheritance {
 
     /// Moves the subscriber of `owner` past everything that the predecessor has processed.
     ///
-    /// This usually changes the cursor in `next`, and returns no writes. The position of an inbox consists of its
-    /// offsets in a topic instead, and the returned writes move these offsets.
+    /// This usually changes the cursor in `next`, and returns no writes. An inbox is different: its position is its
+    /// offsets in a broker's topic, and the returned writes move these offsets.
     pub(super) async fn take_position(
         &self,
         owner: &Owner,
@@ -112,9 +115,9 @@ impl Inheritance {
         let mut writes = recorder.names.writes(successor);
         writes.append(self.merged_former_names(recorder).await?.writes(successor));
 
-        // An inbox records each failed message as an event, and makes it a dead letter when its cursor gets there. It
-        // ignores the failed messages of other inboxes. So the successor must get those of the predecessor here, even
-        // if its cursor has passed them.
+        // An inbox records each failed message as an event, and makes it a dead letter when its cursor reaches that
+        // event. The predecessor may have failed messages that its cursor never reached. Add their dead letters here:
+        // the successor would never do so itself, since an inbox ignores the failed messages of other inboxes.
         let is_inbox = subscription.target.inbox().is_some();
         let mut inherited = self.progress.queue().clone();
         if is_inbox {
@@ -123,7 +126,8 @@ impl Inheritance {
             }
         }
 
-        // The successor inherits no dead letter or parked event that it has processed or queued itself.
+        // Drop each inherited dead letter or parked event that the successor has already processed, or has in its own
+        // queue.
         for entry in &mut inherited.entries {
             let StreamEntry { stream, dead_letter, parked, .. } = Arc::make_mut(entry);
             let is_needed = |position| {
@@ -135,15 +139,16 @@ impl Inheritance {
         }
         next.queue_mut().inherit(inherited);
 
-        // The position comes last, because the loop above needs to know what the successor alone has processed.
+        // Move the position last, because the loop above needs to know what the successor alone has processed.
         writes.append(self.take_position(owner, next).await?);
         Ok(writes)
     }
 
-    /// The names from which the keys of events derive after the handover.
+    /// Works out which subscriber name each event's idempotency key uses after the handover.
     ///
     /// A failed event of the successor keeps the successor's name. Any other event that the predecessor may have
-    /// attempted keeps the predecessor's name. The order of the steps matters, since an event keeps its first name.
+    /// attempted keeps the predecessor's name. The order of the steps matters, since the first range that is added for
+    /// an event decides its name.
     async fn merged_former_names(&self, recorder: &Recorder<'_>) -> Result<FormerNames, Fault> {
         let Owner { subscription, commands, .. } = recorder.owner;
         let journal = &*commands.node.journal;
@@ -159,8 +164,8 @@ impl Inheritance {
         // The predecessor may have had predecessors itself.
         names.append(FormerNames::read(journal, &self.name).await?);
 
-        // The predecessor's range ends at the latest of three positions: its last possible attempt, the beginning of
-        // the successor, and its last processed event.
+        // Add the range of events that keep the predecessor's name. It ends at the latest of three positions: the
+        // predecessor's last possible attempt, its last processed event, and the offset at which the successor began.
         let attempted_until = turns::attempted_until(recorder, &self.name, &self.progress).await?;
         let successor_began = successor_progress.coverage.began;
         let mut end = Cursor::at(attempted_until.max(successor_began).unwrap_or_default());

@@ -1,14 +1,15 @@
 //! Pauses a subscriber before it repeats work that it may have done under another name.
 //!
 //! Suppose a release renames the subscriber `mail` to `confirmations`. Until an operator hands `mail` over, nothing in
-//! the journal relates the two names. So `confirmations` suspects every subscriber that has a cursor in the journal and
-//! is missing from its program, unless one program has had both names. If such a subscriber may have processed an event
-//! that `confirmations` would get, `confirmations` pauses. An operator ends the pause by handing `mail` over, by
-//! removing it, or by resuming `confirmations`.
+//! the journal relates the two names. So `confirmations` treats as a possible former name every subscriber that has a
+//! cursor in the journal but is missing from this program. The exception is a name that once ran in the same program as
+//! `confirmations`. If a possible former name may have processed an event that `confirmations` would get,
+//! `confirmations` pauses. An operator ends the pause by handing `mail` over, by removing it, or by resuming
+//! `confirmations`.
 //!
-//! On balanced nodes, two releases can run both names at once. There the newer name pauses before its first event,
-//! unless the older name belongs to another program. An inbox on such a node pauses if the other inbox takes one of its
-//! commands from the same topic.
+//! On *balanced* nodes, subscribers run on any node and not just on the leader, so two releases can run both names at
+//! once. There the newer name pauses before its first event, unless the older name belongs to another program. If the
+//! two names are inboxes, the test there is whether they read the same topic and have a command in common.
 
 use std::time::Duration;
 
@@ -50,13 +51,15 @@ pub(crate) async fn settle(recorder: &mut Recorder<'_>) -> Result<(), StopReason
                 unless(subscription.resumed.notified(), commands.node.host.sleep(POLL_INTERVAL));
             let is_resumed = race(owner.stopped(), resting(work, wait)).await?.is_none();
             if is_resumed {
-                // The operator says that the two are unrelated. That is recorded, so that no later owner pauses again.
+                // By resuming, the operator says that the two names are unrelated. Record that, so that the subscriber
+                // does not pause again after a restart or on another node.
                 recorder.names.add_distinct(other);
                 let writes = recorder.names.writes(name);
                 recorder.record_with(writes, recorder.progress.clone()).await?;
             }
 
-            // On balanced nodes `other` keeps running during the pause, and may have attempted any event up to now.
+            // Move `idle_until`, the offset up to which `other` may have attempted events, to the present. On balanced
+            // nodes, `other` keeps running during the pause.
             recorder.idle_until = commands.node.journal.applied().get();
             take_over(recorder).await?;
         }
@@ -96,18 +99,20 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
         let may_be_same = match other_topic {
             // On balanced nodes, different programs may read one topic, each for its own commands.
             Some(topic) => balance.is_none() || topic.shares_command(inbox),
-            // An earlier build of Catga has not recorded the topic. Then only an inbox without offsets is suspected.
+            // Earlier builds of Catga did not record the topic. Assume a rename only if this inbox has no offsets yet,
+            // and no other node runs `other`.
             None => ahead.is_new && !other_runs,
         };
-        // Neither inbox may have read a message yet. Another balanced node may then be waiting for the first message as
-        // `other`, even before this node learns of it. So the newer inbox pauses.
+        // On balanced nodes, the newer inbox pauses even if neither has read a message yet. Another node may be running
+        // `other` and waiting for the first message, without this node knowing of it yet.
         let may_compete =
             balance.is_some() && other_topic.is_some() && ahead.is_new && other_is_older;
         let other_is_ahead = !ahead.writes.records.is_empty();
         return Ok(may_be_same && (may_compete || other_is_ahead));
     }
 
-    // On a balanced node, a subscriber pauses only before its first event, and never for another program.
+    // On a balanced node, a subscriber pauses only before its first event, and never because of a subscriber that
+    // belongs to another program.
     if let Some(balance) = balance
         && (!own_progress.is_at_beginning() || balance.directory.is_of_another_program(other))
     {
@@ -127,7 +132,8 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
         return Ok(!other_progress.is_at_beginning() || other_is_older);
     }
 
-    // `other` may also have attempted events after its cursor. Only a handover lets those keep their idempotency keys.
+    // Also count the events after `other`'s cursor that it may have attempted without finishing. Without a handover,
+    // they would be delivered again with different idempotency keys.
     let mut other_ranges = other_progress.ranges();
     if let Some(until) = turns::attempted_until(recorder, other, &other_progress).await? {
         let after = other_progress.cursor.upto;

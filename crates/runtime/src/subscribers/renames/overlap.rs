@@ -1,9 +1,10 @@
-//! Reports a subscriber on a balanced node that may be repeating the work of a subscriber that no node runs.
+//! Reports a subscriber that may be repeating the work of another subscriber, which no node runs any more. This
+//! concerns only *balanced* nodes, where subscribers run on any node and not just on the leader.
 //!
 //! Suppose `confirmations` gets events that `mail` has processed, and no node runs `mail` any more. Perhaps `mail` was
 //! renamed, and customers get two mails. But balanced nodes can run different programs, so `mail` may also belong to
 //! another program that is down. Therefore `confirmations` does not [pause](super::other_names), and the health only
-//! has the finding `subscribers-overlap`.
+//! reports the finding `subscribers-overlap`.
 
 use catga_core::Fault;
 use catga_journal::Journal;
@@ -23,8 +24,8 @@ pub(super) struct Overlap {
 }
 
 impl Overlap {
-    /// Returns the overlap of `own` and `other`, if they may be one subscriber under two names, and both cursors have
-    /// passed a common part of the journal.
+    /// Returns the overlap of `own` and `other`, if they may be one subscriber under two names, and some part of the
+    /// journal has been processed by both.
     pub(super) async fn find(
         journal: &dyn Journal,
         own: &str,

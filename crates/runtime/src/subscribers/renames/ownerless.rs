@@ -5,7 +5,9 @@
 //! finding `subscriber-without-owner` until `mail` runs again, or an operator hands it over or removes it.
 //!
 //! The finding is built without reading the journal. For that, a background task keeps a list of the cursors whose
-//! subscribers this node lacks, in [`ForeignCursors`].
+//! subscribers are missing from this node's program, in [`ForeignCursors`].
+//!
+//! This file also reports *overlaps*: a subscriber of this node may be repeating the work of an ownerless one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,9 +48,10 @@ pub struct OwnerlessSubscriber {
 /// The subscribers that have a cursor in the journal and are missing from this node's program, as last read.
 #[derive(Debug, Default)]
 pub(crate) struct ForeignCursors {
-    /// Not all of these are ownerless: another balanced node may run some of them.
+    /// Not all of these are ownerless: under balanced execution, subscribers run on any node, so a peer may run some of
+    /// them.
     subscribers: Mutex<Vec<OwnerlessSubscriber>>,
-    /// Their overlaps with the subscribers of this node. Empty unless the node is balanced.
+    /// The overlaps between this node's own subscribers and those in `subscribers`. Empty unless the node is balanced.
     overlaps: Mutex<Vec<Overlap>>,
 }
 
@@ -57,7 +60,8 @@ impl SubscriberAdmin<'_> {
     pub(crate) async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
         let journal = self.commands.node.current_journal().await?;
         let subscriptions = self.subscriptions;
-        // The cursor of a `past_name` is in use too, although no subscriber has that name.
+        // A subscriber's method may declare a `past_name`, to continue from the cursor of an earlier subscriber. That
+        // cursor is in use too, although no subscriber has its name.
         let is_in_use = |name: &str| {
             subscriptions.runs_on_any_node(name, self.commands)
                 || subscriptions.recorded_names().any(|own| own == name)
@@ -117,8 +121,8 @@ impl Subscriptions {
 
     /// The findings about ownerless subscribers, and about their [overlaps](Overlap) with subscribers that run here.
     pub(crate) fn ownerless_findings(&self, commands: &Commands) -> Vec<Finding> {
-        // Only the leader reports cursors in the journal. Unless the nodes are balanced, the leader runs all
-        // subscribers with such a cursor, so it does not matter which ones a follower lacks.
+        // Only the leader reports ownerless cursors in the journal. Without balanced execution it runs all cluster-wide
+        // subscribers, so a subscriber that is missing only on a follower is not ownerless.
         let mut ownerless = self.foreign.subscribers.lock().clone();
         ownerless.retain(|foreign| {
             commands.node.leads() && !self.runs_on_any_node(&foreign.name, commands)
@@ -175,7 +179,8 @@ async fn find_overlaps(
 ) -> Vec<Overlap> {
     let mut overlaps = Vec::new();
     for subscription in own {
-        // An inbox, and any subscriber on a node that is not balanced, pauses before it repeats work.
+        // Skip an inbox, and every subscriber if the node is not balanced. These pause before they would repeat
+        // another's work, so there is no overlap to report.
         if commands.balancer.balance.is_none() || subscription.target.inbox().is_some() {
             continue;
         }
@@ -202,7 +207,8 @@ async fn read_subscribers_except(
     is_excluded: &(dyn Fn(&str) -> bool + Sync),
 ) -> Result<Vec<OwnerlessSubscriber>, Fault> {
     let mut found = Vec::new();
-    // A backend that implements no journal time cannot list records by their prefix either.
+    // Return an empty list if the backend cannot list records by prefix. Such a backend has no journal time either,
+    // which is how it is recognized.
     if journal.time_ms().is_none() {
         return Ok(found);
     }

@@ -1,15 +1,17 @@
-//! Joins several subscribers with `each = "cluster"` into one, whose methods name them as their `past_name`.
+//! Joins several subscribers with `each = "cluster"` into one. Each of its methods names the subscriber that it came
+//! from, in the option `past_name`.
 //!
 //! Suppose `mail` takes `order.placed`, and `tracking` takes `order.shipped`. A release joins them into the subscriber
 //! `confirmations`, whose two methods have `past_name = "mail"` and `past_name = "tracking"`.
 //!
-//! Unlike in a handover, `mail` and `tracking` keep their cursors in the journal, and each cursor still says which
-//! events of its method are processed. The node that delivers the events (the owner) reads from the earliest cursor,
-//! and skips an event if the cursor of its method has passed it. Each effect of the owner advances all cursors that the
-//! owner has caught up with, on condition that no cursor has changed.
+//! `mail` and `tracking` keep their cursors in the journal, unlike in a *handover*, which moves a cursor to a new name.
+//! Each cursor still says which events of its method are processed. The node that delivers the events (the owner) reads
+//! from the earliest cursor, and skips an event if the cursor of its method has passed it. Whenever the owner records
+//! its progress, it advances each cursor that it has caught up with. That write succeeds only if nobody else has
+//! changed any of the cursors.
 //!
 //! So a node with the former release can run `mail` and `tracking` again at any time, as in a rolling release or after
-//! a rollback. Only their dead letters move to `confirmations`.
+//! a rollback. Their dead letters, however, move to `confirmations`.
 
 use std::mem;
 
@@ -35,11 +37,11 @@ pub(crate) type Join =
 /// The cursors of a subscriber's past names.
 #[derive(Default)]
 pub(crate) struct PastCursors {
-    /// The past names that have a cursor in the journal. A method whose past name has none uses the subscriber's own
-    /// cursor.
+    /// The past names that have a cursor in the journal. If a method's past name has no cursor, the method uses the
+    /// subscriber's own cursor.
     all: Vec<PastCursor>,
-    /// The progress of the subscriber's own name. It is kept here while the recorder's progress is
-    /// [shared](Self::share) by all names, and is none otherwise.
+    /// The progress under the subscriber's current name. It is kept here while the recorder holds the
+    /// [shared](Self::share) progress of all names, and is `None` otherwise.
     own: Option<SubscriberProgress>,
 }
 
@@ -78,16 +80,18 @@ pub(crate) fn join<'a>(
                 return Err(Fault::new(FaultCode::WrongState, message));
             }
 
-            // Each type of event stays in the record of one name, so that a later release cannot drop the type
-            // unnoticed. That name is the past name, unless its record is known to lack the type.
+            // The journal lists the event types of each name (`EventNames`), so that a later release cannot drop a type
+            // unnoticed. List each type under only one name: leave it to the past name, unless that name's list is
+            // known to lack it.
             for event in past.events(subscription) {
                 if !past_events.lacks(event) {
                     recorder.names.leave_out(event);
                 }
             }
 
-            // The previous owner may have had a release without this `past_name`, and have delivered these types with
-            // the subscriber's own cursor. The past cursor then catches up, or those events would be repeated.
+            // The previous owner may have run a release without this `past_name`, and so tracked these types with the
+            // subscriber's own cursor. In that case advance the past cursor too, or those events would be delivered
+            // again.
             let own = &mut recorder.progress;
             let has_left_own_cursor = |event| stored.takes(event) && !recorder.names.takes(event);
             if past.events(subscription).any(has_left_own_cursor) {
@@ -95,15 +99,17 @@ pub(crate) fn join<'a>(
             }
 
             if !past.progress.queue().is_empty() {
-                // `requests_upto` is not kept current while the queue is empty. Requests to retry or discard the moved
-                // dead letters count from the start of this owner on.
+                // `requests_upto` says how far operators' retry and discard requests have been read, and is stale while
+                // the queue is empty. Set it so that all requests since this owner began apply to the moved dead
+                // letters.
                 if own.queue().is_empty() {
                     own.requests_upto = recorder.idle_until;
                 }
                 own.queue_mut().merge(mem::take(past.progress.queue_mut()));
             }
 
-            // The past name may once have been the successor in a handover, whose events keep their keys.
+            // The past name may itself have taken over a renamed subscriber. Load its former names, so that an event
+            // that was first attempted under one of them keeps its idempotency key.
             let former_names = FormerNames::read(owner.journal(), name).await?;
             owner.former_names.lock().insert(name, former_names);
             recorder.past.all.push(past);
@@ -113,24 +119,25 @@ pub(crate) fn join<'a>(
 }
 
 impl PastCursor {
-    /// The types of events of those methods of `subscription` that have this past name.
+    /// The event types that `subscription` takes in its methods with this `past_name`.
     fn events(&self, subscription: &Subscription) -> impl Iterator<Item = &'static str> {
         let methods = subscription.methods().iter();
         let continuing = methods.filter(|method| method.past_name == Some(self.name));
         continuing.flat_map(|method| method.events).copied()
     }
 
-    /// Why the subscriber of `recorder` cannot continue this past name, or none if it can. `past_events` are the types
-    /// of events that are recorded for the past name.
+    /// Why the subscriber of `recorder` cannot continue this past name, or `None` if it can. `past_events` are the
+    /// types of events that are recorded for the past name.
     fn obstacle(&self, recorder: &Recorder<'_>, past_events: &EventNames) -> Option<String> {
         let Owner { subscription, commands, .. } = recorder.owner;
         if runs_on_balanced_node(commands, self.name) {
             return Some("another node still runs it; start the same release there".to_owned());
         }
 
-        // A long queue stores the events that wait behind a dead letter as ranges of a stream. After the join, such a
-        // range would also include the events of the other names. If one effect wrote both cursors, the names have been
-        // joined already.
+        // A long queue stores the events that wait behind a dead letter as ranges: "all of the subscriber's events in
+        // this stream from A to B". After the join, such a range would wrongly include the other names' events, so
+        // refuse to join. The check is skipped if the join has already happened, which shows in both cursors having
+        // been written by one effect.
         let has_ranges =
             self.progress.queue().has_ranges() || recorder.progress.queue().has_ranges();
         let is_joined_already = recorder.fence == Some(self.fence);
@@ -140,7 +147,8 @@ impl PastCursor {
             return Some(why.to_owned());
         }
 
-        // If the past name took a type that no method continues, its cursor would pass those events undelivered.
+        // Refuse to join if the past name took a type of event that no method continues. Its cursor would pass those
+        // events without delivering them.
         let is_continued = |name: &str| self.events(subscription).any(|event| event == name);
         let dropped = past_events.current().find(|name| !is_continued(name))?;
         Some(format!(
@@ -156,8 +164,8 @@ impl PastCursors {
         self.all.len()
     }
 
-    /// Turns `progress`, which is that of the subscriber's own name, into the shared progress of all names. The shared
-    /// cursor begins at the earliest cursor that one of the `methods` uses.
+    /// Replaces `progress`, which belongs to the subscriber's current name, with one progress that all names share. The
+    /// shared cursor begins at the earliest cursor that one of the `methods` uses.
     pub(crate) fn share(&mut self, progress: &mut SubscriberProgress, methods: &[Method]) {
         if self.all.is_empty() {
             return;
@@ -166,16 +174,16 @@ impl PastCursors {
 
         let in_use = methods.iter().filter_map(|method| self.progress_of(method.past_name));
         progress.cursor = in_use.clone().map(|used| used.cursor).min().unwrap_or_default();
-        // What one name has processed ahead says nothing about the events of other names, so the shared cursor must not
-        // jump over it. `has_passed` skips those events one by one instead.
+        // Drop the processed ranges ahead of the cursor. Each is valid for only one name, so jumping over it would lose
+        // the other names' events. `has_passed` skips the processed events one by one instead.
         progress.coverage.ahead.clear();
         for used in in_use {
             progress.note_skipped_until(used.end());
         }
     }
 
-    /// Reverses [`share`](Self::share): each name catches up with the shared `progress`, which then is that of the
-    /// subscriber's own name again. A handover needs this, since it concerns only the own name.
+    /// Reverses [`share`](Self::share): advances each name's cursor to the shared `progress`, and then puts the current
+    /// name's position back into `progress`. A handover needs this, since it concerns only the current name.
     pub(crate) fn unshare(&mut self, progress: &mut SubscriberProgress) {
         let Some(mut own) = self.own.take() else { return };
         for past in &mut self.all {
@@ -197,8 +205,8 @@ impl PastCursors {
     /// The writes have one condition for each past name: that its cursor is unchanged.
     pub(crate) fn writes(&self, next: &mut SubscriberProgress, keys: &RecordKeys) -> Writes {
         let mut writes = if let Some(mut own) = self.own.clone() {
-            // The subscriber's records need the dead letters of `next`, but the position of the own name. So `next` has
-            // that position while the writes are built.
+            // The current name's records must combine the dead letters of `next` with that name's own position. So swap
+            // this position into `next` while the writes are built.
             own.follow(next);
             next.swap_position(&mut own);
             let writes = next.take_writes(keys);
@@ -224,14 +232,14 @@ impl PastCursors {
     pub(crate) fn adopt(&mut self, offset: Offset) {
         for past in &mut self.all {
             past.fence = offset;
-            // This marks the progress as recorded, which `writes` did only for a copy. Otherwise each later effect
-            // would delete the moved dead letters of the past name again.
+            // Called only for its side effect, which marks the progress as recorded; `writes` did that only on a clone.
+            // Otherwise every later effect would again delete the past name's dead letters, which have already moved.
             past.progress.take_writes(&past.keys);
         }
     }
 
-    /// The progress for a method with this `past_name`: that of the past name if it has a cursor, and otherwise that of
-    /// the subscriber's own name. The latter is none unless the progress is shared.
+    /// The progress that applies to a method with this `past_name`: the past name's progress if that name has a cursor,
+    /// and `self.own` otherwise. `self.own` is `None` unless the progress is shared.
     fn progress_of(&self, past_name: Option<&str>) -> Option<&SubscriberProgress> {
         let past = self.all.iter().find(|past| Some(past.name) == past_name);
         past.map(|past| &past.progress).or(self.own.as_ref())

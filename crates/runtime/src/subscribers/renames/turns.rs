@@ -1,12 +1,14 @@
 //! Records which of two names of a subscriber has delivered last.
 //!
-//! A cursor shows only finished deliveries. When `mail` is renamed to `confirmations`, `mail` may have been stopped in
-//! the middle of an event after its cursor, and that event must keep its idempotency key. After a rollback, the same
-//! holds for `confirmations`. So a handover must know which name has delivered last.
+//! A cursor shows only finished deliveries. Suppose that `mail` is stopped in the middle of a delivery, and renamed to
+//! `confirmations`. That event is delivered again, and must keep the idempotency key that it had under `mail`. A
+//! rollback has the same problem in reverse. So a handover must know which name has delivered last. The same fact helps
+//! to decide whether a renamed subscriber pauses until the handover: it pauses if it would otherwise repeat an event
+//! that its old name may have attempted.
 //!
-//! That a name has been started proves nothing, since it may have paused at once. Instead, a subscriber *takes the
-//! turn* just before it delivers events that another name takes too: it writes its record of
-//! [former names](super::former_names) again, unchanged. The name whose record has the higher offset has the turn.
+//! It is not enough to know which name was started last, since that one may have paused before its first event.
+//! Instead, a subscriber *takes the turn* just before it delivers events that another name takes too: it writes its
+//! record of [former names](super::former_names) again, unchanged. The name that wrote its record last *has the turn*.
 
 use catga_core::{Fault, Offset};
 use catga_journal::Journal;
@@ -21,7 +23,8 @@ use crate::subscribers::delivery::target::SubscriptionTarget;
 
 /// Takes the turn for the subscriber of `recorder`. `recorded` are all subscribers with a cursor in the journal.
 ///
-/// Nothing is written if none of them is a [rival](is_rival), or if this subscriber has the turn already.
+/// Nothing is written if none of them is a [rival](is_rival) (a subscriber that has taken the same events), or if this
+/// subscriber has the turn already.
 pub(crate) async fn take(
     recorder: &mut Recorder<'_>,
     recorded: &[String],
@@ -30,12 +33,12 @@ pub(crate) async fn take(
     let journal = &*commands.node.journal;
     let name = subscription.name;
     for other in recorded {
-        // Another subscriber of the same program is not this subscriber under another name.
+        // Skip this subscriber and the program's other subscribers. Those are separate ones, not this one renamed.
         if other == name || subscription.siblings().contains(other) {
             continue;
         }
-        // A node with an outdated release delivers nothing, so it must not claim the turn. The offsets are equal if
-        // neither name has taken the turn yet.
+        // A node whose release is too old for the journal delivers nothing, so it must not claim the turn. The
+        // comparison uses `>=` because both sides are `None` if neither name has taken the turn yet.
         if commands.releases.outdated().is_none()
             && is_rival(recorder.owner, other).await?
             && turn_taken_at(journal, other).await? >= turn_taken_at(journal, name).await?
@@ -50,7 +53,7 @@ pub(crate) async fn take(
 
 /// The offset up to which the subscriber `other` may have attempted events that its cursor does not show.
 ///
-/// None if `other` is no [rival](is_rival), or if the subscriber of `recorder` has delivered after `other` did.
+/// `None` if `other` is no [rival](is_rival), or if the subscriber of `recorder` has delivered after `other` did.
 pub(super) async fn attempted_until(
     recorder: &Recorder<'_>,
     other: &str,
@@ -68,22 +71,23 @@ pub(super) async fn attempted_until(
     let own_turn = turn_taken_at(journal, name).await?;
     let other_was_last = match (other_turn, own_turn) {
         (Some(other_turn), own_turn) => {
-            // On balanced nodes both names can run at once. So this subscriber may have delivered during the turn of
-            // `other`, which shows in a cursor that has moved to that turn or beyond.
+            // Under balanced execution, two nodes can run both names at once. So this subscriber may have delivered
+            // after `other` took the turn. That is the case if its cursor has moved to that offset or beyond.
             let has_delivered_since =
                 !own_progress.is_at_beginning() && own_progress.cursor.upto >= other_turn;
             Some(other_turn) > own_turn && !has_delivered_since
         }
         (None, Some(_)) => false,
-        // The first of the two names had no rival, and so delivered without taking the turn. `other` was that first
-        // name if this subscriber has not moved its cursor, and `other` is older or has moved its cursor.
+        // Neither name has taken the turn. A name delivers without taking it only while it has no rival, so at most the
+        // name that ran first has delivered. If this subscriber has moved its cursor, it is that name. Otherwise
+        // `other` counts as that name if it is the older one, or if it has moved its cursor.
         (None, None) => {
             let other_is_older = EventNames::recorded_at(journal, other).await?
                 < EventNames::recorded_at(journal, name).await?;
             own_progress.is_at_beginning() && (other_is_older || !other_progress.is_at_beginning())
         }
     };
-    // `other` may have run for as long as this subscriber was not delivering.
+    // `other` may have attempted any event up to the offset at which this subscriber began to deliver.
     Ok(other_was_last.then_some(recorder.idle_until))
 }
 
@@ -98,7 +102,7 @@ async fn is_rival(owner: &Owner, other: &str) -> Result<bool, Fault> {
     Ok(other_events.takes_any(subscription.events))
 }
 
-/// The offset at which `subscriber` last took the turn, or took over another subscriber. None if it has done neither.
+/// The offset at which `subscriber` last took the turn, or took over another subscriber. `None` if it has done neither.
 async fn turn_taken_at(journal: &dyn Journal, subscriber: &str) -> Result<Option<Offset>, Fault> {
     Ok(journal.record(&RecordKeys::of(subscriber).former_names).await?.map(|record| record.offset))
 }

@@ -19,8 +19,9 @@ use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::{PAGE, SIGNALLED};
 
-/// Pauses the subscriber of `recorder` once for each subscriber that it seems to continue, each time until an operator
-/// resumes it. `stored` has the types of events that the subscriber took before, as the journal has recorded them.
+/// Looks for other subscribers whose work `recorder`'s subscriber seems to continue. For each one that is found, the
+/// subscriber pauses until an operator resumes it. `stored` has the recorded types of events that the subscriber took
+/// before this release.
 pub(crate) async fn check(
     recorder: &mut Recorder<'_>,
     stored: &EventNames,
@@ -35,8 +36,9 @@ pub(crate) async fn check(
             continue;
         }
 
-        // This records the cursor, for which the start of the node waits, but not the new types of events. If the pause
-        // ends in a restart or a failover, the types therefore still look new, and the subscriber pauses again.
+        // Record the cursor before pausing, since the node's start waits for it. Do not record the new event types yet:
+        // after a restart or a failover during the pause, they must still look new, so that the subscriber pauses
+        // again.
         recorder.record().await?;
         subscription.cursor_recorded.advance(SIGNALLED);
 
@@ -52,7 +54,8 @@ pub(crate) async fn check(
     Ok(())
 }
 
-/// True if the subscriber of `recorder` gains a type of event from `other`, and might miss or repeat such an event.
+/// True if `recorder`'s subscriber now takes an event type that `other` used to take, and might miss or repeat such an
+/// event.
 ///
 /// Before this release, the subscriber took the types in `stored`, and last wrote its cursor at `own_cursor_at`.
 async fn is_undeclared_join(
@@ -85,14 +88,16 @@ async fn is_undeclared_join(
         return Ok(false);
     };
 
-    // Only a release with the `past_name` writes both cursors in one effect. If no such release ran last, the release
-    // with `other` may lead again and repeat events. That calls for a pause even if the cursors agree now.
+    // If one effect wrote both cursors, the previous release had `other` as a `past_name`. If not, pause even if the
+    // cursors agree now: a node whose release still runs `other` may become the leader again, and repeat events. Pause
+    // too if a balanced peer still runs `other`.
     let was_joined = own_cursor_at == Some(other_cursor_at);
     if !was_joined || runs_on_balanced_node(commands, other) {
         return Ok(true);
     }
 
-    // This release drops the `past_name`. That is safe unless only one of the two cursors has passed a gained event.
+    // This release drops the `past_name`. That is safe if the two cursors agree: each event of the moved types has been
+    // passed by both or by neither.
     let is_disputed = |event: &RecordedEvent| {
         let position = EventPosition::of(event);
         is_gained(&event.name) && own_progress.is_due(position) != other_progress.is_due(position)

@@ -1,8 +1,12 @@
 //! Decides whether a starting node needs a copy of a view, and gets a copy that is good enough.
 //!
-//! The node needs a copy if its stored view, plus the events that its journal still has, would not give the complete
-//! view. For example, a new member has no checkpoint of `sales`, and the events of old orders are forgotten. The copy
-//! comes either from a restored backup, or from the member that makes the best offer.
+//! A *copy* is a set of the view's files, taken at some offset. The node needs one if its own files, plus the events
+//! still in its journal, would not give the complete view. For example, a new member has no checkpoint of `sales`, and
+//! retention has forgotten the events of old orders.
+//!
+//! The copy comes either from a restored backup or from another member. Each member first sends an *offer*: the *proof*
+//! that its copy would have. A proof records which journal and which folds made a view, up to which offset, and whether
+//! the view is known to lack events. The node grades the offers, and downloads the best.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,11 +24,11 @@ use crate::views::stored_view::{Contents, CopyError, StoredView, on_thread};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::view_copies::need";
 
-/// The need for a copy of one view, which would be incomplete with the files of this node.
+/// A view for which this node needs a copy, because its own files and its journal would leave the view incomplete.
 pub(super) struct CopyNeed<'a> {
     node: &'a NodeContext,
     view: Arc<dyn StoredView>,
-    /// What this node has stored of the view; none if it has nothing usable.
+    /// The offset and the proof of this node's own files; `None` if it has no usable files for the view.
     own: Option<Contents>,
 }
 
@@ -33,30 +37,32 @@ pub(super) struct CopyNeed<'a> {
 enum Grade {
     /// The view would lack events.
     Incomplete,
-    /// The view would be complete, but may be wrong. For example, other folds have made the copy.
+    /// The view would be complete, but may be wrong. For example, the code of a fold has changed since the copy was
+    /// made.
     InDoubt,
-    /// The copy is from this journal and these folds, and no event is known to be missing.
+    /// The copy was made from this journal with the same folds as this node has, and no event is known to be missing.
     Proven,
 }
 
 /// A member's offer of a copy that this node could use.
 struct Offer<'a> {
     grade: Grade,
-    /// Among offers of the same grade, that of a follower is preferred, since a follower has less to do than the
-    /// leader.
+    /// Breaks ties between offers of the same grade: a follower is preferred, since it is less busy than the leader.
     is_from_follower: bool,
     fetch: Fetch<'a>,
 }
 
-/// The last offset of one incarnation of the journal that is part of this node's history.
+/// How much of one incarnation of the journal belongs to this node's history: the effects up to `offset`. Each restore
+/// from a backup begins a new *incarnation*, which keeps the former one's effects up to the end of that backup.
 struct IncarnationEnd {
     incarnation: u64,
     offset: Offset,
 }
 
 impl<'a> CopyNeed<'a> {
-    /// Returns none if the view needs no copy: either it needs no forgotten events, or this node's `own` files and the
-    /// events after them give the complete view. If the history cannot be read, a copy counts as needed.
+    /// Returns `None` if the view needs no copy: either it declares `needs_forgotten = false`, or this node's `own`
+    /// files and the events after them give the complete view. If the journal cannot be read to find that out, this
+    /// assumes that a copy is needed.
     pub(super) async fn of(
         node: &'a NodeContext,
         view: Arc<dyn StoredView>,
@@ -70,8 +76,9 @@ impl<'a> CopyNeed<'a> {
 
     /// Checks that the copy which a restore has left in `dir` is usable. `dir` is a child of the data directory.
     ///
-    /// Each restore begins a new incarnation of the journal, so the copy names an earlier incarnation. That incarnation
-    /// must have led to this one, and the copy must not go beyond the backup that was restored.
+    /// The copy may include only effects that this journal has too. For example, if the restored backup of incarnation
+    /// A ends at offset 100, a copy of A at offset 90 passes. A copy of A at offset 110 fails, and so does a copy of an
+    /// incarnation from which this journal does not descend.
     pub(super) async fn check_restored(&self, dir: &Path) -> Result<(), CopyError> {
         let copy = self.inspect(dir).await?;
         let journal = &*self.node.journal;
@@ -90,7 +97,8 @@ impl<'a> CopyNeed<'a> {
         for end in &earlier_restores {
             ends.push(IncarnationEnd { incarnation: end.incarnation, offset: end.offset });
         }
-        // The lineage may not have the latest restore yet. Until it does, the restore point describes that restore.
+        // Add the latest restore from the `RestorePoint` file that it has left in the data directory. `Lineage`, the
+        // journal's own list of restores, may not include that restore yet.
         if let Some(point) = restore_point {
             ends.push(IncarnationEnd { incarnation: point.from, offset: Offset(point.upto) });
         }
@@ -107,20 +115,21 @@ impl<'a> CopyNeed<'a> {
 
     /// Downloads the best copy that a member offers into `dir`.
     ///
-    /// A proven copy is downloaded at once. A worse one is taken only when no better offer can come: once all members
-    /// have answered, or at the time `wait_until`.
+    /// A copy graded [`Grade::Proven`] is downloaded at once. For a lower grade, this first waits for better offers:
+    /// until all members have answered, but no longer than `wait_until`.
     pub(super) async fn fetch(&self, dir: &Path, wait_until: Duration) -> Result<(), CopyError> {
         let node = self.node;
         let view = &*self.view;
-        // A view that is known to be incomplete gets here at every start, and must not delay each of them.
+        // Do not wait for silent members if the view is already known to be incomplete: that would delay every start.
         let wait_until = if lacks_events(self.own.as_ref()) { Duration::ZERO } else { wait_until };
-        // This node counts as having answered, so that it does not ask itself.
+        // The members that need not be asked again. This node is listed from the start, so that it does not ask itself.
         let mut answered = vec![node.name.clone()];
         let mut offers = Vec::new();
         let mut errors = Vec::new();
 
         loop {
-            // A silent member is asked again in the next round, so its error counts only in the last round.
+            // The errors of members that do not answer in this round. Those members are asked again, so only the last
+            // round's list goes into the final error.
             let mut errors_of_silent = Vec::new();
             for member in node.peers.as_ref().map(|peers| peers.members()).unwrap_or_default() {
                 if answered.contains(&member.name) {
@@ -141,7 +150,7 @@ impl<'a> CopyNeed<'a> {
             }
 
             let is_last_round = errors_of_silent.is_empty() || node.host.now() >= wait_until;
-            // The best offer comes last, where `pop_if` takes it.
+            // Sort from worst to best, since `pop_if` takes the last offer first.
             sort_by_key(&mut offers, |offer| (offer.grade, offer.is_from_follower));
             while let Some(offer) =
                 offers.pop_if(|offer| is_last_round || offer.grade == Grade::Proven)
@@ -170,7 +179,8 @@ impl<'a> CopyNeed<'a> {
     async fn download(&self, fetch: &Fetch<'_>, dir: &Path) -> Result<(), CopyError> {
         tracing::info!(target: LOG_TARGET, member = %fetch.member, "fetching {}", self.view.provenance());
         match fetch.download(dir).await {
-            // A member that restarts during the download loses its copy. A second download gets a new one.
+            // Try once more. The member may have restarted during the download, and lost the copy that it was sending.
+            // A second download makes it create a new copy.
             Err(CopyError::Unusable(_)) => fetch.download(dir).await?,
             downloaded => downloaded?,
         }
@@ -185,7 +195,8 @@ impl<'a> CopyNeed<'a> {
         on_thread(&*self.node.host, Box::pin(async move { view.inspect(&dir).await })).await
     }
 
-    /// Says how good `copy` is. Fails if this node cannot use the copy, or if its own files are no worse.
+    /// Says how good `copy` is. Fails if this node cannot use the copy, or if the copy is incomplete and the node
+    /// already has files of its own.
     async fn grade(&self, copy: &Contents) -> Result<Grade, CopyError> {
         let node = self.node;
         let provenance = self.view.provenance();
@@ -193,8 +204,8 @@ impl<'a> CopyNeed<'a> {
             Some(proof) if copy.offset > Offset::ZERO => proof,
             _ => return Err(unusable("it has stored nothing yet")),
         };
-        // This node's journal may only be lagging. It must catch up before it can tell whether it has the copy's
-        // effects.
+        // If the copy is ahead of this node's journal, let the journal catch up first. Otherwise a journal that merely
+        // lags would seem to lack the copy's effects.
         if node.journal.applied().get() < copy.offset {
             let head = node.confirmed_head(node.limits.deadline).await;
             head.map_err(|fault| CopyError::Unavailable(fault.to_string()))?;
@@ -202,7 +213,8 @@ impl<'a> CopyNeed<'a> {
 
         let grade = match provenance.origin(&*node.journal, copy.offset, Some(proof)).await {
             Origin::OtherJournal => return Err(unusable("it has effects that the journal lacks")),
-            // Such a table would prevent the start of this node.
+            // The fold for the event `name` was added or removed, and the copy is already past such an event. Reject
+            // the copy of a table, since a node refuses to start with it. A projection can go on as incomplete.
             Origin::OtherEvents(name) if provenance.is_table() => {
                 return Err(unusable(&format!("the fold of `{name}` was added or removed")));
             }
@@ -211,16 +223,17 @@ impl<'a> CopyNeed<'a> {
             Origin::Same if proof.doubt.is_none() => Grade::Proven,
             Origin::Same | Origin::OtherCode(_) => Grade::InDoubt,
         };
-        // An incomplete copy is accepted only by a node without files. That node would otherwise rebuild the view, and
-        // lack all forgotten events.
+        // Accept an incomplete copy only if this node has no files of its own. The copy then beats the alternative, a
+        // rebuild that would lack all forgotten events.
         if grade == Grade::Incomplete && self.own.is_some() {
             return Err(unusable("it is incomplete too"));
         }
         Ok(grade)
     }
 
-    /// Says whether `stored` and the later events in this node's journal give the complete view. Without `stored`, the
-    /// journal must have all events of the view. Returns none if the history cannot be read.
+    /// Says whether the view would be complete if this node started from the files `stored` and folded the later events
+    /// in its journal. If `stored` is `None`, the journal must still have all of the view's events. Returns `None` if
+    /// the journal cannot be read.
     async fn would_be_complete(&self, stored: Option<&Contents>) -> Option<bool> {
         let journal = &*self.node.journal;
         let stored_upto = stored.map_or(Offset::ZERO, |stored| stored.offset);

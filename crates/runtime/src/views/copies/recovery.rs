@@ -1,8 +1,9 @@
 //! Gives a starting node the views that it cannot rebuild completely.
 //!
-//! The start tries two sources of copies: first the backup that was just restored, and then the other members. To
-//! *adopt* a copy is to make it the node's stored view. All this happens before the views resume, so an adopted copy
-//! passes the same checks as the node's own files.
+//! A rebuild is incomplete if retention has forgotten some of the view's events. The node then needs a *copy* of the
+//! view's files. It tries two sources: first the backup that was just restored, and then the other members. To *adopt*
+//! a copy is to make it the node's stored view. All this happens before the views resume, so an adopted copy passes the
+//! same checks as the node's own files.
 //!
 //! If no copy is found, the view is rebuilt and has the finding `view-incomplete`. The next start tries again.
 
@@ -27,14 +28,14 @@ use crate::{StartFault, ViewStore};
 
 const LOG_TARGET: &str = "catga_runtime::upkeep::view_copies::recovery";
 
-/// How long a start waits for members that do not answer. It is bounded, since those members may be starting too, and
-/// waiting for this node.
+/// How long a start waits for members that do not answer. The wait must be limited: those members may be starting too,
+/// and be waiting for this node in turn.
 const MEMBERS_WAIT: Duration = Duration::from_secs(15);
 
 /// The stored views of a starting node, which copies may replace.
 pub(crate) struct Recovery {
     node: Arc<NodeContext>,
-    /// None if the node has no data directory. It then adopts nothing.
+    /// `None` if the node has no data directory. It then adopts nothing.
     data_dir: Option<PathBuf>,
     projections: Vec<Arc<ProjectionFiles>>,
     tables: Vec<Arc<TableFile>>,
@@ -86,7 +87,7 @@ impl Recovery {
         }
     }
 
-    /// Ends the recovery, and returns the views for the running node to copy.
+    /// Ends the recovery, and returns the views, so that the running node can make copies of them.
     pub(crate) fn into_views(self) -> Vec<Arc<dyn StoredView>> {
         let projections = self.projections.into_iter().map(|files| files as Arc<dyn StoredView>);
         let tables = self.tables.into_iter().map(|file| file as Arc<dyn StoredView>);
@@ -108,8 +109,9 @@ impl Recovery {
 
     /// Downloads copies from other members, and adopts them.
     ///
-    /// The node must have withdrawn the report of its readers' progress. Retention then forgets no further event, so a
-    /// copy cannot become outdated during its download.
+    /// Call `withdraw_report` first, which deletes this node's report of how far its views and subscribers have read.
+    /// Without that report, retention forgets no further event, so the events after a copy's offset stay in the journal
+    /// during the download.
     pub(crate) fn fetch<'a>(
         &'a self,
         table_projectors: &'a mut Vec<TableProjector>,
@@ -126,8 +128,7 @@ impl Recovery {
 
     /// Adopts a copy from `supply` for each view that needs one. The copies are in `dir`, or are downloaded into it.
     ///
-    /// `table_projectors` has the projector of each of `self.tables`, in the same order. If a table adopts a copy, its
-    /// projector is replaced.
+    /// `table_projectors[i]` is the projector of `self.tables[i]`. If a table adopts a copy, its projector is replaced.
     async fn recover(
         &self,
         supply: Supply,
@@ -147,7 +148,8 @@ impl Recovery {
             if !self.may_have_copy(&**file, supply, &dir).await? {
                 continue;
             }
-            // A table with effects that the journal has lost is never replaced: its rows may be their last trace.
+            // Never replace a table that has folded effects which the journal has since lost: its rows may be the last
+            // trace of those effects.
             if !self.fits_journal(own.as_ref()).await {
                 continue;
             }
@@ -182,7 +184,8 @@ impl Recovery {
         let host = &*self.node.host;
         let files_to_read = files.clone();
         let own = on_thread(host, Box::pin(async move { files_to_read.own_contents() })).await?;
-        // The start would not use a checkpoint with effects that the journal has lost, so that counts as no checkpoint.
+        // Ignore the node's checkpoint if it includes effects that the journal has since lost. The projection would not
+        // resume from it anyway.
         let own = if self.fits_journal(own.as_ref()).await { own } else { None };
         if !self.get_copy_if_needed(files.clone(), own, supply, dir).await? {
             return Ok(false);
@@ -219,7 +222,7 @@ impl Recovery {
         }
     }
 
-    /// True if the journal has all effects that this node's stored view has, or if nothing is stored.
+    /// True if the journal still has all effects that this node's stored view has folded, or if nothing is stored.
     async fn fits_journal(&self, own: Option<&Contents>) -> bool {
         let Some(own) = own else { return true };
         Proof::fits(own.proof.as_ref(), &*self.node.journal, own.offset).await
@@ -258,8 +261,8 @@ impl Recovery {
                 tracing::info!(target: LOG_TARGET, "adopted a copy of {name}");
             }
             (Ok(false), _) => {}
-            // The copy may be intact. If the node started without it, retention would forget events that the copy
-            // needs.
+            // Refuse to start, since the copy may be intact. If the node ran without it, retention would forget events
+            // after the copy's offset, and the copy could never be used.
             (Err(CopyError::Unavailable(why)), Supply::Backup) => {
                 return Err(cannot_adopt(view, dir, &why));
             }

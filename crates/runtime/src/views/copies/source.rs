@@ -1,13 +1,16 @@
 //! Makes and keeps the copies of one view, for backups and for other members.
 //!
-//! A copy plus the events after it gives the current view. So the same copy is used again and again, until it is
-//! *outdated*: until this node has *released* one of those later events, which allows retention to forget the event.
+//! A *copy* is the view's files at some offset. A copy plus the events after it gives the current view, so the same
+//! copy is reused as long as those events are kept. Retention may forget an event once it is *due* (its time to be kept
+//! is over) and this node has *released* it (agreed to forget it). Releasing an event after the copy's offset makes the
+//! copy *outdated*.
 //!
 //! A copy delays that release in two ways:
-//! - A new copy is *protected* for a multiple of the time that it took, so that the node does not copy all the time.
-//! - A large copy that a backup has used [*holds*](CopySource::held_after) forgetting for up to four hours. A backup
-//!   sends only the pieces of a file that have changed, but a new copy of a table with random keys differs in nearly
-//!   all pieces. During the hold, all backups share one copy, and send it only once.
+//! - A new copy is *protected*: retention leaves it usable for 20 times as long as it took to make. Otherwise the node
+//!   might be making copies all the time.
+//! - A large copy that a backup has used [*holds back*](CopySource::held_after) forgetting for up to four hours. A
+//!   backup sends only the pieces of a file that have changed, but a new copy of a table with random keys differs in
+//!   nearly all pieces. During the hold, all backups share one copy, which is therefore sent only once.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -21,18 +24,19 @@ use crate::base::context::NodeContext;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::views::stored_view::{CopyError, StoredView};
 
-/// How long an unused copy is kept, unless it holds forgetting.
+/// How long an unused copy is kept, unless it holds back forgetting.
 const IDLE_MAX: Duration = Duration::from_mins(5);
 
 /// How long a copy may be reused after its protection has ended. This bounds the events that a restore must fold, and
 /// the time since the copy was verified.
 const AGE_MAX: Duration = Duration::from_hours(24);
 
-/// How long a copy is protected, as a multiple of the time that it took. So making copies uses 5% of a core.
+/// How long a copy is protected, as a multiple of the time that it took to make. So making copies uses about 5% of a
+/// core at most.
 const PROTECTION_FACTOR: u32 = 20;
 
-/// A copy holds forgetting for one minute for each 128 KiB of its size. A view then adds about 190 MB to a day of
-/// backups, and a view below 128 KiB delays nothing.
+/// A copy holds back forgetting for one minute per 128 KiB of its size. So backups send new copies of a view at about
+/// 128 KiB a minute, or 190 MB a day. A view below 128 KiB delays nothing.
 const BYTES_PER_HELD_MINUTE: u64 = 128 << 10;
 
 /// The longest hold, which a view of 30 MiB reaches.
@@ -53,7 +57,8 @@ pub(super) struct CopySource {
 
 #[derive(Default)]
 struct State {
-    /// The newest offset up to which retention wants to forget a stream in one of the view's categories.
+    /// The highest offset up to which retention wants to forget events in the view's categories. A category of streams,
+    /// such as `order`, belongs to the view if the view folds any of its events.
     due: Offset,
     /// The offset up to which this process has released such events. It never exceeds `due`.
     released: Offset,
@@ -69,7 +74,7 @@ pub(super) struct ViewCopy {
     pub(super) id: u64,
     /// In the order of [`StoredView::file_names`].
     pub(super) files: Vec<Arc<dyn File>>,
-    /// The copy needs no event up to this offset.
+    /// A node that starts from this copy needs only the events after this offset.
     complete_upto: Offset,
     /// Retention does not outdate the copy before this time.
     protected_until: Duration,
@@ -79,7 +84,7 @@ pub(super) struct ViewCopy {
     is_fetched: bool,
     /// True once a backup has used the copy.
     is_backed_up: bool,
-    /// The copy holds forgetting until this time, but only if a backup has used it.
+    /// The copy holds back forgetting until this time, but only if a backup has used it.
     hold_end: Duration,
 }
 
@@ -121,7 +126,7 @@ impl CopySource {
     }
 
     /// How long retention must wait before it releases the due events. That is zero, unless the release would outdate a
-    /// copy that is still protected. Returns none if all due events are released already.
+    /// copy that is still protected. Returns `None` if all due events are released already.
     pub(super) fn pause_before_release(&self) -> Option<Duration> {
         let state = self.state.lock();
         if state.due <= state.released {
@@ -136,8 +141,9 @@ impl CopySource {
 
     /// The offset after which retention should keep all events, so that backups can go on sharing the newest copy.
     ///
-    /// Returns none if that copy does not hold forgetting, or is outdated already. Also returns none if all due events
-    /// are older than the copy, as they are when streams are forgotten only 30 days after their end.
+    /// Returns `None` if that copy does not hold back forgetting, or is outdated already. Also returns `None` if the
+    /// copy already includes all due events, since forgetting those does it no harm. That is the usual case if, say,
+    /// streams become due only 30 days after their end.
     pub(super) fn held_after(&self) -> Option<Offset> {
         let state = self.state.lock();
         let copy = state.copies.last()?;
@@ -153,14 +159,15 @@ impl CopySource {
         state.released = state.released.max(upto.min(state.due));
     }
 
-    /// Returns a copy for a backup, or none if no copy can be made. The supervisor reports such a failure until a later
-    /// backup gets its copy.
+    /// Returns a copy for a backup, or `None` if no copy can be made. The supervisor reports such a failure until a
+    /// later backup gets its copy.
     pub(super) async fn copy_for_backup(self: &Arc<Self>) -> Option<ViewCopy> {
         let name = format!("backing up {}", self.view.provenance().name);
         let work =
             self.backup_work.get_or_init(|| self.node.supervisor.work(WorkKind::Task, &name));
 
-        // The journal in the backup may lack any event that is released.
+        // Ask for a copy that already includes all released events: any of them may be forgotten before the journal is
+        // backed up.
         let forgotten_upto = Offset(u64::MAX);
         match self.copy(forgotten_upto).await {
             Ok(copy) => {
@@ -182,16 +189,16 @@ impl CopySource {
         }
     }
 
-    /// Returns a copy for a receiver whose journal has all events after `forgotten_upto`. Makes a new copy if the
-    /// newest one is not good enough.
+    /// Returns a copy for a receiver whose journal has all events after `forgotten_upto`. Reuses the newest copy if
+    /// possible, and otherwise makes a new one.
     ///
     /// A new copy is completed even if this future is dropped, so a caller that has timed out gets it at its next call.
     pub(super) async fn copy(
         self: &Arc<Self>,
         forgotten_upto: Offset,
     ) -> Result<ViewCopy, CopyError> {
-        // The thread that makes a copy takes the lock with it. So the next pass of this loop waits for that thread, and
-        // then finds either its error or its copy.
+        // The guard of `making` is moved into the thread that makes the copy. So the next pass of this loop waits for
+        // that thread, and then finds either its error or its copy.
         loop {
             let mut failure = self.making.clone().lock_owned().await;
             if let Some(error) = failure.take() {
@@ -201,7 +208,7 @@ impl CopySource {
                 return Ok(copy);
             }
 
-            // This error remains only if the thread ends without a result.
+            // Store an error in advance, in case the thread ends without a result. Otherwise the thread overwrites it.
             *failure = Some(CopyError::Unavailable("its thread has ended".to_owned()));
             let this = self.clone();
             let task = async move { *failure = this.make().await.err() };
@@ -209,8 +216,8 @@ impl CopySource {
         }
     }
 
-    /// Returns the copy `id` for a member that downloads a part of it, and notes that use. Returns none if the copy has
-    /// been dropped.
+    /// Returns the copy `id` for a member that downloads a part of it, and notes that use. Returns `None` if the copy
+    /// has been dropped.
     pub(super) fn copy_for_download(&self, id: u64) -> Option<ViewCopy> {
         let mut state = self.state.lock();
         let copy = state.copies.iter_mut().find(|copy| copy.id == id)?;
@@ -219,14 +226,15 @@ impl CopySource {
         Some(copy.clone())
     }
 
-    /// Drops the copies that have been idle for [`IDLE_MAX`] and do not hold forgetting.
+    /// Drops the copies that have been idle for [`IDLE_MAX`] and do not hold back forgetting.
     pub(super) fn drop_unused(&self) {
         let now = self.node.host.now();
         let is_unused =
             |copy: &ViewCopy| now >= copy.used_at + IDLE_MAX && !copy.holds_forgetting(now);
         let unused = self.take_copies(&is_unused);
         if !unused.is_empty() {
-            // The files may be deleted already. Closing them then frees their space, which blocks for a large file.
+            // Close the files on a background thread. If a file has been deleted, closing it frees its disk space,
+            // which can block for a large file.
             drop(self.node.host.spawn_behind("view copy", Box::pin(async move { drop(unused) })));
         }
     }
@@ -241,7 +249,8 @@ impl CopySource {
     fn reuse(&self, forgotten_upto: Offset) -> Option<ViewCopy> {
         let mut state = self.state.lock();
         let now = self.node.host.now();
-        // The receiver can lack one of the view's events only if the event is released and within `forgotten_upto`.
+        // The copy must include every event of the view that the receiver may have forgotten. Such an event is at or
+        // before `forgotten_upto`, and this node has released it.
         let needed_upto = state.released.min(forgotten_upto);
         let copy = state.copies.last_mut()?;
         let is_current =
@@ -255,20 +264,21 @@ impl CopySource {
 
     /// Makes a new copy, and adds it as the newest one. Blocks.
     async fn make(&self) -> Result<(), CopyError> {
-        // This frees disk space for the new copy. Only a member that is downloading an older copy still needs it.
+        // Drop the older copies to free disk space, except those that a member has begun to download.
         drop(self.take_copies(&|copy| !copy.is_fetched));
 
         let host = &self.node.host;
         let released = self.state.lock().released;
         let began = host.now();
-        // Retention releases only events that the stored view no longer needs, so the copy needs none of those either.
-        // The offset is taken before the files, which may advance meanwhile.
+        // The copy is complete at least up to `released`, since retention releases only events that the stored view no
+        // longer needs. Read the offset before copying: the view may advance meanwhile, and the offset must not claim
+        // more than the copied files include.
         let complete_upto = self.view.complete_upto().max(released);
         let files = self.view.copy().await?;
 
         let id = host.random().max(1);
         let made_at = host.now();
-        // If the length of a file cannot be read, the backup itself fails later.
+        // Count a file as empty if its length cannot be read. A backup that uses the file runs into that error later.
         let bytes: u64 = files.iter().map(|file| file.len().unwrap_or(0)).sum();
         let copy = ViewCopy {
             id,
@@ -285,7 +295,7 @@ impl CopySource {
     }
 }
 
-/// How long a copy of this size holds forgetting.
+/// How long a copy of this size holds back forgetting.
 fn hold_time(bytes: u64) -> Duration {
     Duration::from_mins((bytes / BYTES_PER_HELD_MINUTE).min(HELD_MINUTES_MAX))
 }

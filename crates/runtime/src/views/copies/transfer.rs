@@ -1,5 +1,9 @@
 //! The protocol by which a starting node downloads the copy of a view from another member. This file has both sides:
-//! [`answer`] runs on the member that has the view, and [`Fetch`] on the starting node.
+//! [`answer`] runs on the member that has the view, and [`Fetch`] on the starting node, the *receiver*.
+//!
+//! A *copy* is the view's files at some offset. The receiver first asks for an *offer*: the [`Proof`] that the member's
+//! copy would have, which says what journal and what code made the view. It then downloads each file in *parts*. A
+//! request's `at` is the byte position of the part.
 //!
 //! | phase | request | response | next phase |
 //! |---|---|---|---|
@@ -32,7 +36,7 @@ use crate::views::stored_view::{CopyError, StoredView, on_thread, remove_copies}
 /// any question whose name it does not know.
 pub(crate) const QUESTION: &str = "view-copy";
 
-/// The most bytes of a file in one response. It is small, since forwarded commands share the connection.
+/// One response carries at most this many bytes of a file. It is small, since forwarded commands share the connection.
 const PART_BYTES: usize = 256 << 10;
 
 /// The receiver syncs a file each time it has written this many bytes. More unsynced data could delay the syncs of the
@@ -117,8 +121,8 @@ async fn respond(
 
     let mut copy_id = request.copy_id;
     if copy_id == 0 {
-        // A large copy takes longer than the receiver waits. So this node answers in time that the copy is not ready,
-        // and goes on making it.
+        // Making a large copy can take longer than the receiver waits for a part. So after half of that wait, answer
+        // "not ready" (`copy_id` 0). The copy is still completed in the background.
         let copy = timeout(&*node.host, PART_WAIT / 2, source.copy(Offset(request.forgotten_upto)));
         let Ok(copy) = copy.await else { return Ok(Response::default()) };
         copy_id = copy?.id;
@@ -173,7 +177,8 @@ impl Fetch<'_> {
     /// nor durable.
     pub(super) async fn download(&self, dir: &Path) -> Result<(), CopyError> {
         let files = self.node.host.files();
-        // One request serves for all files. It keeps the id of the copy, so that all parts come from the same copy.
+        // The same `Request` is reused for all files. It keeps the id of the copy, so that all parts come from the same
+        // copy.
         let mut request = self.request(String::new());
         files.create_dir(dir).await.map_err(|error| CopyError::io(dir, &error))?;
         remove_copies(&*files, dir, "");
@@ -211,7 +216,7 @@ impl Fetch<'_> {
         let mut heard_at = host.now();
         loop {
             match self.ask(request, PART_WAIT).await {
-                // The member is still making the copy, which may take any time.
+                // The member is still making the copy, and there is no time limit for that.
                 Ok(Response { copy_id: 0, .. }) => heard_at = host.now(),
                 // The member is silent, but not yet for too long.
                 Err(CopyError::Unavailable(_)) if host.now() < heard_at + SILENCE_MAX => {}
@@ -221,7 +226,7 @@ impl Fetch<'_> {
         }
     }
 
-    /// A request for an offer of the view that has `file`.
+    /// Builds a request for an offer. `file` is the name of one of the view's files.
     fn request(&self, file: String) -> Request {
         let version = self.view.provenance().version;
         let forgotten_upto = self.node.journal.forgotten_upto().0;
@@ -242,8 +247,8 @@ impl Fetch<'_> {
             Err(why @ (Unanswered::Silent | Unanswered::Stopping)) => {
                 Err(CopyError::Unavailable(why.to_string()))
             }
-            // A current build answers this question itself. Only an older build passes it on to its routes for
-            // operators, and fails if it has none.
+            // Report this as an older build. A build that knows this question answers it directly. Only an older build
+            // passes it on to its operator routes, and fails in this way if it serves no such routes.
             Err(Unanswered::NoOperatorRoutes) => {
                 Err(CopyError::Unusable(Unanswered::OlderBuild.to_string()))
             }

@@ -1,12 +1,12 @@
 //! Decides when the next checkpoint of a projection is due, and estimates the size of its state.
 //!
-//! A checkpoint is due once all of these hold since the last one:
-//! - [`STEPS`] effects or events are folded.
-//! - The folded events have as many bytes as the last checkpoint. So checkpoints write at most one byte for each byte
-//!   of events, however large the state is.
+//! A checkpoint is due once all of the following are true, counting from the last checkpoint:
+//! - At least [`STEPS`] effects, or that many events, have been folded.
+//! - The folded events add up to at least as many bytes as the last checkpoint. So checkpoints write at most one byte
+//!   for each byte of events, however large the state is.
 //! - [`MIN_INTERVAL`] has passed.
-//! - For a large state, the [rest](REST_FACTOR) after the last checkpoint has ended. So checkpoints take at most a
-//!   twentieth of a core.
+//! - For a large state, an extra pause after the last checkpoint, the [*rest*](REST_FACTOR), has ended. So checkpoints
+//!   take at most a twentieth of a core.
 //!
 //! A checkpoint that has failed can be [repeated](CheckpointSchedule::set_retry) without further events.
 
@@ -14,11 +14,11 @@ use std::time::Duration;
 
 use catga_core::{Offset, RecordedEvent};
 
-/// The number of effects or events, whichever is larger, after which a checkpoint is due. Folding that many again after
-/// a crash takes some hundredths of a second.
+/// How many effects or events must be folded between two checkpoints. Each page of the journal adds its effects or its
+/// events, whichever are more. Folding this many again after a crash takes some hundredths of a second.
 const STEPS: u64 = 10_000;
 
-/// The least time between two checkpoints. It matters for projections that are small and busy.
+/// The minimum time between two checkpoints. It matters for projections that are small and busy.
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The rest after a checkpoint of a large state, as a multiple of the time that the checkpoint took.
@@ -30,7 +30,8 @@ const REST_FACTOR: u32 = 20;
 /// The longest rest. It is bounded, since a checkpoint may have been slow only because the disk hung.
 const REST_MAX: Duration = Duration::from_hours(1);
 
-/// The bytes that each effect counts for besides its events, since a start must scan even the effects that it skips.
+/// Each effect adds this many bytes to the count, on top of its events' payloads. A starting node must scan even the
+/// effects that have no event for the projection.
 const BYTES_PER_EFFECT: u64 = 32;
 
 /// Counts what one projection has folded since its last checkpoint.
@@ -42,7 +43,8 @@ pub(super) struct CheckpointSchedule {
     new_event_bytes: u64,
     /// The bytes of the events that this process had folded before the last checkpoint began.
     earlier_event_bytes: u64,
-    /// The size of the last checkpoint. After a failure it is adjusted, to steer the next attempt.
+    /// The size of the last checkpoint. After a failure, `note_encoding_failed` and `note_checkpoint_lost` overwrite it
+    /// to change when and how the next attempt is made.
     state_bytes: u64,
     /// The size of the checkpoint that this process has restored.
     state_bytes_at_start: u64,
@@ -50,7 +52,7 @@ pub(super) struct CheckpointSchedule {
     growth: f64,
     /// The earliest time for the next checkpoint.
     not_before: Duration,
-    /// Set while the last checkpoint has not succeeded. That checkpoint is repeated this long after `not_before`.
+    /// Set while a retry is pending: a checkpoint is then due this long after `not_before`, even without new events.
     retry_pause: Option<Duration>,
     /// The offset of the last folded event.
     last_event: Offset,
@@ -62,7 +64,8 @@ impl CheckpointSchedule {
         Self { state_bytes, state_bytes_at_start: state_bytes, growth: 1.0, ..Self::default() }
     }
 
-    /// Counts one page of the journal. The page spans `effects` effects, in which the projection has `events` to fold.
+    /// Counts one page of the journal. `effects` is the number of all effects that the page spans, and `events` are the
+    /// page's events that this projection folds.
     pub(super) fn note_folded(&mut self, events: &[RecordedEvent], effects: u64) {
         let payload_bytes: u64 = events.iter().map(|event| event.payload.len() as u64).sum();
         self.new_steps += effects.max(events.len() as u64);
@@ -72,7 +75,7 @@ impl CheckpointSchedule {
         }
     }
 
-    /// The time until a checkpoint is due; none while more events must be folded first.
+    /// The time until a checkpoint is due; `None` while more events must be folded first.
     pub(super) fn time_until_due(&self, now: Duration) -> Option<Duration> {
         let has_folded_enough = self.new_steps >= STEPS && self.new_event_bytes >= self.state_bytes;
         let pause = if has_folded_enough { Duration::ZERO } else { self.retry_pause? };
@@ -85,8 +88,8 @@ impl CheckpointSchedule {
         self.retry_pause = pause;
     }
 
-    /// Restarts the counts, because a checkpoint begins or the previous one is still being written. Returns the
-    /// estimated size of the current state.
+    /// Restarts the counts when a checkpoint is due, even if the caller then skips it because the previous one is still
+    /// being written. Returns the estimated size of the current state.
     pub(super) fn begin(&mut self, now: Duration) -> u64 {
         let estimated_bytes = self.estimated_bytes();
         self.earlier_event_bytes += self.new_event_bytes;
@@ -123,14 +126,15 @@ impl CheckpointSchedule {
         }
     }
 
-    /// Notes that the state could not be encoded. The next attempt may have to fold all events again, which is costly.
-    /// So that attempt waits until the bytes of the folded events have doubled.
+    /// Notes that the state could not be encoded, and delays the next attempt until the total bytes of folded events
+    /// have doubled. An attempt is costly: without a checkpoint to start from, it may have to fold all events again.
     pub(super) fn note_encoding_failed(&mut self) {
         self.state_bytes = self.state_bytes.max(self.earlier_event_bytes);
     }
 
-    /// Notes that the last checkpoint cannot be restored. The estimated size becomes zero, so that the next checkpoint
-    /// is made from the live state, like that of a small state.
+    /// Notes that the last checkpoint cannot be restored. This sets the estimated size to zero, so that the state
+    /// counts as small. The next checkpoint is then made from the state that the program reads, instead of starting
+    /// from the last checkpoint.
     pub(super) fn note_checkpoint_lost(&mut self) {
         self.state_bytes = 0;
         self.growth = 0.0;

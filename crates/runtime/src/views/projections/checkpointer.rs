@@ -2,12 +2,12 @@
 //!
 //! A checkpoint is made either from the *live* state, which the program reads, or from a *copy*. Folding must stop
 //! while the live state is encoded. A copy is restored from the last checkpoint and then folds the later events, so the
-//! projection can go on meanwhile.
+//! live state can go on folding meanwhile. A state is *large* from 1 MiB of encoded bytes.
 //!
 //! | occasion | method | made from |
 //! |---|---|---|
 //! | the schedule says so | [`Checkpointer::begin_scheduled`] | the live state, or a copy if the state is large |
-//! | retention, a backup or a member needs one | [`Checkpointer::force`] | a copy |
+//! | retention, a backup or another member needs a checkpoint | [`Checkpointer::force`] | a copy |
 //! | the node stops | [`Checkpointer::begin_final`] | the live state |
 //!
 //! This file decides on which thread and from which state a checkpoint is made. [`from_copy`] makes the copy, and
@@ -62,8 +62,9 @@ pub(super) struct Checkpointer {
     /// True once a checkpoint has decoded to a different state than the one that was written. It stays true, since
     /// later checkpoints may be made from that one.
     is_lossy: AtomicBool,
-    /// False once a streamed state could not be read back. Its type may need another encoding, or may borrow from its
-    /// input. Later checkpoints are then encoded in memory.
+    /// False once a state that was *streamed* (encoded straight into its file) could not be decoded from that file. For
+    /// example, the state's type may need another encoding, or its `Deserialize` may borrow from the input. Later
+    /// checkpoints are then encoded in memory.
     can_stream: AtomicBool,
     /// True while a copy [folds all events again](super::refolding). A large state gets no checkpoint meanwhile, since
     /// that would put a third state into memory.
@@ -77,11 +78,12 @@ pub(super) struct Checkpointer {
     synced: AtomicU64,
     schedule: Mutex<CheckpointSchedule>,
     forced_pace: Mutex<ForcedPace>,
-    /// True once an attempt has shown that the projection has no checkpoints, because its `save` returns none.
+    /// True once an attempt has shown that the projection does not support checkpoints: its `save` returns `None`.
     is_unsupported: AtomicBool,
-    /// None unless the last attempt has failed.
+    /// `None` unless the last attempt to write a checkpoint has failed.
     failures: Mutex<Option<Failures>>,
-    /// Why the program's code cannot encode or restore the state. A retry would not help, so this is a finding at once.
+    /// Why the program's code cannot encode or restore the state. A retry would not help, so this is reported as a
+    /// finding after the first failure.
     state_error: Mutex<Option<String>>,
 }
 
@@ -160,7 +162,7 @@ impl Checkpointer {
         self.has_refold_copy.load(Ordering::Relaxed) && self.is_large()
     }
 
-    /// False if the projection has no checkpoints. To find that out, this may encode an empty state.
+    /// False if the projection does not support checkpoints. To find that out, this may encode an empty state.
     pub(super) fn is_supported(&self) -> bool {
         self.checkpointed().is_some() || has_checkpoints(&*self.cell)
     }
@@ -184,14 +186,14 @@ impl Checkpointer {
         Some(FindingCode::CheckpointFailing.finding(message).with("projection", name))
     }
 
-    /// Counts one page of the journal for the schedule. The page spans `effects` effects, in which the projection has
-    /// `events` to fold.
+    /// Counts one page of the journal towards the next checkpoint. `effects` is the number of all effects that the page
+    /// spans, and `events` are the page's events that this projection folds.
     pub(super) fn note_folded(&self, events: &[RecordedEvent], effects: u64) {
         self.schedule.lock().note_folded(events, effects);
     }
 
-    /// The time until a checkpoint is due. None while more events must be folded first, or if the projection has no
-    /// checkpoints.
+    /// The time until a checkpoint is due. `None` while more events must be folded first, or if the projection does not
+    /// support checkpoints.
     pub(super) fn time_until_due(&self, now: Duration) -> Option<Duration> {
         if self.is_unsupported.load(Ordering::Relaxed) {
             return None;
@@ -201,8 +203,8 @@ impl Checkpointer {
 
     /// Begins the checkpoint that is due, on another thread. Returns once the projector may fold again.
     ///
-    /// For a small state, that is when the live state is encoded. The encoding locks the state, and a fold that waited
-    /// for this lock would block a thread of the runtime and all readers of the view.
+    /// For a small state, this returns once the live state is encoded. The encoding locks the state, so a fold during
+    /// it would wait for the lock. That would block a thread of the runtime, and all readers of the view.
     ///
     /// For a [large](large_state_bytes) state, this returns at once, and the checkpoint is made from a copy. That takes
     /// longer and doubles the use of memory, but does not lock the live state.
@@ -215,8 +217,8 @@ impl Checkpointer {
         // If the previous checkpoint is still being written, this one is skipped.
         let Ok(lock) = Arc::clone(&self.write_lock).try_lock_owned() else { return };
 
-        // The retry is scheduled in advance, since a failure on the other thread does not wake an idle projector. A
-        // success cancels the retry.
+        // Schedule a retry now, in case this checkpoint fails: a failure on the other thread would not wake an idle
+        // projector. A success cancels the retry.
         self.schedule.lock().set_retry(Some(retry_pause(estimated_bytes)));
 
         if estimated_bytes >= large_state_bytes() {
@@ -242,7 +244,7 @@ impl Checkpointer {
     /// Writes a checkpoint from a copy, and waits for it. The projection goes on folding meanwhile.
     ///
     /// Does nothing during the [pause](ForcedPace) after the last forced checkpoint, or while a large state is being
-    /// refolded. The caller learns the result from [`synced`](Self::synced).
+    /// refolded. To learn whether a checkpoint was written, check [`synced`](Self::synced) afterwards.
     pub(super) async fn force(self: &Arc<Self>, host: &Arc<dyn Host>) {
         if self.is_refolding_large_state() || !self.forced_pace.lock().allows(host.now()) {
             return;
@@ -259,7 +261,8 @@ impl Checkpointer {
     }
 
     /// Starts a task that writes the last checkpoint of a stopping node, if that would speed up the next start. The
-    /// projector must have stopped. Returns none if the projection has no checkpoints or is quarantined.
+    /// projector must have stopped. Returns `None` if the projection does not support checkpoints, or is quarantined
+    /// (stopped by a failure).
     pub(super) fn begin_final(self: &Arc<Self>, host: &Arc<dyn Host>) -> Option<Task> {
         if self.is_unsupported.load(Ordering::Relaxed) || self.cell.quarantined().is_some() {
             return None;
@@ -267,7 +270,8 @@ impl Checkpointer {
 
         let this = Arc::clone(self);
         let task = async move {
-            // The lock comes first, since a checkpoint that is still being written may make this one useless.
+            // Take the lock before deciding: a checkpoint that is still being written may make the final one
+            // unnecessary.
             let lock = Arc::clone(&this.write_lock).lock_owned().await;
             let checkpointed = Offset(this.checkpointed.load(Ordering::Acquire));
             let is_useful = this.schedule.lock().is_final_useful(this.cell.offset(), checkpointed);
@@ -278,14 +282,16 @@ impl Checkpointer {
         Some(host.spawn_thread("checkpoint", Box::pin(task)))
     }
 
-    /// Notes that this executable folds the events to the same state as the executable that made the checkpoint. The
-    /// caller holds the write lock.
+    /// Marks the live state and the checkpoint as no longer inherited. Called, with the write lock held, once a
+    /// comparison has shown that this executable folds the events to the same state as the executable that made the
+    /// checkpoint.
     pub(super) fn clear_inherited(&self) {
         self.is_view_inherited.store(false, Ordering::Relaxed);
         self.is_checkpoint_inherited.store(false, Ordering::Relaxed);
     }
 
-    /// Returns a new cell with the state of the last checkpoint, or none if the projection has no checkpoints. Blocks.
+    /// Restores the last checkpoint into a new copy. Returns `None` if the projection does not support checkpoints.
+    /// Blocks.
     pub(super) fn restore_copy(&self) -> Result<Option<Box<dyn ErasedProjection>>, String> {
         self.read_last()?.into_copy(&*self.cell)
     }
@@ -298,8 +304,8 @@ impl Checkpointer {
     }
 }
 
-/// False if the projection of `cell` has no checkpoints: its `save` returns none for an empty state. A `save` that
-/// fails or panics counts as having them.
+/// True if the projection of `cell` supports checkpoints. It does unless its `save` returns `None` for an empty state,
+/// so a `save` that fails or panics gives true.
 pub(super) fn has_checkpoints(cell: &dyn ErasedProjection) -> bool {
     let saves_nothing = || matches!(cell.empty().save(), Ok(None));
     !catch_unwind(AssertUnwindSafe(saves_nothing)).unwrap_or(false)

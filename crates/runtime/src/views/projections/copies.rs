@@ -1,8 +1,8 @@
 //! The part of [copying views](crate::views::copies) that is specific to projections.
 //!
-//! A copy of a projection is two files: the checkpoint, and the proof of its origin. A running node opens these files
-//! for a backup or for another member. A starting node verifies such files, and *adopts* them: they become its own
-//! checkpoint.
+//! A copy of a projection is two files: the checkpoint, and its *proof*, a record of which journal and which code made
+//! it. A running node opens these files for a backup or for another member. A starting node verifies such files, and
+//! *adopts* them: they become its own checkpoint.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(crate) struct ProjectionFiles {
 }
 
 impl ProjectionFiles {
-    /// Verifies the checkpoint that this node has, and returns its offset and its proof. Returns none if there is no
+    /// Verifies the checkpoint that this node has, and returns its offset and its proof. Returns `None` if there is no
     /// checkpoint that a start could use. Blocks.
     ///
     /// # Errors
@@ -56,8 +56,8 @@ impl ProjectionFiles {
     pub(crate) async fn adopt(&self, dir: &Path) -> Result<(), CopyError> {
         let (mut proof, mut checkpoint) = self.open_with_proof(&self.store_in(dir))?;
 
-        // A copy from a backup names the former incarnation of the journal. So the files are not just renamed, but
-        // written again with the current incarnation.
+        // Write the files again with the journal's current incarnation, instead of just renaming them. A restore gives
+        // the journal a new incarnation, and a copy from a backup still names the former one.
         let key = self.key();
         proof.incarnation = key.incarnation;
         let write = async {
@@ -86,7 +86,8 @@ impl ProjectionFiles {
 
         let head = checkpoint.head();
         if proof.offset != head.first {
-            // The node crashed between the writes of the two files. The checkpoint's header describes the stored state.
+            // The node that wrote these files crashed between the two writes, so they disagree. Trust the checkpoint's
+            // header, which was written together with the state.
             proof.offset = head.first;
             proof.stamp = stamp_of(head);
         }
@@ -160,7 +161,8 @@ impl StoredView for ProjectionFiles {
 
     fn copy(&self) -> BoxFuture<'_, Result<Vec<Arc<dyn File>>, CopyError>> {
         Box::pin(async {
-            // A node with an outdated release opens no checkpoints, and leaves them to the newer release.
+            // There is no checkpointer if the node runs an outdated release of the program. Such a node leaves the
+            // checkpoints untouched, for the newer release.
             let outdated = || CopyError::Unusable("this release is outdated".to_owned());
             let checkpointer = self.projector.checkpointer.get().ok_or_else(outdated)?;
             if checkpointer.checkpointed().is_some()

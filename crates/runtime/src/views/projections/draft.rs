@@ -1,8 +1,8 @@
 //! Writes a state into the file of a new checkpoint, and checks that the state can be read back.
 //!
-//! This takes two steps: the state is encoded into a [`Draft`], and [`Draft::finish`] completes the file. Between the
-//! steps, the caller drops its copy of the state. Reading a large state back then needs memory for two states, the live
-//! one and the decoded one, and not for three.
+//! This takes two steps: the state is encoded into a [`Draft`], and [`Draft::finish`] completes the file. If the caller
+//! has encoded a temporary copy of the state, it drops that copy between the steps. So the check of a large state needs
+//! memory for only two states: the one that the program reads, and the one decoded from the file.
 
 use std::io::{BufWriter, Write};
 
@@ -19,7 +19,8 @@ use crate::views::panics::unless_panicked;
 
 /// An encoded state whose checkpoint file is not complete yet.
 pub(super) enum Draft {
-    /// The bytes are in memory. The encoding has already checked how they are read back.
+    /// The bytes are in memory. Any check that they decode to the same state was made while encoding, and `is_faithful`
+    /// has the result.
     Encoded(EncodedState),
     /// The bytes are in an unfinished file, and have not been read back yet.
     Streamed {
@@ -35,9 +36,9 @@ pub(super) enum Draft {
 pub(super) struct FinishedFile {
     pub(super) file: PayloadWriter,
     /// True if the file decodes to a different state than the one that was written, as with a field that serde skips.
-    /// Also true if that was so for an earlier checkpoint, since this one may be made from it.
+    /// Also true if an earlier checkpoint was lossy, since this state may have been restored from that checkpoint.
     pub(super) is_lossy: bool,
-    /// True if the file is lossy, and a start can tell from the bytes alone that a field is missing.
+    /// True if the file is lossy, and a starting node can tell from the bytes alone that a field is missing.
     pub(super) shows_loss: bool,
 }
 
@@ -49,8 +50,8 @@ struct ReadBack {
 }
 
 impl Draft {
-    /// Streams the state of `cell` into `file`. Returns none if the state cannot be streamed, and an error if the file
-    /// cannot be written. Blocks.
+    /// Streams the state in `cell` into `file`: encodes it piece by piece, without holding all bytes in memory. Returns
+    /// `None` if the state cannot be streamed, and an error if the file cannot be written. Blocks.
     pub(super) async fn stream(
         cell: &dyn ErasedProjection,
         mut file: PayloadWriter,
@@ -62,8 +63,8 @@ impl Draft {
             Some(streamed)
         });
         let Some((offset, hashes)) = streamed else {
-            // The file is discarded. It is finished only to learn whether the disk was the cause, since `finish`
-            // returns the error of any earlier write.
+            // Find out whether the disk caused the failure: `finish` returns the error of any earlier write. The file
+            // is discarded either way.
             file.finish(FileKind::View, (0, 0)).await?;
             return Ok(None);
         };
@@ -86,10 +87,12 @@ impl Draft {
         }
     }
 
-    /// Completes and syncs the file. Returns none if a streamed state is not read back as it was written. Blocks.
+    /// Completes and syncs the file. Returns `None` if a streamed state cannot be decoded from the file, or if serde
+    /// sees other values in the decoded state. Blocks.
     ///
-    /// `cell` is any cell of the projection, and only serves to decode. `stamp` [identifies](crate::base::stamp::stamp)
-    /// the history up to the draft's offset. `was_lossy` is true if an earlier checkpoint was lossy.
+    /// `cell` only supplies the projection's decoder; its state is not used. `stamp` is a
+    /// [hash](crate::base::stamp::stamp) that identifies the effect at the draft's offset. `was_lossy` is true if an
+    /// earlier checkpoint was lossy.
     pub(super) async fn finish(
         self,
         cell: &dyn ErasedProjection,
@@ -119,7 +122,8 @@ impl Draft {
                 Probe::WroteStreamedState.report_if(read.is_some());
                 let Some(read) = read else { return Ok(None) };
 
-                // Serde sees equal states here. If `Debug` does not, serde has skipped or converted a value.
+                // At this point the written and the decoded state look the same to serde. If their `Debug` outputs
+                // differ, serde has skipped or converted a value.
                 let is_lossy = was_lossy || read.hashes.debug != written.debug;
                 let shows_loss = is_lossy && read.has_unsaved_field;
                 Ok(Some(FinishedFile { file: *file, is_lossy, shows_loss }))
@@ -128,8 +132,8 @@ impl Draft {
     }
 }
 
-/// Decodes and hashes the state in the file of the new checkpoint. Returns none if the file is missing, or if the state
-/// cannot be streamed from it. Blocks.
+/// Decodes and hashes the state in the file of the new checkpoint. Returns `None` if the file is missing, or if the
+/// state cannot be streamed from it. Blocks.
 fn read_back(
     cell: &dyn ErasedProjection,
     store: &ViewStore,

@@ -13,17 +13,20 @@ use catga_journal::Journal;
 use super::projector::Projector;
 
 impl Projector {
-    /// Returns the offset up to which this projection would need no events after a restart. Forces a checkpoint if that
-    /// helps to reach `needed`, the offset up to which retention wants to forget.
+    /// Returns the offset up to which this projection would need no events after a restart. Retention wants to forget
+    /// the events up to `needed`. If the offset falls short of that, this first tries to raise it by forcing a
+    /// checkpoint. The result may be less or greater than `needed`.
     ///
-    /// For a projection without checkpoints, the result is based on the offset that this process has folded.
+    /// If the projection does not support checkpoints, the offset folded in memory takes the place of the checkpoint's
+    /// offset.
     pub(crate) async fn checkpoint_upto(
         &self,
         needed: Offset,
         host: &Arc<dyn Host>,
         journal: &Arc<dyn Journal>,
     ) -> Result<Offset, Fault> {
-        // Moves an offset forward over the events that do not concern this projection, at most to `needed`.
+        // Moves an offset forward over the events that do not concern this projection. The search stops once it has
+        // reached `needed`, but it reads whole pages, so the result may lie beyond `needed`.
         let skip_unrelated = |offset| self.provenance.forgettable_upto(&**journal, offset, needed);
 
         let checkpointer = self.checkpointer.get();
@@ -36,11 +39,13 @@ impl Projector {
         let is_from_earlier_process =
             checkpointer.checkpointed().is_some_and(|offset| offset > synced);
         let durable = if is_from_earlier_process {
-            // The earlier process may have failed to sync this checkpoint, and another sync would not make up for that.
-            // So the checkpoint counts only once it is written again.
+            // Do not count a checkpoint from an earlier process until this process has written it again. The earlier
+            // process may have failed to sync the file, and after a failed sync, a second one does not make the data
+            // durable.
             synced
         } else {
-            // An error is ignored here, since a new checkpoint gets past events that cannot be read.
+            // If the events after the checkpoint cannot be read, stay at its offset instead of failing. The new
+            // checkpoint that is forced below can move past those events.
             skip_unrelated(synced).await.unwrap_or(synced)
         };
 

@@ -1,8 +1,11 @@
 //! Hides the type of a projection behind the trait [`ErasedProjection`], so that the projector and its checkpoints need
 //! no type parameter.
 //!
-//! A *cell* is a state together with the offset up to which it is folded. The program reads one cell, the live one.
-//! Checkpoints and refolding work on further cells, which are called copies.
+//! A *cell* is a state together with the offset up to which it is folded. The program reads only the *live* cell. A
+//! projection may have further cells, called *copies*, which are used to write checkpoints and to fold all events again
+//! in the background.
+//!
+//! To *stream* a state is to encode or decode it piece by piece, without holding all of its bytes in memory.
 
 use std::any::Any;
 use std::io::{self, Read, Write};
@@ -28,14 +31,15 @@ pub(super) trait ErasedProjection: Any + Send + Sync {
     /// The offset up to which events are folded.
     fn offset(&self) -> Offset;
 
-    /// Encodes the state in memory. Returns none if the projection has no checkpoints or is quarantined.
+    /// Encodes the state in memory. Returns `None` if the projection does not support checkpoints or is quarantined.
     fn save(&self) -> Result<Option<EncodedState>, EncodeError>;
 
-    /// Replaces the state by the one in `bytes`, which is folded up to `offset`. Returns false if the projection has no
-    /// checkpoints.
+    /// Replaces the state by the one in `bytes`, which is folded up to `offset`. Returns false if the projection does
+    /// not support checkpoints.
     fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError>;
 
-    /// Names a struct of the state that has a field which the encoded `bytes` lack, as with `#[serde(skip)]`.
+    /// Looks for a field of the state that is missing from the encoded `bytes`, such as one with `#[serde(skip)]`.
+    /// Returns the name of the field's struct.
     fn unsaved_struct(&self, bytes: &[u8]) -> Option<&'static str>;
 
     /// Exchanges the states of this cell and of `copy`, which must be a cell of the same projection. The offsets are
@@ -51,15 +55,15 @@ pub(super) trait ErasedProjection: Any + Send + Sync {
 
     /// Encodes the state into `out` piece by piece, and returns its offset and its hashes.
     ///
-    /// Returns none after any failure. A caller that needs the cause gets it from [`save`](Self::save).
+    /// Returns `None` after any failure. To learn the cause, call [`save`](Self::save).
     fn stream_to(&self, out: &mut dyn Write) -> Option<(Offset, Hashes)>;
 
     /// Decodes a state from `bytes` piece by piece, into a new cell at `offset`.
     ///
-    /// Returns none after any failure. A caller that needs the cause gets it from [`restore`](Self::restore).
+    /// Returns `None` after any failure. To learn the cause, call [`restore`](Self::restore).
     fn stream_from(&self, offset: Offset, bytes: &mut dyn Read) -> Option<DecodedState>;
 
-    /// Hashes the state. Returns none if the state cannot be streamed, or the projection is quarantined.
+    /// Hashes the state. Returns `None` if the state cannot be streamed, or the projection is quarantined.
     fn hashes(&self) -> Option<Hashes>;
 }
 
@@ -82,7 +86,7 @@ pub(super) struct EncodedState {
 pub(super) struct DecodedState {
     /// A new cell with the state.
     pub(super) copy: Box<dyn ErasedProjection>,
-    /// Names a struct of the state that has a field which the bytes lacked.
+    /// If a field of the state was missing from the bytes, the name of that field's struct.
     pub(super) unsaved_struct: Option<&'static str>,
 }
 
@@ -91,7 +95,8 @@ pub(super) struct DecodedState {
 pub(super) struct Hashes {
     /// The hash of the values that the state passes to serde.
     pub(super) value: Option<u64>,
-    /// The hash of the `Debug` output, which also shows the fields that serde skips. None without `Debug`.
+    /// The hash of the `Debug` output, which also shows the fields that serde skips. `None` if the state does not
+    /// implement `Debug`.
     pub(super) debug: Option<u64>,
 }
 

@@ -2,19 +2,20 @@
 //!
 //! Retention forces a checkpoint of a projection before it forgets events, and may ask for one in each of its rounds.
 //! So a pause follows each forced checkpoint, and grows with its cost. For example, a checkpoint that took 3 s is
-//! followed by 5 minutes without one.
+//! followed by 5 minutes in which no checkpoint is forced.
 
 use std::time::Duration;
 
 use catga_host::Backoff;
 
-/// The least pause as a multiple of the last checkpoint's duration, so that forced checkpoints use 1% of a core.
+/// The pause is at least this many times as long as the last checkpoint took, so forced checkpoints use at most 1% of a
+/// core.
 const TIME_FACTOR: u32 = 100;
 
 /// The bytes that forced checkpoints may write in a second, on average.
 const BYTES_PER_SECOND: u64 = 128 << 10;
 
-/// The least pause after a failure. It doubles with each further failure, up to about an hour.
+/// The minimum pause after a failure. It doubles with each further failure, up to about an hour.
 const RETRY: Backoff = Backoff::new(Duration::from_mins(2), Duration::from_mins(64));
 
 /// The longest pause, however costly the last checkpoint was.
@@ -36,7 +37,7 @@ impl ForcedPace {
     }
 
     /// Begins the pause after an attempt that ran from `began` until `now`. `written_bytes` is the size of the new
-    /// checkpoint, or none if the attempt failed.
+    /// checkpoint, or `None` if the attempt failed.
     pub(super) fn note_attempt(
         &mut self,
         began: Duration,

@@ -27,7 +27,7 @@ use crate::views::provenance::Provenance;
 
 const LOG_TARGET: &str = "catga_runtime::read::projector";
 
-/// The number of events that are folded each time the state is locked. It bounds the wait of the view's readers.
+/// About how many events are folded each time the state is locked. This limits how long the view's readers wait.
 const CHUNK: usize = 64;
 
 /// Folds events into the view of one projection. All clones share the same view.
@@ -41,8 +41,8 @@ pub(crate) struct Projector {
     pub(crate) provenance: Arc<Provenance>,
     /// Set by [`resume`](Self::resume), before folding begins. It stays empty on a node that stores no checkpoints.
     pub(super) checkpointer: Arc<OnceLock<Arc<Checkpointer>>>,
-    /// True while the node serves a state from another executable, and [refolds](super::refolding) all events into a
-    /// copy that is going to replace this state.
+    /// True while the node serves a state that another executable has folded. Meanwhile, this executable [folds all
+    /// events again](super::refolding) into a second state, which will replace the served one.
     pub(super) is_refolding: Arc<AtomicBool>,
 }
 
@@ -86,10 +86,12 @@ impl Projector {
 
     /// Starts the task that folds. `projection_count` is the number of projections on this node.
     pub(crate) fn spawn(self, commands: &Arc<Commands>, projection_count: usize) -> Task {
-        // A fold that hangs blocks its thread. If such folds could block all workers of the runtime, each projection
-        // gets a separate thread, so that the node can still report them. Otherwise the task stays on the runtime,
-        // which spares commands the switches between threads. A single-threaded runtime always keeps the task, since
-        // its clock may be paused.
+        // A fold that hangs blocks its thread. If the runtime has no more workers than there are projections, hanging
+        // folds could block every worker, and the node could not even report them. In that case, give each projection
+        // its own thread.
+        //
+        // Otherwise run the task on the runtime, which saves thread switches for the commands that wait for the view.
+        // Always do so on a single-threaded runtime, since a test may have paused that runtime's clock.
         let needs_thread = Handle::try_current().is_ok_and(|runtime| {
             runtime.runtime_flavor() == RuntimeFlavor::MultiThread
                 && runtime.metrics().num_workers() <= projection_count
@@ -126,7 +128,8 @@ impl Projector {
 
             let read_page = async {
                 let page = releases.page(&**journal, folded, &filter, PAGE).await?;
-                // These checks note whether the view misses a forgotten event, or folds an event that is in doubt.
+                // Mark the view as incomplete if one of its events in this range is forgotten. Mark it as possibly
+                // wrong if an event of the page may be of another type that has the same name.
                 self.provenance.check_page(&**journal, (folded, page.upto), &wants).await?;
                 self.provenance.check_names(releases.name_collisions.get(), &page.events);
                 Ok::<_, Fault>(page)
@@ -163,7 +166,8 @@ impl Projector {
                 }
             }
 
-            // During a rebuild the next page is always ready, so this loop would keep other tasks from the thread.
+            // Yield after a full page. During a rebuild the next page is always ready, so this loop would otherwise
+            // starve the other tasks on its thread.
             if page.events.len() >= PAGE {
                 yield_now().await;
             }
@@ -195,8 +199,8 @@ impl Projector {
     /// Folds `events`, and advances the view to `upto`. After a failure, quarantines the projection and returns false.
     fn fold_chunk(&self, events: &[RecordedEvent], upto: Offset, work: &Work) -> bool {
         let first = events.first().map(|event| event.meta.position);
-        // While the attempt exists, the supervisor reports a fold that hangs. The supervisor refuses the attempt if
-        // this fold has ended the process at several starts in a row.
+        // Register the fold with the supervisor as an attempt, so that it is reported if it hangs. `begin` fails if the
+        // process has crashed in this same fold at several starts in a row.
         let _attempt = match first.map(|first| work.begin(first.offset.0)).transpose() {
             Ok(attempt) => attempt,
             Err(crashed) => {
@@ -236,8 +240,9 @@ catga_host::debug_fields!(Projector { folded, .. });
 
 /// True if the projector repeats a read of the journal that has failed with `fault`.
 ///
-/// The start of the node waits until the view has caught up, and a start must end. So until then, an error of the
-/// operating system is retried only as long as the supervisor does not count `work` as stalled.
+/// An error of the operating system is retried without limit only after the view has caught up with the journal. Until
+/// then the node's start is waiting for the view and must not hang, so the retries end once the supervisor considers
+/// `work` stalled.
 fn should_retry_read(fault: &Fault, has_caught_up: bool, work: &Work) -> bool {
     is_retried_read(fault) || (is_outage_of_reads(fault) && (has_caught_up || !work.is_stalled()))
 }

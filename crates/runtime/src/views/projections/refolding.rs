@@ -1,12 +1,13 @@
 //! Folds all events of a projection again after a new executable is deployed.
 //!
-//! The proof of a checkpoint does not show every change of the code. For example, it misses a changed constant that a
-//! fold uses. So if the view is *inherited*, which means that another executable has folded it, this executable folds
-//! the history into a second state, the *copy*. The copy then replaces the live state.
+//! A checkpoint is stored with hashes of the folds' source code, but these do not reveal every change. For example,
+//! they miss a changed constant that a fold uses. So if a view is *inherited*, meaning that another executable has
+//! folded some of its events, this executable folds the history into a second state, the *copy*. The copy then replaces
+//! the *live* state, which the program reads.
 //!
-//! A copy that lacks forgotten events never replaces the live state, which may be the last trace of those events. If
-//! the projection declares that it needs no forgotten events, the node compares such a copy with the checkpoint
-//! instead.
+//! If retention has forgotten some of the view's events, the copy would lack them. It then never replaces the live
+//! state, which may be the last trace of those events. If the projection declares `needs_forgotten = false`, the node
+//! instead checks that the checkpoint agrees with a copy folded from the remaining events.
 //!
 //! | phase | the live state | when | next phase |
 //! |---|---|---|---|
@@ -47,10 +48,13 @@ const START_WAIT: Duration = Duration::from_secs(1);
 /// A copy that has folded all events, and is ready to replace the live state.
 struct Refolded {
     copy: Box<dyn ErasedProjection>,
-    /// The unfinished checkpoint of a large copy. To save memory, it is read back only after the inherited state is
-    /// dropped. None if the copy was not streamed, since its checkpoint is then written already.
+    /// The unfinished checkpoint of a large copy, which was encoded straight into a file. Finishing it decodes that
+    /// file as a check. To save memory, this is done only after the inherited state is dropped.
+    ///
+    /// `None` if the copy was encoded in memory, since its checkpoint is then written at once.
     draft: Option<Draft>,
-    /// The checkpointer's write lock. It keeps a checkpoint of the inherited state from replacing that of the copy.
+    /// The checkpointer's write lock. While it is held, no checkpoint of the inherited state can overwrite the copy's
+    /// checkpoint.
     lock: OwnedMutexGuard<()>,
 }
 
@@ -58,7 +62,7 @@ struct Refolded {
 enum RefoldEnd {
     /// The copy has replaced the live state, or it never can because it would lack forgotten events.
     Done,
-    /// The projection was quarantined meanwhile, or the journal has closed.
+    /// A failure has stopped the projection meanwhile, or the journal has closed.
     ProjectorStopped,
 }
 
@@ -123,7 +127,8 @@ impl Projector {
             if has_projector_stopped {
                 return;
             }
-            // Only the first attempt may hold the live state back, since the node may be serving commands by now.
+            // Later attempts do not pause the live state while the copy is built: by now the node may be serving
+            // commands, which wait for that state.
             start_wait = Duration::ZERO;
         };
 
@@ -156,7 +161,8 @@ impl Projector {
             let commands = commands.clone();
             async move {
                 let refolded = match this.refold(&checkpointer, &commands).await {
-                    // Events are forgotten, so no copy can replace the live state. A comparison may still confirm it.
+                    // Events are forgotten, so no copy can replace the live state. But a comparison may still show that
+                    // the live state is right.
                     Ok(None) => this.compare(&checkpointer, &commands).await.map(|()| None),
                     refolded => refolded,
                 };
@@ -174,8 +180,8 @@ impl Projector {
         };
         let Some(received) = received else { return Ok(RefoldEnd::ProjectorStopped) };
 
-        // The live state stands still here, so the copy reaches exactly the same offset. A thread that has ended
-        // without a result counts as having no copy.
+        // Fold the last events into the copy, and swap it in. The live state does not fold meanwhile, so both end at
+        // exactly the same offset. If the background thread has ended without sending a result, there is no copy.
         if let Some(refolded) = received.unwrap_or(Ok(None))?
             && self.catch_up(&*refolded.copy, commands).await?
         {
@@ -199,10 +205,10 @@ impl Projector {
 
         if refolded.draft.is_some() {
             let checkpointer = checkpointer.clone();
-            // After the swap, the cell of the copy has the inherited state.
+            // After the swap, `refolded.copy` contains the inherited state.
             let Refolded { copy: inherited_state, draft, lock } = refolded;
             let task = async move {
-                // Dropped first, since reading the draft back needs as much memory.
+                // Free this memory first, since finishing the checkpoint decodes another whole state.
                 drop(inherited_state);
                 let is_inherited = false;
                 checkpointer.write_or_encode_live(Ok(draft), is_inherited).await;
@@ -213,8 +219,8 @@ impl Projector {
         tracing::info!(target: LOG_TARGET, projection = self.name(), "this executable has folded all events again");
     }
 
-    /// Folds all events into a new copy, and writes or begins a checkpoint of that copy. Returns none if the copy would
-    /// lack forgotten events. Blocks.
+    /// Folds all events into a new copy, and writes or begins a checkpoint of that copy. Returns `None` if the copy
+    /// would lack forgotten events. Blocks.
     async fn refold(
         &self,
         checkpointer: &Checkpointer,
@@ -229,8 +235,9 @@ impl Projector {
             return Ok(None);
         }
 
-        // The live state may have got a newer checkpoint meanwhile, and retention may forget the events up to there. So
-        // the copy catches up again under the lock, and its checkpoint is never older than the one that it replaces.
+        // Catch up again under the write lock, so that the copy's checkpoint is never older than the one that it
+        // replaces. The live state may have written a newer checkpoint meanwhile, and retention may forget the events
+        // up to that checkpoint.
         let lock = checkpointer.write_lock.clone().lock_owned().await;
         if !self.catch_up(&*copy, commands).await? {
             return Ok(None);
@@ -244,14 +251,15 @@ impl Projector {
             }
         };
 
-        // Commands wait while the projector folds the last events into the copy. Catching up once more here keeps that
-        // wait short.
+        // Catch up once more while still on the background thread. The projector must fold whatever remains before the
+        // swap, and commands wait during that time.
         let is_complete = self.catch_up(&*copy, commands).await?;
         Ok(is_complete.then_some(Refolded { copy, draft, lock }))
     }
 
-    /// Checks the checkpoint of a projection that declares that it needs no forgotten events. Does nothing for other
-    /// projections, or if the program has accepted a difference. Blocks.
+    /// Checks that the checkpoint agrees with a rebuild from the events that are not forgotten. This applies only to a
+    /// projection that declares `needs_forgotten = false`, and is skipped if the program has accepted a difference with
+    /// `accept = "…"`. Blocks.
     ///
     /// Two copies fold up to the same offset: one begins empty, and the other at the checkpoint. If they agree, the
     /// view no longer counts as inherited. Otherwise it gets the finding `view-unproven`.
@@ -271,8 +279,9 @@ impl Projector {
         let rebuilt = self.cell.empty();
         let applied = commands.node.journal.applied();
         self.fold_pages(&*rebuilt, applied.get(), OnForgotten::Skip, commands).await?;
-        // The lock prevents a new checkpoint. Retention waits for checkpoints, so it cannot forget a stream that ends
-        // after `end` while the copies are compared.
+        // Hold the write lock, so that no new checkpoint is written during the comparison. Retention forgets a stream
+        // only once the checkpoint has passed its end. So a stream that ends after `end` keeps its events until both
+        // copies have folded them.
         let _lock = checkpointer.write_lock.lock().await;
         let end = applied.get();
         self.fold_pages(&*rebuilt, end, OnForgotten::Skip, commands).await?;
@@ -321,7 +330,8 @@ impl Projector {
                 return Ok(false);
             }
 
-            // The attempt lets the supervisor notice a fold that hangs, or that has ended the process before.
+            // Register the fold with the supervisor, which notices if it hangs, or if it has crashed the process
+            // before.
             let attempt = work.begin(after.0).map_err(|why| permanent_fault(why.to_string()))?;
             copy.fold_copy(&page.events, upto).map_err(permanent_fault)?;
             drop(attempt);

@@ -1,12 +1,16 @@
-//! Decides at the start of a node whether a projection continues from its checkpoint, or folds all events again.
+//! Decides at the start of a node whether a projection continues from its checkpoint, or folds all events again (a
+//! *rebuild*).
+//!
+//! A checkpoint is stored with a *proof*, a record of which journal and which code made it. A *doubt* is a reason why a
+//! rebuild might give a different state than the checkpoint has.
 //!
 //! | the checkpoint | result |
 //! |---|---|
 //! | is from this journal and these folds | it is used |
 //! | is missing or corrupt, or of another version or incarnation | rebuild |
-//! | has effects that the journal has lost | rebuild |
-//! | is in [doubt](Doubt), as after a change of a fold | rebuild |
-//! | is in doubt, but a rebuild would lack forgotten events | it is used, and the view has a finding |
+//! | includes effects that the journal has since lost | rebuild |
+//! | has a [doubt](Doubt), such as a changed fold | rebuild |
+//! | has a doubt, but a rebuild would lack forgotten events | it is used, and the view has a finding |
 //! | cannot be read because of an I/O error | rebuild; but once events are forgotten, the start fails |
 
 use catga_core::{Fault, FaultCode, Offset};
@@ -68,8 +72,8 @@ impl StoredFiles {
     }
 }
 
-/// Restores the checkpoint in `files` into `cell`. If the checkpoint is not usable, logs why and returns none. `build`
-/// is the hash of this executable. Blocks.
+/// Restores the checkpoint in `files` into `cell`. If the checkpoint is not usable, logs why and returns `None`.
+/// `build` is the hash of this executable. Blocks.
 ///
 /// The journal must have applied everything that was committed before this process started. Otherwise a journal that
 /// only lags would seem to have lost effects.
@@ -87,7 +91,8 @@ pub(super) async fn restore(
     let offset = state.offset;
     let state_bytes = state.bytes;
     let (proof, proof_doubt) = match files.proof {
-        // A release that writes stamps writes proofs too, so this proof was lost.
+        // The proof file was lost. The checkpoint has a stamp (a hash of its last effect), and every release that
+        // writes stamps also writes proof files.
         Ok(None) if state.stamp.is_some() => (None, Some(Doubt::NoProof)),
         Ok(proof) => (proof, None),
         Err(error) => {
@@ -128,11 +133,13 @@ pub(super) async fn restore(
     }
     note_doubt_of_kept_checkpoint(provenance, origin, doubt);
 
-    // If either executable is unknown, the checkpoint does not count as inherited.
+    // The checkpoint is *inherited* if its proof names another executable than the running one. If either hash is
+    // unknown, it does not count as inherited.
     let stored_build = proof.as_ref().and_then(|proof| proof.build);
     let is_inherited = stored_build.zip(build).is_some_and(|(stored, running)| stored != running);
 
-    // The proof is brought up to date at once, so that the next start knows of a new finding too.
+    // Update the stored proof now rather than with the next checkpoint, so that a doubt or missing events found above
+    // are still known after a restart.
     let mut new_proof = provenance.proof(journal, offset).await;
     new_proof.build = if is_inherited { Some(SEVERAL_BUILDS) } else { build };
     if proof.as_ref() != Some(&new_proof)
@@ -164,7 +171,7 @@ fn state_or_log(
     }
 }
 
-/// Makes `state` the state of `cell`. If that is not possible, logs why and returns none.
+/// Makes `state` the state of `cell`. If that is not possible, logs why and returns `None`.
 fn decode_into(cell: &dyn ErasedProjection, projection: &str, state: StoredState) -> Option<()> {
     let offset = state.offset;
     match state.into_copy(cell) {
@@ -185,8 +192,10 @@ fn decode_into(cell: &dyn ErasedProjection, projection: &str, state: StoredState
     }
 }
 
-/// Gives the view a finding if its checkpoint is used despite a `doubt`: `view-incomplete` if a fold was added or
-/// removed for events that the checkpoint has passed, and otherwise `view-unproven`.
+/// Gives the view a finding if its checkpoint is used despite a `doubt`.
+///
+/// The finding is `view-incomplete` if the fold of an event type was added or removed, and an event of that type exists
+/// up to the checkpoint's offset. Otherwise it is `view-unproven`.
 fn note_doubt_of_kept_checkpoint(provenance: &Provenance, origin: Origin, doubt: Option<Doubt>) {
     if let Origin::OtherEvents(name) = origin {
         provenance.set_lacks(format!(

@@ -1,7 +1,7 @@
 //! Reads the state of a checkpoint from its file.
 //!
-//! A small state is read into memory, and decoded later. A large state is decoded straight from the file, so that its
-//! bytes are never all in memory. If that fails, the large state is read like a small one.
+//! A small state is read into memory, and decoded later. A large state is *streamed*: decoded straight from the file,
+//! so that its bytes are never all in memory. If that fails, the large state is read like a small one.
 
 use std::io::BufReader;
 
@@ -17,12 +17,12 @@ use crate::base::named_files::ReadError;
 use crate::views::panics::{caught, unless_panicked};
 use crate::views::provenance::Doubt;
 
-/// The content of a checkpoint whose checksums are verified.
+/// The content of a checkpoint file, after its checksums have been verified.
 pub(super) struct StoredState {
     /// The offset up to which the state is folded.
     pub(super) offset: Offset,
-    /// The [stamp](crate::base::stamp::stamp) that identifies the history up to `offset`. None if an earlier release
-    /// has written the checkpoint.
+    /// The [stamp](crate::base::stamp::stamp): a hash that identifies the effect at `offset`. `None` if the checkpoint
+    /// is from a release that wrote no stamps.
     pub(super) stamp: Option<u64>,
     /// The size of the encoded state.
     pub(super) bytes: u64,
@@ -36,8 +36,8 @@ enum Form {
 }
 
 impl StoredState {
-    /// Reads the last checkpoint of the projection, or returns none if there is no file. `cell` only serves to decode,
-    /// and is not changed. Blocks.
+    /// Reads the last checkpoint of the projection, or returns `None` if there is no file. `cell` only supplies the
+    /// projection's decoder, and is not changed. Blocks.
     pub(super) fn read(
         cell: &dyn ErasedProjection,
         store: &ViewStore,
@@ -49,8 +49,8 @@ impl StoredState {
             let head = file.head();
             let bytes = file.unread();
             let form = if may_stream && bytes >= large_state_bytes() {
-                // The whole file is verified first. Otherwise a corrupt length in it could make the decoder allocate so
-                // much that the process ends.
+                // Verify the checksums of the whole file before decoding it. Otherwise a corrupt length field could
+                // make the decoder allocate so much memory that the process aborts.
                 store.open(key)?.map_or(Ok(()), PayloadReader::finish)?;
                 let decoded = decode_streamed(cell, file)?;
                 decoded.filter(|decoded| encodes_to_length(decoded, bytes)).map(Form::Decoded)
@@ -68,8 +68,11 @@ impl StoredState {
         Ok(None)
     }
 
-    /// Returns a doubt if the bytes show that serde does not store the state as it is: a field is missing or is
-    /// converted in one direction only, or the variants of an enum are written alike.
+    /// Returns a doubt (a reason why the view may be wrong) if the checkpoint may not reproduce the state that was
+    /// saved:
+    /// - A field is missing from the bytes, as with `#[serde(skip)]`.
+    /// - A field has `serialize_with`, but no `deserialize_with`.
+    /// - An `untagged` enum has variants that the bytes cannot tell apart.
     pub(super) fn encoding_doubt(&self, cell: &dyn ErasedProjection) -> Option<Doubt> {
         let name = match &self.form {
             Form::Encoded(bytes) => unless_panicked(|| cell.unsaved_struct(bytes))?,
@@ -77,13 +80,14 @@ impl StoredState {
         };
         Some(match name {
             catga_core::CONVERTED_ONE_WAY => Doubt::ConvertedOneWay,
-            // An enum is named by its path, and a struct by its bare name.
+            // `unsaved_struct` reports an enum by its path, such as `shop::Status`, and a struct by its bare name.
             name if name.contains("::") => Doubt::AlikeVariants(name),
             name => Doubt::UnsavedField(name),
         })
     }
 
-    /// Returns a new cell with this state, or none if the projection no longer has checkpoints.
+    /// Returns a new cell (a projection's state with its offset) that holds this state, or `None` if the projection no
+    /// longer supports checkpoints.
     pub(super) fn into_copy(
         self,
         cell: &dyn ErasedProjection,
@@ -101,7 +105,7 @@ impl StoredState {
     }
 }
 
-/// Decodes the rest of `file` piece by piece. Returns an error if the file is corrupt or unreadable, and none if the
+/// Decodes the rest of `file` piece by piece. Returns an error if the file is corrupt or unreadable, and `None` if the
 /// file is intact but its state cannot be streamed. Blocks.
 pub(super) fn decode_streamed(
     cell: &dyn ErasedProjection,
@@ -117,7 +121,7 @@ pub(super) fn decode_streamed(
 /// True if encoding `decoded` again gives as many bytes as the file had.
 ///
 /// A `Deserialize` that borrows from its input cannot read from a stream, and may hide that failure by returning a
-/// default. The different length reveals it.
+/// default. The default encodes to a different length, which reveals the failure.
 fn encodes_to_length(decoded: &DecodedState, bytes: u64) -> bool {
     unless_panicked(|| Some(decoded.copy.streamed_len(bytes))) == Some(bytes)
 }

@@ -3,12 +3,13 @@
 //! | file of the projection `sales` | content |
 //! |---|---|
 //! | `sales.view` | the checkpoint: an encoded state with its offset |
-//! | `sales.view-proof` | the [`Proof`] of which journal and which code have made the checkpoint |
+//! | `sales.view-proof` | the [`Proof`]: a record of which journal and which code have made the checkpoint |
 //! | `sales.state.new` | a checkpoint that is being written |
-//! | `sales.next-proof` | a proof whose checkpoint is about to replace that of another version or incarnation |
+//! | `sales.next-proof` | the new proof, while a checkpoint of another version or incarnation is being replaced |
 //!
-//! The store returns an error for a checkpoint that is corrupt, or that belongs to another projection, version or
-//! incarnation. [`restoring`](super::restoring) decides whether an intact checkpoint is used.
+//! A journal gets a new *incarnation* with each restore from a backup. The store returns an error for a checkpoint that
+//! is corrupt, or that belongs to another projection, version or incarnation. [`restoring`](super::restoring) decides
+//! whether an intact checkpoint is used.
 
 #[cfg(test)]
 mod fuzz;
@@ -33,23 +34,26 @@ const LAYOUT: u32 = 1;
 /// The length of an encoded key without the name of the projection.
 const FIXED_KEY_BYTES: usize = 20;
 
-/// The value of [`Proof::build`] for a state that no single executable has folded. A node that starts from such a
-/// checkpoint [folds all events again](super::refolding).
+/// The value of [`Proof::build`] for a state that more than one executable may have folded. A node that starts from
+/// such a checkpoint [folds all events again](super::refolding).
 pub(super) const SEVERAL_BUILDS: u64 = 0;
 
 /// Stores the checkpoints of a node's projections in a directory. Each projection has one file with its checkpoint, and
-/// one with the proof of that checkpoint's origin.
+/// one with the checkpoint's *proof*, which records the journal and the code that made it.
 ///
 /// A clean shutdown writes a last checkpoint, so that the next start folds no event again. After a crash, a start folds
 /// at most the largest of:
 /// - 10,000 effects or events
 /// - as many bytes of events as the checkpoint has
 /// - the events of the last 10 s
+/// - for a state of 1 MiB or more, the events that arrive during one checkpoint and the pause after it. The pause lasts
+///   20 times as long as the checkpoint took, and at most an hour.
 ///
 /// If checkpoints have failed on a full disk, the start folds all events since the last one that was written.
 ///
-/// A checkpoint that is corrupt, or of another version or journal, is not used: all events are folded again. Once
-/// events are forgotten, an I/O error on a checkpoint prevents the start.
+/// A checkpoint that is corrupt, or of another version or journal, is not used: all events are folded again. But once
+/// retention has forgotten events, such a rebuild may be incomplete, so an I/O error on a checkpoint prevents the start
+/// instead.
 #[derive(Clone, Debug)]
 pub struct ViewStore(NamedFiles);
 
@@ -83,8 +87,8 @@ impl ViewStore {
         Ok(())
     }
 
-    /// True if a `next-proof` file exists and describes the checkpoint on disk. The version and the incarnation of
-    /// `key` do not matter, since another release may have written both files.
+    /// True if a `next-proof` file exists and describes the checkpoint on disk. The version and the incarnation in
+    /// `key` are ignored, since another release may have written both files.
     fn next_proof_matches_checkpoint(&self, key: &CheckpointKey) -> Result<bool, ReadError> {
         let Some(next) = self.read_proof_at(&self.next_proof_path(key))? else { return Ok(false) };
         let key = CheckpointKey { version: next.version, incarnation: next.incarnation, ..*key };
@@ -101,10 +105,11 @@ impl ViewStore {
         renamed.map_err(|source| SegmentError::Io { path, source })
     }
 
-    /// Opens the last checkpoint, and returns a reader at the first byte of the state. Returns none if there is no
+    /// Opens the last checkpoint, and returns a reader at the first byte of the state. Returns `None` if there is no
     /// file. Blocks.
     ///
-    /// The header of the file has the offset of the state in `first`, and the [stamp](stamp_of) in `note`.
+    /// In the file's header, `first` is the state's offset, and `note` is the [stamp](stamp_of), a hash that identifies
+    /// the effect at that offset.
     pub(crate) fn open(&self, key: &CheckpointKey) -> Result<Option<PayloadReader>, ReadError> {
         self.open_at(&self.path(key.projection), key)
     }
@@ -141,7 +146,7 @@ impl ViewStore {
 
     /// Stores a checkpoint that does not continue the one on disk, such as the first one after a rebuild. Blocks.
     ///
-    /// Whenever the node crashes, no checkpoint is left without a proof, or with the proof of another checkpoint.
+    /// Even after a crash, a checkpoint on disk always has its own proof.
     pub(crate) async fn write_first(
         &self,
         key: &CheckpointKey,
@@ -150,8 +155,9 @@ impl ViewStore {
     ) -> Result<(), WriteError> {
         let path = self.path(key.projection);
         if let Err(ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_)) = self.open(key) {
-            // A rollback may need the former checkpoint, which must therefore keep its proof until it is replaced. So
-            // the new proof waits in a separate file. After a crash, `recover` completes these steps.
+            // Write the new proof to a separate file, and move it into place only after the checkpoint. The former
+            // checkpoint must keep its own proof until it is replaced, since a rollback to the former release may need
+            // both. After a crash, `recover` completes these steps.
             self.write_proof_at(&self.next_proof_path(key), proof).await?;
             state.rename(&path).await?;
             self.promote_next_proof(key)?;
@@ -166,8 +172,9 @@ impl ViewStore {
 
     /// Replaces the checkpoint by a later one of the same view. Blocks.
     ///
-    /// The proof is written after the state, so a crash may leave the new state with the former proof. That must not
-    /// hide that the new state is incomplete or in doubt. So a proof with such a finding is also written beforehand.
+    /// The proof is written after the state, so a crash may leave the new state with the former proof. If the new proof
+    /// says that the view is incomplete or may be wrong, that warning would be lost. So such a proof is written twice:
+    /// before the state, and after it.
     pub(crate) async fn write_next(
         &self,
         key: &CheckpointKey,
@@ -175,7 +182,8 @@ impl ViewStore {
         state: PayloadWriter,
     ) -> Result<(), WriteError> {
         if proof.has_finding() {
-            // A crash may leave this proof with the former state, which another executable may have folded.
+            // The early proof does not name this executable: a crash may leave it with the former state, which another
+            // executable may have folded.
             let mut early_proof = proof.clone();
             early_proof.build = Some(SEVERAL_BUILDS);
             self.write_proof(key, &early_proof).await?;
@@ -184,7 +192,7 @@ impl ViewStore {
         self.write_proof(key, proof).await
     }
 
-    /// Reads the proof of the checkpoint. Returns none if there is no proof for the version and the incarnation of
+    /// Reads the proof of the checkpoint. Returns `None` if there is no proof for the version and the incarnation of
     /// `key`, as when a release without proofs has written the checkpoint. Blocks.
     pub(crate) fn read_proof(&self, key: &CheckpointKey) -> Result<Option<Proof>, ReadError> {
         let proof = self.read_proof_at(&self.proof_path(key))?;
@@ -241,7 +249,7 @@ impl ViewStore {
         self.path(key.projection).with_extension("state.new")
     }
 
-    /// The path at which a new proof waits until its checkpoint has replaced that of another version or incarnation.
+    /// The path at which a new proof waits while a checkpoint of another version or incarnation is being replaced.
     fn next_proof_path(&self, key: &CheckpointKey) -> PathBuf {
         self.path(key.projection).with_extension("next-proof")
     }
@@ -262,8 +270,8 @@ impl ViewStore {
     }
 }
 
-/// The [stamp](crate::base::stamp::stamp) in the header of a checkpoint, which identifies the history that the state
-/// has folded. None if an earlier release has written the checkpoint, and has left the field zero.
+/// The [stamp](crate::base::stamp::stamp) in a checkpoint's header: a hash that identifies the effect at the
+/// checkpoint's offset. `None` if the field is zero, as left by a release that wrote no stamps.
 pub(super) fn stamp_of(head: Head) -> Option<u64> {
     (head.note != 0).then_some(head.note)
 }
@@ -310,8 +318,8 @@ pub(crate) fn read_rest(mut file: PayloadReader) -> Result<Bytes, SegmentError> 
     Ok(rest)
 }
 
-/// Reads `len` bytes, or fewer if the file ends earlier. If the read fails, this returns no bytes, and the `finish` of
-/// the file returns the error.
+/// Reads `len` bytes, or fewer if the file ends earlier. If the read fails, this returns no bytes, and a later
+/// `file.finish()` returns the error.
 fn read_at_most(file: &mut PayloadReader, len: usize) -> Bytes {
     let mut bytes = vec![0; file.unread().min(len as u64) as usize];
     match file.read_exact(&mut bytes) {

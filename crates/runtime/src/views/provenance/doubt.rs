@@ -1,8 +1,9 @@
-//! Lists the reasons why a rebuild might give a view another state, and computes the ids by which programs accept them.
+//! Lists the reasons why a stored view may differ from what a rebuild would produce. Also computes the id that a
+//! program writes in the view's attribute to accept such a reason, which silences its finding.
 //!
-//! Each such *doubt* has a *key*. A key reads like a sentence, but it is a stored format: proofs contain it, nodes that
-//! share a table exchange it, and the id that a program writes in `accept = "…"` is a hash of it. So never edit a key.
-//! To reword what operators see, add a row to [`WORDING`].
+//! Each such reason is a *doubt*, and has a *key*. A key reads like a sentence, but it is a stored format: it is saved
+//! with the view (in its `Proof`), nodes that share a table exchange it, and the id that a program writes in
+//! `accept = "…"` is a hash of it. So never edit a key. To reword what operators see, add a row to [`WORDING`].
 
 use catga_core::{Offset, payload_hash};
 
@@ -17,14 +18,15 @@ pub(crate) enum Doubt {
     OtherFolds,
     /// The `Default` of a projection has changed, and its version has not.
     OtherDefault,
-    /// The events that are not forgotten fold to another state than the projection has.
+    /// Folding only the events that are not forgotten gives a state that differs from the projection's.
     OtherState,
-    /// The folds of a table make other statements than those that the table has stored.
+    /// A table's folds now turn old events into SQL statements that differ from the stored ones.
     OtherStatements {
-        /// The difference of the two digests. It is part of the key, so that the next change is a new doubt.
+        /// The difference between the hashes of the new and the stored statements. It is part of the key, so that the
+        /// next change is a new doubt.
         difference: u64,
     },
-    /// The checkpoint of a projection has lost its proof.
+    /// The checkpoint of a projection has lost its proof, which says what journal and what code have made it.
     NoProof,
     /// The proof of a projection's checkpoint cannot be read.
     UnreadableProof,
@@ -34,11 +36,13 @@ pub(crate) enum Doubt {
     AlikeVariants(&'static str),
     /// The struct with this name has a field that the checkpoint lacks.
     UnsavedField(&'static str),
-    /// The state has another `Debug` output after it is written and read back.
+    /// The state's `Debug` output changes when the state is written to a checkpoint and read back.
     LossyCheckpoint,
-    /// The view has met an event whose name may stand for two different events.
+    /// The view has read or skipped an event that may be of a different type with the same name (the finding
+    /// `event-in-doubt`).
     DoubtedEvent,
-    /// A table has stored the effect at this offset after newer ones, since a dead letter held the effect back.
+    /// A table has stored the effect at this offset after newer ones. The effect had failed, or had waited behind a
+    /// failed one. It was stored only after an operator's retry or discard.
     OutOfOrder(Offset),
 }
 

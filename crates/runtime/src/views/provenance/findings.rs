@@ -16,12 +16,12 @@ use crate::{Finding, FindingCode};
 
 const LOG_TARGET: &str = "catga_runtime::read::provenance::findings";
 
-/// How the description of missing events begins if those events were forgotten. `needs_forgotten = false` excuses only
-/// this kind of missing events. Stored proofs contain the text, so it must not change.
+/// The prefix of `Provenance::lacks` if the missing events were forgotten by retention. `needs_forgotten = false`
+/// excuses only this kind of missing events. Stored proofs contain the text, so it must not change.
 const FORGOTTEN: &str = "events that were forgotten before it folded them";
 
 impl Provenance {
-    /// Takes over the missing events and the doubt that a stored `proof` records.
+    /// Takes over the missing events and the doubt from `proof`, the record that is stored with the view.
     pub(crate) fn adopt(&self, proof: &Proof) {
         if let Some(lacks) = &proof.lacks {
             self.set_lacks(lacks.clone());
@@ -49,10 +49,11 @@ impl Provenance {
         Ok(())
     }
 
-    /// Gives the view a doubt if the name of one of `events` may stand for two different events, unless the view has a
-    /// doubt already.
+    /// Gives the view a doubt if one of `events` has the name of an event type that the program reads, but may be an
+    /// unrelated event. Does nothing if the view has a doubt already.
     ///
-    /// The node reports such an event as `event-in-doubt` too, but that finding ends at a restart. The doubt is stored.
+    /// The node reports such an event as `event-in-doubt` too, but that finding ends at a restart, whereas the doubt is
+    /// stored with the view.
     pub(crate) fn check_names(
         &self,
         name_collisions: Option<&NameCollisions>,
@@ -90,14 +91,14 @@ impl Provenance {
 
     /// Returns the digest function with which to compare the view and a rebuild from the events that are not forgotten.
     ///
-    /// None if the state has no digest, or if the two may differ: the view needs forgotten events, or the program has
+    /// `None` if the state has no digest, or if the two may differ: the view needs forgotten events, or the program has
     /// accepted the difference.
     pub(crate) fn digest_to_compare(&self) -> Option<StateDigest> {
         let may_differ = self.needs_forgotten || self.accepts(&Doubt::OtherState.key());
-        self.state_digest.filter(|_| !may_differ)
+        if may_differ { None } else { self.state_digest }
     }
 
-    /// Records that a rebuild from the events that are not forgotten has another state than the view.
+    /// Records that a rebuild from the events that are not forgotten has produced a state that differs from the view's.
     pub(crate) fn set_rebuild_differs(&self) {
         self.log_doubt(&Doubt::OtherState.key());
         self.rebuild_differs.store(true, Ordering::Relaxed);
@@ -113,7 +114,8 @@ impl Provenance {
         self.accept.contains(&self.id_of(key))
     }
 
-    /// The id that accepts the doubt with this key, as long as the view's folds and `Default` stay as they are.
+    /// The id that a program writes in `accept = "…"` to accept the doubt with this key. The id changes whenever the
+    /// view's folds or its `Default` change.
     fn id_of(&self, key: &str) -> String {
         Doubt::id(key, self.folds_hash ^ self.default_digest.unwrap_or(0))
     }

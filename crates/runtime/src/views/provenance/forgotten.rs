@@ -1,10 +1,12 @@
 //! Finds out whether retention has forgotten events that a reader, such as a view or a subscriber, would have read.
 //!
-//! The journal can search its forgotten events, but a compaction removes their names. The journal then counts such an
-//! event as a match for every reader. Each ended saga leaves such events, so nearly every reader would seem incomplete.
+//! The journal can search its forgotten events, but a compaction removes their names. Without a name, the journal has
+//! to assume that every reader wanted the event. Each ended saga leaves such nameless events behind, so that search
+//! alone would make nearly every reader seem incomplete.
 //!
 //! So this file first looks at the *marks*. Each stream with forgotten events has one: a [`KeptFrom`] record that names
-//! the stream's first kept event. If no stream in the reader's categories has a mark, the reader has missed nothing.
+//! the stream's first kept event. If no stream in the reader's categories (such as `order` for the stream `order/7`)
+//! has a mark, the reader has missed nothing.
 
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::{Journal, KeptFrom};
@@ -19,10 +21,11 @@ const PAGE: usize = 256;
 /// Searches for the forgotten events of one reader.
 #[derive(Debug)]
 pub(crate) struct ForgottenEvents {
-    /// For each of the reader's categories, how the keys of its marks begin, such as `catga.forgotten/order`. Empty if
-    /// the categories are unknown.
+    /// The key prefix of the marks in each of the reader's categories, such as `catga.forgotten/order`. Empty if the
+    /// categories are unknown.
     prefixes: Vec<String>,
-    /// The result of the last search that found no mark. It saves a search for each further page of the reader.
+    /// The result of the last search that found no mark. It is cached so that the reader's further pages need no
+    /// search.
     unmarked: Mutex<UnmarkedRange>,
 }
 

@@ -1,7 +1,10 @@
-//! Compares the proof of a stored view with the journal and the folds that this node has.
+//! Compares a stored view's *proof* (the record of which journal and which folds produced it) with this node's journal
+//! and folds.
 //!
 //! For example, a new release adds a fold for `order.cancelled`. That is harmless if the journal had no such event when
 //! the view was stored. Otherwise the stored view has skipped events that a rebuild would fold.
+//!
+//! For a table that several nodes share, this file also checks whether another node's release has skipped events.
 
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal};
@@ -19,8 +22,8 @@ pub(crate) enum Origin {
     Same,
     /// From effects that the journal does not have.
     OtherJournal,
-    /// From other folds: the fold of the event with this name was added or removed, and the view has already passed
-    /// such an event.
+    /// From other folds: the fold of the event with this name was added or removed, and such an event occurs at or
+    /// before the view's offset.
     OtherEvents(String),
     /// From other code, which may or may not make the same state.
     OtherCode(Doubt),
@@ -53,16 +56,22 @@ impl Provenance {
         let has_other_folds = match self.find_name(journal, passed, &changed_names).await {
             Ok(Some(name)) => return Origin::OtherEvents(name),
             Ok(None) if changed_names.is_empty() => proof.folds_hash != self.folds_hash,
-            // The added or removed folds match no event that the view has passed, so they alone do no harm. But one of
-            // the other folds may have changed too. Also, the search has left out forgotten events. A compaction
-            // removes their names, so a match among them is uncertain, and causes only a doubt.
+            // No event up to the view's offset has one of the changed names, so the added or removed folds do no harm
+            // by themselves. Two risks remain.
+            //
+            // First, another fold may have changed too. The proof has a hash for each fold, and this node would then
+            // lack more of those hashes than it has removed folds.
+            //
+            // Second, the search does not see forgotten events, and one of them may have had a changed name. A
+            // compaction removes their names, so this is only a suspicion: the result is `OtherCode`, not
+            // `OtherEvents`.
             Ok(None) => {
                 self.count_missing_folds(proof) > removed_folds
                     || (self.needs_forgotten
                         && self.forgotten.any(journal, passed, &has_changed_name).await
                             != Ok(false))
             }
-            // Without the history, nothing shows that the added or removed folds do no harm.
+            // The history cannot be read, so assume that the added or removed folds matter.
             Err(_) => true,
         };
 
@@ -124,7 +133,8 @@ impl Provenance {
             return Ok(None);
         }
 
-        // A filter needs static names, and the name of a removed fold is known only from the proof.
+        // If a fold was removed, read all events. A filter needs `'static` names, and the name of a removed fold's
+        // event is known only at run time, from the proof.
         let folds_all_names = names.iter().all(|name| self.events.contains(name));
         let filter = if folds_all_names { self.filter() } else { Filter::All };
         // The last page of the search may go beyond the range.

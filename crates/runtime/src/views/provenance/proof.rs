@@ -1,4 +1,5 @@
-//! Defines the proof: the record that is stored with each checkpoint of a projection and each transaction of a table.
+//! Defines the *proof*: a record of where a view came from. It is stored with each checkpoint of a projection, and with
+//! each transaction of a table.
 
 use catga_core::Offset;
 use catga_journal::Journal;
@@ -9,7 +10,7 @@ use crate::base::stamp::has_history;
 
 /// Says which journal and which code have made a stored view, and what is known to be missing or doubtful in the view.
 ///
-/// The tags 12 and 14 are reserved, since stored proofs have them.
+/// Do not use the protobuf tags 12 and 14 for new fields: they occur in proofs that are already stored.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Proof {
     /// The incarnation of the journal.
@@ -19,7 +20,8 @@ pub(crate) struct Proof {
     /// proofs has folded events since.
     #[prost(uint64, tag = "2")]
     pub(crate) offset: u64,
-    /// The [stamp](crate::base::stamp) that identifies the journal's history up to `offset`.
+    /// The [stamp](crate::base::stamp): a hash that identifies the effect at `offset`. It no longer matches if the
+    /// journal has lost that effect, and recorded another one at the same offset.
     #[prost(fixed64, optional, tag = "3")]
     pub(crate) stamp: Option<u64>,
     /// The version of the view.
@@ -37,13 +39,14 @@ pub(crate) struct Proof {
     /// The offset at which the dead letters of a table last changed.
     #[prost(uint64, tag = "8")]
     pub(crate) dead_letters_at: u64,
-    /// The [key](super::Doubt::key) of the view's doubt.
+    /// The reason why the view may be wrong, if there is one, in its stored form: the [key](super::Doubt::key) of a
+    /// `Doubt`.
     #[prost(string, optional, tag = "9")]
     pub(crate) doubt: Option<String>,
     /// A hash of the source of each fold.
     #[prost(fixed64, repeated, tag = "10")]
     pub(super) fold_hashes: Vec<u64>,
-    /// The digest of the `Default` of a projection.
+    /// The digest of a projection's `Default` state.
     #[prost(fixed64, optional, tag = "11")]
     pub(super) default_digest: Option<u64>,
     /// The offset of the newest effect whose statements a table has stored.
@@ -55,19 +58,19 @@ pub(crate) struct Proof {
     /// The digest of the statements that a table has stored.
     #[prost(message, optional, tag = "16")]
     pub(crate) statements: Option<StatementDigest>,
-    /// The same digest, divided into ranges of offsets, oldest first. Ignored if `statements` is none.
+    /// The same digest, divided into ranges of offsets, oldest first. Ignored if `statements` is `None`.
     #[prost(message, repeated, tag = "17")]
     pub(crate) statement_ranges: Vec<StatementDigest>,
 }
 
 impl Proof {
-    /// True if the view is incomplete or in doubt.
+    /// True if the view is incomplete or may be wrong.
     pub(crate) fn has_finding(&self) -> bool {
         self.lacks.is_some() || self.doubt.is_some()
     }
 
-    /// True if the journal has the effects from which a view was made. The view is stored up to `offset`, with `proof`.
-    /// Without a proof, this only checks that the journal has reached `offset`.
+    /// True if a view that was stored at `offset` with `proof` was built from effects that this journal has. Without a
+    /// proof, this only checks that the journal has reached `offset`.
     pub(crate) async fn fits(proof: Option<&Self>, journal: &dyn Journal, offset: Offset) -> bool {
         let stamped_at = proof.map_or(offset, |proof| Offset(proof.offset));
         let stamp = proof.and_then(|proof| proof.stamp);

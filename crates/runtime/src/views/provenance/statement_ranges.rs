@@ -1,4 +1,5 @@
-//! Divides the digest of a table's statements into ranges of offsets.
+//! A table keeps a digest (a hash) of the SQL statements that it has run. This file splits it into one digest for each
+//! range of offsets.
 //!
 //! Once an event is forgotten, a digest that covers the event can no longer be computed from the history. With one
 //! digest for each range, the other ranges can still be checked.
@@ -23,7 +24,8 @@ impl Default for StatementRanges {
 }
 
 impl StatementRanges {
-    /// Restores the ranges of a proof. An earlier release stored no `ranges`, and its `whole` digest becomes one range.
+    /// Restores the ranges from a table's stored `Proof`. If `ranges` is empty, because an earlier release wrote the
+    /// proof, the `whole` digest becomes the only range.
     pub(crate) fn of(whole: StatementDigest, ranges: &[StatementDigest]) -> Self {
         Self(if ranges.is_empty() { vec![whole] } else { ranges.to_vec() })
     }
@@ -42,7 +44,8 @@ impl StatementRanges {
         self.0.iter().copied().reduce(StatementDigest::join).unwrap_or_default()
     }
 
-    /// Begins a new range for the events after the offset `after`. No statement of such an event may have been added.
+    /// Begins a new range for the events after the offset `after`. Call this before adding any statement of those
+    /// events.
     pub(crate) fn begin(&mut self, after: Offset) {
         if self.0.last().is_some_and(|last| last.after < after.0) {
             self.0.push(StatementDigest::empty(after));
@@ -52,8 +55,8 @@ impl StatementRanges {
         }
     }
 
-    /// Joins the two neighbouring ranges that are shortest for their age, which is their distance from `newest`. The
-    /// last range has no end yet, so it is never joined.
+    /// Joins the pair of neighbouring ranges with the smallest ratio of combined length to age. A pair's age is the
+    /// distance from its start to `newest`. The last range has no end yet, so it is never joined.
     fn join_shortest_pair(&mut self, newest: Offset) {
         let length_per_age = |first: &usize| {
             let start = self.0[*first].after;

@@ -1,7 +1,7 @@
 //! Computes a digest of the SQL statements that the folds of a table have made.
 //!
-//! The table's proof stores the digest. A new executable computes it again from the history, and so finds out whether
-//! its folds make the same statements.
+//! The digest is stored with the table's rows, in its `Proof`. A new executable computes the digest again from the
+//! history, and so finds out whether its folds make the same statements.
 
 use catga_core::{Offset, SqlValue, Statement};
 use prost::Message;
@@ -16,11 +16,12 @@ pub(crate) struct StatementDigest {
     /// The digest covers the events after this offset.
     #[prost(uint64, tag = "1")]
     pub(crate) after: u64,
-    /// The sum of one hash for each statement, which covers the SQL, the values and the place of the statement's event.
+    /// The sum of the statements' hashes. Each hash covers the SQL text, the bound values, and the *place* (offset and
+    /// index) of the event that produced the statement.
     #[prost(fixed64, tag = "2")]
     pub(crate) statements: u64,
-    /// The sum of one hash for each statement, which covers only the place (offset and index) of the statement's event.
-    /// If two digests agree here, the same events have made the same number of statements.
+    /// The same kind of sum, but each hash covers only the place. If two digests agree here, the same events have made
+    /// the same number of statements.
     #[prost(fixed64, tag = "3")]
     pub(crate) places: u64,
 }

@@ -1,8 +1,10 @@
 //! Checks that the folds of a new executable make the same statements that a table has already stored.
 //!
-//! The hash of the folds' source misses some changes, such as that of a function which a fold calls. So each
-//! transaction adds its statements to a digest in the table's proof. When another executable starts, a background task
-//! computes the digest again from the history, without the database. A difference causes the finding `view-unproven`.
+//! A hash of the folds' source code misses some changes, such as an edit to a function that a fold calls. So each
+//! transaction adds its statements to a digest. The digest is stored in the table's *proof*, the record of which
+//! journal and which code produced the rows. When another executable starts, a background task computes the digest
+//! again from the history, without the database. A difference raises a *doubt* (a stored reason why the rows may be
+//! wrong), which is reported as the finding `view-unproven`.
 
 use std::sync::Arc;
 
@@ -24,8 +26,8 @@ use crate::views::provenance::{Doubt, Proof, StatementDigest, StatementRanges};
 
 const LOG_TARGET: &str = "catga_runtime::read::tables::audit";
 
-/// A difference counts only if the folds make the same statements in this many runs. Otherwise the difference may be
-/// chance, as when a value depends on the order of a `HashMap`.
+/// A difference from the stored digest counts only if this many further runs of the folds all reproduce it. Otherwise
+/// it may be chance, as when a value depends on the order of a `HashMap`.
 const RUNS_TO_DIFFER: usize = 24;
 
 /// Keeps the digest of the statements that are in the database, and starts the check of that digest.
@@ -34,8 +36,10 @@ pub(super) struct Audit {
     digest: StatementRanges,
     /// The offset up to which `digest` covers the events.
     upto: Offset,
-    /// The hash of an executable that is known to make all statements of the digest. Zero if no such executable is
-    /// known, and none if the digest has only just begun.
+    /// Which executable is known to produce all statements in `digest`:
+    /// - `Some(hash)`: the one with this hash.
+    /// - `Some(0)`: no single one is known to, as when several have written.
+    /// - `None`: the digest has only just begun, so the next executable that writes will be the one.
     build: Option<u64>,
     /// Receives the result of the running check: true if the check has found a difference.
     check_result: Option<oneshot::Receiver<bool>>,
@@ -54,7 +58,8 @@ impl Audit {
     /// Continues with the digest in the `proof` of a database at `position`. If there is no usable digest, a new one
     /// begins at that position.
     pub(super) fn move_to(&mut self, position: Offset, proof: Option<&Proof>) {
-        // A proof is behind the position if a release without proofs has written since. Its digest is then incomplete.
+        // Use the proof's digest only if the proof is up to date. It is behind the position if a release that stores no
+        // proofs has written rows since, and its digest then lacks those statements.
         if let Some(proof) = proof
             && proof.offset >= position.0
             && let Some(whole) = proof.statements
@@ -71,8 +76,8 @@ impl Audit {
 
     /// Records that another node has written, and has stored `proof`.
     ///
-    /// If that node has other folds, this removes the digest from `proof`, so that a new digest begins. The change of
-    /// the folds was already reported when a node started with them.
+    /// If that node has other folds, this removes the digest from `proof`, so that a new digest begins. Nothing needs
+    /// to be reported here: the change was reported when the first node with the changed folds started.
     pub(super) fn follow(&mut self, proof: &mut Proof, table: &TableState) {
         self.has_other_writer = true;
         if !table.provenance.has_folds_of(proof) {
@@ -80,9 +85,10 @@ impl Audit {
         }
     }
 
-    /// Starts the check in the background, if another executable has made stored statements.
+    /// Starts the check in the background, if some of the stored statements came from another executable.
     ///
-    /// A table with dead letters is not checked, since its digest lacks the statements of the held effects.
+    /// A table with dead letters (failed effects) is not checked. Its digest lacks the statements of those effects, and
+    /// of the effects that wait behind them.
     pub(super) fn start(
         &mut self,
         table: &Arc<TableState>,
@@ -108,8 +114,9 @@ impl Audit {
 
     /// Returns the digest with the statements of `transaction` added. `own_build` is the hash of this executable.
     ///
-    /// This also takes the result of a finished check. Call it before the table's doubt is read for the proof: after a
-    /// difference the digest begins anew, and only the doubt still records that difference.
+    /// This also collects the result of a finished background check. If that check has found a difference, the digest
+    /// begins anew, and the table's doubt is the only remaining record of the difference. So call this first and build
+    /// the proof afterwards, so that the proof includes the doubt.
     pub(super) fn statements_with(
         &mut self,
         transaction: &Transaction<'_>,
@@ -118,14 +125,14 @@ impl Audit {
         let result = self.check_result.as_mut().and_then(|receiver| receiver.try_recv().ok());
         if let Some(differs) = result {
             if differs {
-                // The proof stores the doubt in place of the old digest, so that one change is reported only once.
+                // Begin a new digest, so that the same change is not reported again. The proof keeps the doubt.
                 self.move_to(self.upto, None);
             } else if !self.has_other_writer {
                 self.build = own_build;
             }
         }
 
-        // The digest is a copy, since the transaction may still fail.
+        // Work on a copy of the digest, since the transaction may still fail.
         let mut digest = self.digest.clone();
         let mut newest_effect = self.upto;
         for (step, statement) in transaction.steps.iter().zip(&transaction.statements) {
@@ -153,7 +160,9 @@ struct Check {
 }
 
 impl Check {
-    /// Runs the check. On a difference, gives the table a doubt and then sends true to `result`. Blocks.
+    /// Runs the check. On a difference, gives the table a doubt and then sends true to `result`.
+    ///
+    /// The folds occupy the thread between two awaits, so this must run on a thread of its own.
     async fn run(self, result: oneshot::Sender<bool>) {
         match self.difference().await {
             Ok(difference) => {
@@ -161,7 +170,7 @@ impl Check {
                     self.table.provenance.set_doubt(Doubt::OtherStatements { difference }.key());
                 }
                 let _ = result.send(difference.is_some());
-                // The next batch then stores the result in the proof, even if it changes no rows.
+                // Make the next batch commit even if it changes no rows, so that it stores the result in the proof.
                 self.table.require_position(self.table.stored().next());
             }
             Err(error) => {
@@ -174,7 +183,7 @@ impl Check {
         }
     }
 
-    /// Returns a number that identifies how this executable's statements differ from the stored ones. None if the
+    /// Returns a number that identifies how this executable's statements differ from the stored ones. `None` if the
     /// statements are the same, or cannot be compared.
     async fn difference(&self) -> Result<Option<u64>, Fault> {
         let journal = &*self.commands.node.journal;
@@ -186,9 +195,11 @@ impl Check {
             return Ok(None);
         }
 
-        // A range may differ only because the check has skipped events that the rows have. Those are forgotten events,
-        // and discarded ones, which a rebuild stores if they no longer fail. So a range counts only if both digests
-        // come from the same events, or if the check cannot have skipped any.
+        // The check skips forgotten and discarded events, but the rows may include them. (A rebuild stores a discarded
+        // event if it no longer fails.) So the digests can differ although the folds are unchanged.
+        //
+        // Each digest is divided into ranges of offsets, which are compared one by one. A differing range therefore
+        // counts only if both digests come from the same events there, or if the check cannot have skipped any.
         let stored = self.stored.digests();
         let refolded = refolded.digests();
         let mut differing = Vec::new();
@@ -219,7 +230,7 @@ impl Check {
 
     /// Computes the digest of this executable's statements from the history, without the `discarded` effects.
     ///
-    /// Each page is folded `runs` times. Returns none if two runs make different statements.
+    /// Each page is folded `runs` times. Returns `None` if two runs make different statements.
     async fn refold(
         &self,
         discarded: &VecSet<Offset>,

@@ -1,7 +1,8 @@
 //! Collects the events that a table writes in one transaction, and remembers which of them the database has rejected.
 //!
 //! If a statement fails, the projector records the error in the batch and folds the batch again. In that second pass,
-//! the effect with the failed statement becomes a dead letter.
+//! the effect with the failed statement becomes a dead letter: the table records it as failed, and goes on without its
+//! rows.
 
 use catga_core::sorted::VecMap;
 use catga_core::{Offset, RecordedEvent};
@@ -9,7 +10,8 @@ use catga_core::{Offset, RecordedEvent};
 /// The maximum number of events in one transaction. It is large, to amortize commits while a table is filled.
 pub(super) const EVENTS_MAX: usize = 8192;
 
-/// The maximum size of the payloads in one transaction. The last page of a batch may take the size beyond this limit.
+/// The maximum size of the payloads in one transaction. A batch grows by whole pages read from the journal, so its last
+/// page may exceed this limit.
 pub(super) const BYTES_MAX: usize = 8 << 20;
 
 /// The maximum number of effects in one transaction. If few effects have events for the table, this limit bounds how
@@ -23,7 +25,7 @@ pub(super) struct Batch {
     after: Offset,
     /// The offset that the batch reaches.
     pub(super) upto: Offset,
-    /// The events that the table folds, and the requests of operators.
+    /// The events that the table folds, and operators' requests to retry or discard a dead letter.
     pub(super) events: Vec<RecordedEvent>,
     /// The size of the payloads that were added.
     bytes: usize,
@@ -34,8 +36,9 @@ pub(super) struct Batch {
 /// Identifies one call of a fold within a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FoldStep {
-    /// The offset that the transaction had reached at the call. That is usually `effect`. For an effect that was held
-    /// back, it is the later offset at which an operator's request is handled.
+    /// The offset that the transaction had reached at the call, which usually equals `effect`. The two differ for an
+    /// effect that is folded late: if effect 10 has failed and an operator's retry is handled at offset 50, then `at`
+    /// is 50 and `effect` is 10.
     pub(super) at: Offset,
     /// The offset of the effect that has the event.
     pub(super) effect: Offset,
@@ -75,7 +78,7 @@ impl Batch {
         self.errors.get(&step)
     }
 
-    /// Records that a statement of `step` has failed, and ends the batch at that step.
+    /// Records that a statement of `step` has failed, and drops the effects after that step from the batch.
     ///
     /// Each failure makes the projector write the batch again. Without the cut, a batch with many failures would repeat
     /// its first statements many times.
@@ -84,7 +87,8 @@ impl Batch {
         self.end_at(step.at);
     }
 
-    /// Handles a constraint that has failed only at the commit. `steps` has the step of each statement that ran.
+    /// Handles a constraint that has failed only at the commit. `steps` says, for each statement that ran, which fold
+    /// call produced it.
     ///
     /// Such an error does not say which statement is at fault. So this halves the batch for the next attempt, until the
     /// failing transaction has a single effect. That effect is then recorded as failed.
@@ -96,7 +100,8 @@ impl Batch {
             return;
         }
 
-        // The middle statement may belong to the last effect. That effect is dropped anyway, so that the batch shrinks.
+        // Cut after the effect of the middle statement. If that is the last effect, cut before it instead, so that the
+        // batch always shrinks.
         let middle = steps[steps.len() / 2];
         let before_last = Offset(last.at.0 - 1);
         self.end_at(middle.at.min(before_last));

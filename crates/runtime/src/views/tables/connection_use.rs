@@ -78,7 +78,8 @@ pub(super) fn unknown_read_in_schema(schema: &str) -> Option<&'static str> {
     let mut known = KnownValues::default();
     statements.find_map(|statement| {
         if statement.first() == Some(&"create") {
-            // Each definition begins without known values. Only a trigger after an insert may know the id of that row.
+            // Each definition begins without known values. The exception is an `after insert` trigger, where the last
+            // id may be that of the row just inserted.
             let trigger =
                 statement.windows(4).find(|words| words[..3] == ["after", "insert", "on"]);
             let last_id = trigger.is_some_and(|words| insert_sets_id(&schema, words[3]));
@@ -88,8 +89,9 @@ pub(super) fn unknown_read_in_schema(schema: &str) -> Option<&'static str> {
     })
 }
 
-/// Returns the SQL table that gets a new row whenever a statement succeeds. `outer` has the statement's tokens outside
-/// of parentheses. None if the statement is no insert, or may insert nothing, as `insert or ignore` may.
+/// Returns the SQL table into which a statement is sure to insert a row, if it succeeds. `outer` has the statement's
+/// tokens outside of parentheses. `None` if the statement is no insert, or may insert nothing, as `insert or ignore`
+/// may.
 fn inserted_table<'a>(outer: &[&'a str]) -> Option<&'a str> {
     let may_skip = ["ignore", "conflict", "from", "where", "limit", "except", "intersect"];
     if outer.iter().any(|token| may_skip.contains(token)) {

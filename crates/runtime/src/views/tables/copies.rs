@@ -1,7 +1,8 @@
 //! Copies the database file of a table for a backup or another node, and replaces the file by such a copy.
 //!
-//! A table can no longer be rebuilt from the journal once its events are forgotten, so it needs these copies. The file
-//! contains the table's proof and its dead letters too.
+//! A table can no longer be rebuilt from the journal once its events are forgotten, so it needs these copies. Besides
+//! the rows, the file contains the table's *proof* (the record of which journal and which code produced the rows) and
+//! its *dead letters* (the effects that have failed).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,14 +31,14 @@ pub(crate) struct TableFile {
 }
 
 impl TableFile {
-    /// The position and the proof that this node's database had when `projector` opened it; none if it was empty.
+    /// The position and the proof that this node's database had when `projector` opened it; `None` if it was empty.
     pub(crate) fn own(projector: &TableProjector) -> Option<Contents> {
         let Notes { position, proof, .. } = &projector.opened;
         (*position > Offset::ZERO).then(|| Contents { offset: *position, proof: proof.clone() })
     }
 
-    /// Closes the database of `projector`, and replaces its file by the copy in `dir`. The projector must not have
-    /// resumed yet. Blocks.
+    /// Closes the database of `projector`, and replaces its file by the copy in `dir`. Call this before
+    /// `TableProjector::resume`. Blocks.
     pub(crate) fn adopt(&self, projector: TableProjector, dir: &Path) -> Result<(), CopyError> {
         // The database closes once both the projector and the queries have dropped it.
         drop(projector);
@@ -87,8 +88,8 @@ impl StoredView for TableFile {
     }
 
     fn complete_upto(&self) -> Offset {
-        // The offsets are read before the dead letters, which are known only up to `folded`. In the other order, the
-        // table could pass a new dead letter in between.
+        // Read the offsets first, and the dead letters second. In the other order, the table could add a dead letter
+        // and advance past it between the two reads, and the result would claim that the rows are complete there.
         let stored = self.table.folded.get().min(self.table.stored());
         self.table.dead_letters().complete_upto().map_or(stored, |complete| complete.min(stored))
     }
@@ -111,8 +112,8 @@ impl StoredView for TableFile {
 
             let written = store.write_copy(&path);
             let opened = files.open(&dir.join(self.file_name()), Open::Read);
-            // The name is removed at once, even after a failure. An open file stays readable, and its space is freed
-            // when its last reader closes it or the process crashes.
+            // Unlink the file at once, even after a failure. An open file stays readable, and its space is freed when
+            // its last reader closes it or the process crashes.
             remove_copies(&*files, &dir, &self.file_name());
             written?;
             Ok(vec![opened.map_err(|error| CopyError::io(&path, &error))?])

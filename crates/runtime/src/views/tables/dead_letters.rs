@@ -1,4 +1,4 @@
-//! Keeps the list of the effects that a table holds back, and whose rows are therefore missing.
+//! Keeps the list of the effects that a table *holds back*: it has moved past them without writing their rows.
 //!
 //! An effect whose fold or statement fails becomes a *dead letter*. A later effect that shares a stream with a held
 //! effect is *parked*, so that the events of each stream are stored in order. The table's database stores the list
@@ -6,8 +6,9 @@
 //!
 //! The list is stored in two parts, a *base* and a short *tail*. A new entry usually rewrites only the tail.
 //!
-//! Once the list has `limits.parked` parked effects, a further one is *unlisted*, unless it holds back a new stream.
-//! Unlisted effects can be found in the history, since every effect on a stream of an earlier held effect is held too.
+//! Once the list has `limits.parked` parked effects, further ones usually get no entry, and are called *unlisted*. They
+//! can be found again in the history, since every later effect on a held effect's stream is held too. That works only
+//! if the entries already name all of the effect's streams, so an effect that touches a new stream cannot be unlisted.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +29,7 @@ pub(super) struct DeadLetters {
     pub(super) base_changed_at: u64,
     /// How many of `effects` are in the base. The others are in the tail.
     base_len: usize,
-    /// The listed effects, oldest first. The fields below summarize them.
+    /// The entries of the list, oldest first. The fields below summarize them.
     effects: Vec<HeldEffect>,
     streams: BTreeSet<String>,
     tag_hashes: BTreeSet<u64>,
@@ -38,12 +39,12 @@ pub(super) struct DeadLetters {
     pub(super) has_unknown_tags: bool,
     /// True if there may be parked effects that are not in `effects`.
     pub(super) has_unlisted: bool,
-    /// True between the transactions of a retry or a discard that needs more than one. The database's position is then
-    /// just before `changed_at`.
+    /// A retry or a discard may release more parked effects than fit into one transaction. This is true until the last
+    /// of those transactions. Meanwhile, the table's stored position stays just before `changed_at`.
     pub(super) is_unparking: bool,
 }
 
-/// The numbers of listed effects.
+/// How many effects of each kind are in the list. Unlisted effects are not counted.
 #[derive(Default)]
 pub(super) struct HeldCounts {
     /// The dead letters.
@@ -103,8 +104,8 @@ impl DeadLetters {
             ..Self::default()
         };
         joined.push_all(base.effects);
-        // Rewriting the base leaves the old tail in the database. That tail is outdated, since the new base has those
-        // of its effects that are still held.
+        // Ignore a tail that is not newer than the base. Rewriting the base leaves the old tail in the database, but
+        // the new base already includes whichever of its effects are still held.
         if tail.changed_at > base.changed_at {
             joined.push_all(tail.effects);
         }
@@ -141,7 +142,8 @@ impl DeadLetters {
     /// Decides which part stores `change`.
     fn part_to_rewrite(&self, change: &Change) -> PartKind {
         let tail_len = self.effects.len() - self.base_len + change.added.effects.len();
-        // The fewest entries are written in total if the tail grows to about the square root of the base's length.
+        // Merge the tail into the base once it outgrows the square root of the base's length. That threshold minimizes
+        // the total number of entries written.
         let is_tail_too_long = tail_len > self.base_len.isqrt();
         if change.replaces || change.added.has_unlisted || is_tail_too_long {
             PartKind::Base
@@ -186,7 +188,7 @@ impl DeadLetters {
         self.tag_hashes.contains(&hash)
     }
 
-    /// The offset just before the first held effect, up to which the rows are complete. None if no effect is held.
+    /// The offset just before the first held effect, up to which the rows are complete. `None` if no effect is held.
     pub(super) fn complete_upto(&self) -> Option<Offset> {
         self.effects.first().map(|effect| Offset(effect.offset.saturating_sub(1)))
     }

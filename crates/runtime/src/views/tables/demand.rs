@@ -1,4 +1,4 @@
-//! Lets a deferred table gather events until a query needs them.
+//! Lets a table that no command waits for put off its writes: it *gathers* events until a query needs them.
 //!
 //! A table is *eager* if the commands of some service wait for its rows. It then writes each event at once. Otherwise
 //! the table is *deferred*: it writes later and in larger transactions, and its queries wait for the rows. That costs
@@ -26,9 +26,11 @@ const GATHER_TIME: Duration = Duration::from_millis(500);
 pub(crate) struct Demand {
     /// True if the commands of a service wait for the table.
     is_eager: AtomicBool,
-    /// The offset up to which the projector writes events without gathering more. Advancing it ends a gathering.
+    /// The projector writes the events up to this offset without delay. A query advances the offset to make the
+    /// projector stop gathering.
     wanted: Watermark,
-    /// Closed while the table's transactions fail, which wakes the waiting queries. Its offset never advances.
+    /// Used only as a signal; its offset never advances. It is closed while the table's transactions fail, and closing
+    /// it wakes the waiting queries.
     working: Watermark,
 }
 
@@ -54,8 +56,9 @@ impl Demand {
 
     /// Waits until the projector should write the effect at `next`. An eager table does not wait.
     ///
-    /// A deferred table waits until a query needs the effect, [`GATHER_TIME`] has passed, or the lag has reached half
-    /// of `lag_limit`. The last rule ensures that gathering alone never slows commands down.
+    /// A deferred table waits until a query needs the effect, [`GATHER_TIME`] has passed, or the table is
+    /// `lag_limit / 2` effects behind the journal. Commands are slowed down once it is `lag_limit` effects behind, so
+    /// the last rule ensures that gathering alone never slows them.
     pub(super) async fn gather(&self, next: Offset, lag_limit: u64, node: &NodeContext) {
         if self.is_eager() {
             return;
@@ -66,7 +69,8 @@ impl Demand {
         let gathered = timeout(&*node.host, GATHER_TIME, applied.reach(enough));
         let is_wanted = unless(self.wanted.reach(next), gathered).await.is_none();
         if !is_wanted {
-            // The gathered effects may need several transactions, and the projector must not pause between those.
+            // Mark all gathered effects as wanted. They may need several transactions, and the projector must not start
+            // gathering again between those.
             self.wanted.advance(applied.get());
         }
     }
@@ -81,7 +85,8 @@ impl Demand {
         self.wanted.advance(offset);
         // `working` never reaches this offset, so the future ends only when the watermark is closed.
         let outage = self.working.reach(Offset(u64::MAX));
-        // `race` returns the output of its first future as `Err`.
+        // `race` wraps the output of its first future in `Err`, so `Err(true)` means that `folded` has reached
+        // `offset`.
         race(folded.reach(offset), outage).await == Err(true)
     }
 }
@@ -91,7 +96,8 @@ impl ReadTable for DeferredReader {
         Box::pin(async move {
             let table = &self.table;
             let node = self.node.get()?.commands().node.clone();
-            // A stopped table cannot catch up. Only a caller that uses `even_if_stopped` gets here with such a table.
+            // Do not wait for a stopped table, which cannot catch up. A query on a stopped table gets this far only if
+            // its caller has used `even_if_stopped`.
             if table.stopped().is_none() {
                 let catch_up = table.demand.catch_up(&table.folded, node.journal.applied().get());
                 let outcome = timeout(&*node.host, node.limits.deadline, catch_up).await;

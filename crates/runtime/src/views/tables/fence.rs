@@ -1,7 +1,8 @@
 //! Commits a table's transaction, unless another node that shares the database has committed first.
 //!
-//! Each transaction moves the database's position from the value that the node expects. If another node has moved the
-//! position meanwhile, the database rejects the transaction as *fenced*. So no event is folded into the rows twice.
+//! The database stores a *position*: the offset up to which it has folded the journal. Each transaction states the
+//! position that it expects to find, and moves it forward. If another node has moved the position meanwhile, the
+//! database rejects the transaction as *fenced*. So no event is folded into the rows twice.
 
 use catga_core::{Offset, TableError, TableStore};
 
@@ -25,7 +26,8 @@ pub(super) async fn commit(
     let before_commit = |error| WriteFailure { error, is_at_commit: false };
 
     begin(store, stored, transaction).await.map_err(|error| match error {
-        // No statement of a fold has run yet, so this error must not make a dead letter of any effect.
+        // No statement of a fold has run yet, so report a damaged database. A `Statement` error would be blamed on an
+        // effect, which would become a dead letter.
         TableError::Statement { reason, .. } => {
             before_commit(TableError::Damaged(format!("{reason}; {HOW_TO_REBUILD}")))
         }
@@ -37,9 +39,9 @@ pub(super) async fn commit(
 
 /// Begins the transaction in the database, or fails with [`TableError::Fenced`].
 ///
-/// The position alone is not always enough for the fence. If the dead letters have unlisted effects, one retry or
-/// discard may take several transactions, which leave the position where it is. So in that case the stored dead letters
-/// must also equal those that the transaction started from.
+/// Comparing the position is not always enough. If the list of dead letters has overflowed (`has_unlisted`), one retry
+/// or discard may take several transactions, which change the list but leave the position where it is. In that case,
+/// this also checks that the stored list is still the one that the transaction started from.
 async fn begin(
     store: &dyn TableStore,
     stored: Offset,
@@ -52,7 +54,8 @@ async fn begin(
         && let Some(stored_letters) = Notes::read(store, stored, known).await?.dead_letters
         && stored_letters.effects() != known.effects()
     {
-        // A store has no rollback. An empty transaction replaces the open one, and its commit releases the lock.
+        // Abandon the open transaction. A store has no rollback, so replace the transaction with an empty one, and
+        // commit that to release the lock.
         store.begin(stored, stored).await?;
         store.commit().await?;
         return Err(TableError::Fenced);

@@ -1,7 +1,8 @@
 //! Calls the program's folds for a table, and turns their errors, panics and crashes into error texts.
 //!
 //! A fold may end the whole process, as with a stack overflow. The supervisor notices if that happens at several starts
-//! in a row. The event then fails without another call of its fold, and its effect becomes a dead letter.
+//! in a row. The event then fails without another call of its fold, and its effect becomes a dead letter: the table
+//! records it as failed, and goes on without its rows.
 
 use std::sync::Arc;
 
@@ -19,8 +20,8 @@ pub(super) struct FoldRunner {
     pub(super) table: Arc<TableState>,
     /// The table's handle to the supervisor.
     pub(super) work: Work,
-    /// The errors of the events whose folds end the process, by the offset and the index of the event. They are kept
-    /// because the supervisor reports such an event only once, while an event may be folded several times.
+    /// The error for each event whose fold crashes the process, keyed by the event's offset and index. The supervisor
+    /// reports such an event only once, but an event may be folded several times, so the error is remembered here.
     crashing_events: Mutex<VecMap<(u64, u32), String>>,
 }
 
@@ -52,7 +53,8 @@ impl FoldRunner {
         }
     }
 
-    /// True if the table cannot do without `event`: it has a fold for the event, which returns statements or fails.
+    /// True if the table cannot do without `event`: the table has a fold for the event, and that fold returns at least
+    /// one statement or fails.
     pub(super) fn needs(&self, event: &RecordedEvent) -> bool {
         self.table.definition.events.contains(&&*event.name)
             && !self.fold(event).is_ok_and(|rows| rows.statements().is_empty())

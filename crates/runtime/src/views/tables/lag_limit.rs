@@ -1,18 +1,22 @@
 //! Slows commands down to the speed of a table, so that a working table stays close to the journal.
 //!
 //! The *lag* of a table is the number of effects that it has yet to fold. The table's *gate* says up to which offset
-//! the journal may grow before commands wait. The projector moves the gate before and after each batch:
+//! the journal may grow before commands wait. While the gate is *open*, no command waits. A lag beyond the limit is
+//! *excused* if it built up while the gate was open, for example during an outage.
+//!
+//! The projector moves the gate before and after each batch:
 //!
 //! | the lag | the journal may grow |
 //! |---|---|
 //! | has never been within the limit, as in a rebuild | freely |
 //! | is within the limit | until the lag reaches the limit |
-//! | is beyond the limit, and the gate was open | from its present offset, by one transaction plus the limit |
-//! | is beyond the limit, and *excused* since the gate was open when it arose | by 9 effects for 10 that are folded |
-//! | is beyond the limit otherwise | by 1 effect for 2 that are folded |
+//! | is beyond the limit, and the gate was open until now | by one transaction's worth of effects plus the limit |
+//! | is beyond the limit, and excused | by 9 effects for every 10 that the table folds |
+//! | is beyond the limit otherwise | by 1 effect for every 2 that the table folds |
 //!
-//! A table that is down holds back no command: its gate is opened. A silent outage looks like a slow transaction, so
-//! the gate also opens by itself when a transaction takes much longer than the last one predicts.
+//! A table that is down holds back no command: its gate is opened. A database that hangs reports no error, and just
+//! looks like a slow transaction. So the gate also opens by itself when a transaction takes much longer than expected
+//! from the previous one.
 
 use std::time::Duration;
 
@@ -22,18 +26,20 @@ use super::TableState;
 use super::pace::{BatchSample, Pace};
 use crate::base::context::NodeContext;
 
-/// The limit of the lag, in transactions. Even at twice this lag, a query that waits for the table still meets its
-/// default deadline.
+/// The lag limit, as a number of full transactions' worth of effects. Even at twice this lag, a query that waits for
+/// the table still meets its default deadline.
 const TRANSACTIONS_BEHIND: u64 = 2;
 
-/// While its lag is beyond the limit, a table must gain one effect on the journal for this many effects that it folds.
+/// While the lag is beyond the limit, it must shrink by one effect for every this many effects that the table folds.
+/// With 2, a table that folds 100 effects lets the journal grow by 50.
 const FOLDED_PER_GAIN: u64 = 2;
 
-/// Replaces [`FOLDED_PER_GAIN`] for an excused lag, such as that of an outage, which may have lasted for hours. While
-/// the table catches up, a load that it can bear is then not slowed down.
+/// Replaces [`FOLDED_PER_GAIN`] for an excused lag, such as that of an outage, which may have lasted for hours. The
+/// gentler rate lets commands run at full speed while the table catches up, as long as the table is somewhat faster
+/// than they are.
 ///
-/// If commands are throttled for long even at this rate, the table is overloaded, and the stricter rate applies. That
-/// happens if the apparent outage was only the first slow transaction.
+/// If commands are throttled for long even at this rate, the table is overloaded, and the stricter rate applies. For
+/// example, the first slow transaction of an overloaded table can look like an outage, and so excuse the lag.
 const FOLDED_PER_GAIN_IF_EXCUSED: u64 = 10;
 
 /// What a projector remembers in order to move the gate of its table.
@@ -44,7 +50,7 @@ pub(super) struct LagLimit {
     has_caught_up: bool,
     /// True if the lag is beyond the limit, and got there while the gate was open.
     is_excused: bool,
-    /// True from a setback until the next success.
+    /// True from a failed batch until the next successful one.
     has_failed: bool,
     batch_start: BatchStart,
     /// The end of the last batch that had no room for further events.
@@ -56,12 +62,12 @@ pub(super) struct LagLimit {
 struct BatchStart {
     time: Duration,
     folded: Offset,
-    /// The position in the database.
+    /// The offset up to which the database had stored the table's rows.
     stored: Offset,
 }
 
 impl LagLimit {
-    /// The limit of the lag: the most effects by which the table should be behind.
+    /// The lag limit: the table should be at most this many effects behind the journal.
     pub(super) fn effects(&self, node: &NodeContext) -> u64 {
         match node.limits.table_lag {
             // The limit is switched off.
@@ -80,7 +86,7 @@ impl LagLimit {
     /// Records that the table begins the batch after `folded`, and moves the gate.
     pub(super) fn begin(&mut self, table: &TableState, folded: Offset, node: &NodeContext) {
         self.batch_start = BatchStart { time: node.host.now(), folded, stored: table.stored() };
-        // Otherwise each retry during an outage would close the gate again.
+        // Leave the gate alone after a failure, or each retry during an outage would close it again.
         if !self.has_failed {
             self.move_gate(table, folded, node);
         }
@@ -103,8 +109,8 @@ impl LagLimit {
 
     /// Records that the batch has failed, and opens the gate.
     ///
-    /// The exception is a first failure that `is_retried`. If that opened the gate, each lost connection would add to
-    /// the lag.
+    /// The exception is the first failure in a row, if the batch will be retried (`is_retried`). Opening the gate then
+    /// would let commands run ahead, and increase the lag, whenever a connection is briefly lost.
     pub(super) fn failed(&mut self, table: &TableState, is_retried: bool) {
         let has_failed_before = std::mem::replace(&mut self.has_failed, true);
         if has_failed_before || !is_retried {
@@ -123,7 +129,8 @@ impl LagLimit {
             return;
         }
 
-        // A database that has lost transactions has a lag that no gate could prevent, so that counts as an open gate.
+        // If the database has lost transactions, treat the gate as having been open: no gate could have prevented that
+        // lag.
         let was_open = table.gate.is_open_at(now) || table.stored() < self.batch_start.stored;
         self.is_excused = lag > limit && (self.is_excused || was_open);
 
@@ -139,7 +146,8 @@ impl LagLimit {
             table.gate.allowed().0.saturating_add(growth).clamp(lowest, highest)
         };
 
-        // The gate of a follower expires at once. So if the node becomes the leader, it begins with an excused lag.
+        // On a follower, the gate opens again at once, since commands run on the leader. If the node later becomes the
+        // leader, any lag beyond the limit therefore starts out excused.
         let expires = if node.runs_here() {
             now + self.pace.overdue_after(lag, node.limits.stall_wait)
         } else {

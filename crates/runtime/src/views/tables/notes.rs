@@ -1,6 +1,8 @@
 //! Reads and encodes the *notes* of a table: named values that its database stores in the same transaction as the rows.
 //!
-//! There are three notes. One has the table's [`Proof`], and two have the base and the tail of its [`DeadLetters`].
+//! There are three notes. One holds the table's [`Proof`], the record of which journal and which code produced the
+//! rows. The other two hold its list of [`DeadLetters`] (failed effects), which is stored as a *base* and a short
+//! *tail* of recent entries.
 
 use catga_core::{Offset, TableError, TableStore};
 use prost::Message;
@@ -13,7 +15,8 @@ const PROOF: &str = "proof";
 const BASE: &str = "dead-letters";
 const TAIL: &str = "dead-letters-tail";
 
-/// The prefix of a note whose dead letters have unlisted effects.
+/// The prefix of a dead-letter note if the list has overflowed, so that some waiting effects are *unlisted*: they have
+/// no entry in the list.
 ///
 /// No protobuf message begins with this byte, so earlier releases fail to decode such a note. That is intended: they
 /// know nothing of unlisted effects, and would lose them.
@@ -26,16 +29,16 @@ pub(super) const HOW_TO_REBUILD: &str = "stop the nodes that use it, and remove 
 /// The name and the content of a note, as [`TableStore::commit_with`] takes them.
 pub(super) type EncodedNote = (&'static str, Vec<u8>);
 
-/// The position of a database, and its decoded notes.
+/// The *position* of a database (the offset up to which its rows are folded), and its decoded notes.
 ///
-/// The notes are read after the position, so they may be newer if another node has committed in between. The next
-/// transaction of this node is then fenced, since it expects the older position.
+/// The notes are read after the position, so they may be newer if another node has committed in between. That is
+/// harmless: the database rejects this node's next transaction, which expects the older position.
 #[derive(Debug, Default)]
 pub(super) struct Notes {
     pub(super) position: Offset,
-    /// None until a release that stores proofs has written to the table.
+    /// `None` until a release that stores proofs has written to the table.
     pub(super) proof: Option<Proof>,
-    /// None if the stored dead letters are those that the reader already has.
+    /// `None` if the stored dead letters are those that the reader already has.
     pub(super) dead_letters: Option<DeadLetters>,
 }
 
@@ -49,9 +52,10 @@ impl Notes {
     ) -> Result<Self, TableError> {
         let proof: Option<Proof> = read_note(store, PROOF).await?;
 
-        // One retry or discard may take several transactions, which all change the dead letters at the same offset.
-        // Between them, the position is before that offset. So equal offsets prove nothing while the stored or the
-        // known dead letters are in the middle of such a request.
+        // Skip reading the dead letters if they last changed at the same offset as the known ones. That test fails to
+        // detect a change during a retry or a discard that takes several transactions, since these all change the list
+        // at the same offset. So also require that neither list is in the middle of such a request. The stored list is
+        // in the middle of one if the position is still before `changed_at`.
         let changed_at = proof.as_ref().map_or(0, |proof| proof.dead_letters_at);
         if changed_at == known.changed_at && changed_at <= position.0 && !known.is_unparking {
             return Ok(Self { position, proof, dead_letters: None });
@@ -87,7 +91,7 @@ impl Notes {
     }
 }
 
-/// Reads and decodes the note `name`; none if the database has no such note.
+/// Reads and decodes the note `name`; `None` if the database has no such note.
 async fn read_note<T: Message + Default>(
     store: &dyn TableStore,
     name: &'static str,

@@ -18,7 +18,7 @@ use super::{TableProjector, TableState, outside_writes};
 use crate::base::supervisor::{Supervisor, WorkKind};
 use crate::{Limits, StartFault};
 
-/// An open database, and the notes that it had when it was opened.
+/// An open database, and its [`Notes`] (the bookkeeping stored beside the rows) as they were when it was opened.
 type OpenResult = Result<(Arc<dyn TableStore>, Notes), TableError>;
 
 /// A table whose database a thread is opening.
@@ -31,7 +31,7 @@ struct Opening<'a> {
 
 /// Opens the database of each of `tables` on its own thread. Retries transient errors, such as a full disk.
 ///
-/// `journal` is the data directory, if the node has one, and the incarnation of the journal.
+/// `journal` is a pair: the node's data directory, if it has one, and the journal's incarnation.
 ///
 /// # Errors
 /// A fault for each table that cannot be opened, or has a statement that can never run.
@@ -58,8 +58,8 @@ pub(crate) async fn open(
         match opened {
             Ok(Ok((store, notes))) => {
                 outside_writes::check(table, &*store);
-                // A table that has adopted a copy is opened a second time. Its `Queries` exist then, and only need the
-                // new store.
+                // Create the table's `Queries`, or give the existing ones the new store. They exist if the table is
+                // opened a second time, after its file was replaced by a copy from a backup or another node.
                 let new_queries =
                     || Queries::new(table.definition.name, store.clone(), host, limits);
                 table.queries.get_or_init(new_queries).set_store(Some(store.clone()));
@@ -88,7 +88,8 @@ fn start_opening<'a>(
     let work = fold_runner.work.clone();
     let thread_host = host.clone();
     let open = async move {
-        // The first call reads the whole executable. It is made here so that no command has to wait for it later.
+        // Compute the executable's hash now, so that no command has to wait for it later. The first call reads the
+        // whole executable.
         thread_host.executable_hash();
         // The channel closes if the start of the node is cancelled.
         while !sender.is_closed() {

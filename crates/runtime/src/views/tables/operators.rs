@@ -1,4 +1,4 @@
-//! Lets operators list the dead letters of a table, and request a retry or a discard.
+//! Lets operators list the dead letters (failed effects) of a table, and request a retry or a discard.
 //!
 //! This file only checks a [`Request`] and appends it to the journal. The table's projector handles the request later,
 //! when it reaches the request's event.
@@ -12,7 +12,7 @@ use crate::base::context::{NodeContext, check_incarnation, unchanged};
 use crate::base::dead_letter::{CHECKS_MAX, DeadLetter, DeadLetterRequest, ExpectedDeadLetter};
 use crate::command::Commands;
 
-/// The operations of operators on the dead letters of one table.
+/// What operators can do with the dead letters of one table.
 pub(crate) struct TableAdmin<'a> {
     pub(crate) commands: &'a Commands,
     pub(crate) table: &'a TableState,
@@ -39,8 +39,9 @@ impl TableAdmin<'_> {
 
     /// Records `request` for the dead letter whose failed event is at `position` and `index`.
     ///
-    /// With `expected`, the dead letter must pass that check. The request is then recorded only if no other request for
-    /// the table has been recorded since the check.
+    /// `expected` is an optional precondition: the dead letter is not being retried, and has not changed since the
+    /// operator looked at it. The precondition is checked again if another request for the table is recorded between
+    /// the check and the append.
     pub(crate) async fn record(
         &self,
         position: Position,
@@ -61,8 +62,9 @@ impl TableAdmin<'_> {
                 let journal = commands.node.current_journal().await?;
                 let no_other_request = unchanged(journal, event.stream.clone()).await?;
 
-                // `list` is called for its wait: the table handles the earlier requests, unless its database is down.
-                // The dead letters are read again after `folded`, so that they show every request up to that offset.
+                // Call `list` only to wait until the table has handled the earlier requests (unless its database is
+                // down). Then read `folded` first and the dead letters second, so that the dead letters reflect every
+                // request up to `folded`.
                 self.list().await?;
                 let folded = self.table.folded.get();
                 let letters = self.table.dead_letters().list(position.incarnation);
@@ -95,7 +97,8 @@ impl TableAdmin<'_> {
     }
 }
 
-/// Notes in `letter` the newest of its `requests` that is still pending, since the table has only reached `folded`.
+/// Records in `letter` the newest pending request for it. A request is pending if it comes after `folded`, the offset
+/// that the table has reached.
 fn mark_pending_request(letter: &mut DeadLetter, requests: &[RecordedRequest], folded: Offset) {
     let pending = requests.iter().rfind(|recorded| {
         recorded.recorded_at > folded && recorded.request.effect == letter.position.offset

@@ -10,12 +10,12 @@ use crate::FindingCode;
 
 const LOG_TARGET: &str = "catga_runtime::read::tables::outside";
 
-/// Sets the finding of `table` if its statements can write an outside table that the program has not accepted. Logs the
-/// finding if it is new or has changed.
+/// Gives `table` the finding if its statements can write another program's SQL table that is not named in the `accept`
+/// option of the table's attribute. Logs the finding if it is new or has changed.
 pub(super) fn check(table: &TableState, store: &dyn TableStore) {
     let name = table.definition.name;
     let written = store.written_outside();
-    // `accept` is a list that is separated by spaces. The added spaces make only whole names match.
+    // `accept` is a space-separated list. Padding both strings with spaces makes only whole names match.
     let is_accepted =
         |outside| format!(" {} ", table.definition.accept).contains(&format!(" {outside} "));
     if written.iter().all(is_accepted) {

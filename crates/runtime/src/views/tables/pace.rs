@@ -1,4 +1,5 @@
-//! Measures how fast a table folds effects. The limit of the table's lag and the size of its batches follow from that.
+//! Measures how fast a table folds effects. The speed determines how far the table may fall behind the journal, and how
+//! large its batches are.
 //!
 //! The rows of different tables differ in cost by a factor of thousands, so no fixed number of effects would suit all
 //! tables.
@@ -16,7 +17,7 @@ const EFFECTS_MIN: u64 = 64;
 /// A transaction is overdue after this many times its predicted duration, plus [`GRACE`].
 const TOLERANCE: u32 = 3;
 
-/// The time that every transaction gets in addition before it is overdue.
+/// A fixed extra time that every transaction gets before it is overdue.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The measured speed of one table.
@@ -59,7 +60,8 @@ impl Pace {
     pub(super) fn measure(&mut self, sample: BatchSample) {
         let BatchSample { took, effects, is_transaction, is_full } = sample;
         let is_small = effects < EFFECTS_MIN && !is_full;
-        // Every journal has a few effects without rows now and then. They say nothing about the speed of the database.
+        // Ignore a small batch that needed no transaction. Every journal has a few effects that change no rows, and
+        // they say nothing about the speed of the database.
         if is_small && !is_transaction {
             return;
         }

@@ -1,7 +1,9 @@
 //! Runs the loop that keeps the rows of one table up to date: it waits for effects, reads a batch, and writes it.
 //!
 //! Several nodes may share the table's database. Any of them can fold, and the position in the database *fences* their
-//! transactions: of two that begin at the same position, only one commits.
+//! transactions: of two that begin at the same position, only one commits. The *position* is the offset up to which the
+//! database has folded the journal. A node whose transaction is rejected ("fenced") becomes a *standby*, and leaves the
+//! writing to the other node.
 //!
 //! | state | what happens | next state |
 //! |---|---|---|
@@ -9,13 +11,13 @@
 //! | standby | another node moves the position, and this node continues from there | standby |
 //! | standby | the position stalls, or callers on this node wait for rows | writing |
 //! | any | the database or the journal is unavailable | the same, after a backoff |
-//! | any | the dead letters are full | stopped |
+//! | any | the list of dead letters (failed effects) is full | stopped |
 //! | stopped | an operator requests a retry or a discard | the state before the stop |
 //! | any | no retry can help, or the journal closes | ended |
 //!
 //! The leader usually does the writing, since it answers commands, and those wait for rows.
 //!
-//! The children:
+//! The child modules:
 //! - `writing`: writes one batch, or waits as a standby.
 //! - `position`: continues from the position in the database, at the start and after that position has moved.
 
@@ -46,8 +48,8 @@ use crate::command::Commands;
 /// The maximum number of events in one read from the journal.
 pub(super) const PAGE: usize = 1024;
 
-/// How often an idle projector reads the position in the database. Another node may have moved the position, and a
-/// restored database has an older one.
+/// How often an idle projector reads the position in the database. The position can change without this node: another
+/// node may have advanced it, or the database may have been restored to an older state.
 ///
 /// At the same interval, the projector asks the database whether another program has changed the rows.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -62,9 +64,10 @@ pub(crate) struct TableProjector {
     fold_runner: FoldRunner,
     audit: Audit,
     lag_limit: LagLimit,
-    /// Selects the events of the table and the requests of operators.
+    /// Selects the events that the table folds, and operators' requests to retry or discard a dead letter.
     filter: Filter,
-    /// The position and the notes that the database had when it was opened. [`Self::resume`] takes them out.
+    /// The position and other bookkeeping that the database had when it was opened. [`Self::resume`] empties this
+    /// field.
     pub(super) opened: Notes,
     /// The offset after which the next batch begins. Unlike the watermark `table.folded`, this offset moves back if the
     /// database loses transactions.
@@ -110,7 +113,8 @@ impl TableProjector {
             return;
         }
 
-        // The audit runs in the background, and is aborted when this function returns.
+        // The audit checks that this executable folds old events into the same statements as before. It runs in the
+        // background, and is aborted when this function returns.
         let _audit = self.audit.start(&self.table, &commands);
         let host = &*commands.node.host;
         let journal = &*commands.node.journal;
@@ -150,7 +154,8 @@ impl TableProjector {
                         host.sleep(REQUEST_POLL_INTERVAL).await;
                     }
                 }
-                // A database without notes has no dead letters, so no request can make room in it.
+                // Stop for good. `Full` gets here only if the database cannot store dead letters at all, so there is
+                // nothing that an operator could retry or discard.
                 Err(Setback::Full(why) | Setback::Stop(why)) => {
                     self.stop(why, journal);
                     return;
@@ -159,7 +164,8 @@ impl TableProjector {
                 Err(Setback::Closed) => return,
             }
 
-            // A table that is behind may never have to wait, and a task can be aborted only while it waits.
+            // Yield so that the task can be aborted. That is possible only while it is suspended, and a table that is
+            // behind might otherwise never suspend.
             yield_now().await;
         }
     }
@@ -171,7 +177,8 @@ impl TableProjector {
         commands: &Commands,
         miss_check: &mut MissCheck,
     ) -> Result<(), Setback> {
-        // For the supervisor, "waiting" means that work is due. None is due until the gathering below has ended.
+        // For the supervisor, "waiting" means that work is due. None is due while the projector waits for an effect, or
+        // while `gather` lets effects accumulate for a deferred table.
         self.fold_runner.work.set_waiting(false);
         let next_effect = commands.node.journal.applied().reach(self.folded.next());
         let wakeup = match timeout(&*commands.node.host, IDLE_POLL_INTERVAL, next_effect).await {
@@ -195,7 +202,9 @@ impl TableProjector {
                 self.write(batch, commands).await?
             }
             Wakeup::JournalClosed => return Err(Setback::Closed),
-            // An empty batch stores only the position and the proof.
+            // No effect has arrived, but `require_position` has asked for a later stored position, as it does for
+            // retention. Write an empty batch. That stores only the position and the proof (the record of which journal
+            // and which code produced the rows).
             Wakeup::Idle if self.table.must_store() && self.folded > self.table.stored() => {
                 self.write(Batch::new(self.folded), commands).await?
             }
@@ -225,14 +234,15 @@ impl TableProjector {
         let provenance = &self.table.provenance;
         let mut batch = Batch::new(self.folded);
         let effects_max = self.lag_limit.batch_effects(&commands.node);
-        // Retention may forget an event after the stored position if the event changes no rows. The table has not
-        // missed such an event.
+        // A forgotten event counts as missed only if it would have changed rows. The stored position does not advance
+        // for events that change none, so retention may have forgotten such events beyond it.
         let is_needed = |event: &RecordedEvent| self.fold_runner.needs(event);
 
         loop {
             let page = match commands.releases.page(journal, batch.upto, &self.filter, PAGE).await {
                 Ok(page) => page,
-                // The pages that were read are written first. A lasting error then occurs again in the next batch.
+                // Ignore the error for now, and write the pages that were already read. If the error persists, the next
+                // batch runs into it again.
                 Err(_) if batch.upto > self.folded => return Ok(batch),
                 Err(fault) => return Err(fault),
             };

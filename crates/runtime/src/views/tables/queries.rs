@@ -41,7 +41,7 @@ pub(super) struct Queries {
 
 /// The state that the threads share with [`Queries`].
 struct Shared {
-    /// None once the table is closed.
+    /// `None` once the table is closed.
     store: Option<Arc<dyn TableStore>>,
     /// A channel to each thread that waits for a query. Dropping a channel ends its thread.
     idle_threads: Vec<oneshot::Sender<QueryJob>>,
@@ -53,7 +53,8 @@ struct QueryJob {
     cancelled: Cancelled,
     store: Arc<dyn TableStore>,
     result: oneshot::Sender<Result<RowSet, TableError>>,
-    /// Moves to the thread, so that a cancelled query counts until the database has really ended it.
+    /// The permit moves to the thread with the job, so that a cancelled query still counts towards [`THREADS`] until
+    /// the database has really ended it.
     permit: OwnedSemaphorePermit,
 }
 
@@ -92,13 +93,13 @@ impl Queries {
         shared.store.take()
     }
 
-    /// The size of the database's files on this node; none if it has no files here, or is closed.
+    /// The size of the database's files on this node; `None` if it has no files here, or is closed.
     pub(super) fn file_bytes(&self) -> Option<u64> {
         let store = self.shared.lock().store.clone()?;
         store.file_bytes()
     }
 
-    /// The database; none once the table is closed.
+    /// The database; `None` once the table is closed.
     pub(super) fn store(&self) -> Option<Arc<dyn TableStore>> {
         self.shared.lock().store.clone()
     }
@@ -200,8 +201,8 @@ impl Queries {
                 let rows = store.query(&query, &cancelled).await;
                 drop(store);
 
-                // The thread becomes idle before it returns the permit, so that the next query starts no further
-                // thread. If the table is closed, `sender` is dropped, which ends the loop.
+                // Register as idle before releasing the permit, so that the next query reuses this thread instead of
+                // starting another. If the table is closed, `sender` is dropped, which ends the loop.
                 let (sender, receiver) = oneshot::channel();
                 next_job = receiver;
                 if let Some(shared) = shared.upgrade() {

@@ -1,7 +1,7 @@
-//! Encodes and reads the requests of operators to retry or discard a dead letter of a table.
+//! Encodes and reads operators' requests to retry or discard a table's dead letter (an effect that has failed).
 //!
-//! A request is an event in the journal, in the stream `catga.table/NAME`. So every database of the table handles the
-//! request when its projector reaches that event, on each node and also in a rebuild.
+//! A request is an event in the journal, in the stream `catga.table/NAME`. A projector handles the request when it
+//! reaches that event. So the request takes effect in each node's database, and again in a rebuild.
 //!
 //! The payload is the version of the table (`u32`) and the offset of the dead letter (`u64`), both little-endian.
 
@@ -14,7 +14,7 @@ use super::held_effect::HeldEffect;
 use super::state::TableDefinition;
 use crate::base::dead_letter::own_event;
 
-/// The category of the streams of requests. The key of a stream is the name of its table.
+/// The category of the request streams. Each stream's key is the name of its table.
 const CATEGORY: &str = "catga.table";
 
 // The names of the events.
@@ -43,7 +43,8 @@ impl Request {
         [RETRY, DISCARD].contains(&&*event.name)
     }
 
-    /// True if this request names `effect`, and that effect is a dead letter and not merely parked.
+    /// True if this request names `effect`, and that effect has itself failed, rather than just waiting behind a failed
+    /// one.
     pub(super) fn is_for(self, effect: &HeldEffect) -> bool {
         effect.offset == self.effect.0 && effect.failure.is_some()
     }
@@ -55,7 +56,7 @@ impl Request {
         own_event(StreamName::new(CATEGORY, table.name), name, payload.into())
     }
 
-    /// Decodes the request in `event`. None if the request is for another table, or for another version of `table`.
+    /// Decodes the request in `event`. `None` if the request is for another table, or for another version of `table`.
     pub(super) fn decode(event: &RecordedEvent, table: &TableDefinition) -> Option<Self> {
         let mut payload = &*event.payload;
         let version = payload.try_get_u32_le().ok()?;

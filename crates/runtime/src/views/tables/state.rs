@@ -1,7 +1,7 @@
 //! Holds the state of one table that its projector shares with the rest of the node.
 //!
-//! The projector publishes here how far it has folded, which effects are dead letters, and whether the table has
-//! stopped. Commands, queries, retention and the health check read that state.
+//! The projector publishes here how far it has folded, which effects have failed (its *dead letters*), and whether the
+//! table has stopped. Commands, queries, retention and the health check read that state.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -38,7 +38,8 @@ pub(crate) struct TableDefinition {
     pub(super) events: &'static [&'static str],
     /// The SQL of the folds, as far as it is known before they run.
     pub(super) statements: &'static [&'static str],
-    /// The option `accept` of the table's attribute, which silences the findings that a programmer has checked.
+    /// The `accept = "…"` option of the table's attribute. It lists the findings that a programmer has checked and
+    /// wants silenced.
     pub(super) accept: &'static str,
     /// Turns an event into statements.
     pub(super) fold: fn(&RecordedEvent) -> Result<Rows, FoldError>,
@@ -61,11 +62,11 @@ pub(crate) struct TableState {
     /// The position that the database must reach even if no rows change. See [`Self::require_position`].
     required_position: AtomicU64,
     pub(crate) provenance: Arc<Provenance>,
-    /// The effects up to `folded` that the rows lack.
+    /// The effects up to `folded` whose rows are not written: the failed ones, and those that wait behind them.
     pub(super) dead_letters: Mutex<Arc<DeadLetters>>,
     /// The database's description of how another program has changed the rows, if one has.
     pub(super) foreign_change: Mutex<Option<String>>,
-    /// The finding `table-writes-outside`, if the table has it.
+    /// The finding `table-writes-outside`, if the folds write to SQL tables of other programs.
     pub(super) writes_outside: Mutex<Option<Finding>>,
     pub(super) varying_sql: VaryingSql,
     /// Set once the database is open.
@@ -116,8 +117,11 @@ impl TableState {
 
     /// Makes the projector commit transactions, even without rows, until the database's position reaches `offset`.
     ///
-    /// That is needed to store a new proof, to let retention forget events, and after the database has lost its newest
-    /// transactions, when queries wait for the former position.
+    /// There are three uses:
+    /// - To store a new proof (the record of which journal and code produced the rows).
+    /// - To let retention forget the events that a restart from the old position would still need.
+    /// - To get back to the former position after the database has lost its newest transactions. Queries wait for that
+    ///   position.
     pub(super) fn require_position(&self, offset: Offset) {
         self.required_position.fetch_max(offset.0, Ordering::Relaxed);
     }
@@ -127,8 +131,9 @@ impl TableState {
         self.stored().0 < self.required_position.load(Ordering::Relaxed)
     }
 
-    /// Syncs the database, and returns the offset up to which the table would need no event after a restart. Retention
-    /// wants to forget events up to `needed`, so the search stops there.
+    /// Syncs the database, and returns the offset up to which the table would need no event after a restart. `needed`
+    /// is the offset up to which retention wants to forget events. The search for the table's next event may stop
+    /// there.
     pub(crate) async fn stored_upto(
         &self,
         needed: Offset,
@@ -199,7 +204,8 @@ impl ReadTable for TableState {
     }
 
     fn has_dead_letters(&self) -> bool {
-        // The trait asks only for held effects whose tags are unknown. `Gaps::lacks` covers the others.
+        // Despite its name, this method must return true only if the rows lack effects whose tags are unknown. Missing
+        // effects with known tags are reported by `Gaps::lacks`.
         self.dead_letters.lock().has_unknown_tags
     }
 }
@@ -214,7 +220,8 @@ impl Gaps for TableState {
     }
 
     fn filled_at(&self) -> Offset {
-        // Each change that removes a held effect rewrites the base of the dead letters.
+        // A gap is closed when its effect leaves the list of dead letters. The list is stored as a base and a tail, and
+        // a removal always rewrites the base. So no gap has been closed since the base last changed.
         Offset(self.dead_letters.lock().base_changed_at)
     }
 }

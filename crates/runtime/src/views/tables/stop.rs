@@ -1,16 +1,17 @@
 //! Classifies the failures of a table's projector, and tracks whether the table is stopped.
 //!
-//! A stopped table refuses reads. If it has stopped because its dead letters were full, an operator can retry or
-//! discard some of them. The table then comes back in two steps:
+//! A stopped table refuses reads. If it has stopped because its list of dead letters (failed effects) was full, an
+//! operator can retry or discard some of them. The table then comes back in two steps:
 //!
 //! | state | commands wait for the table | reads | what ends the state | next state |
 //! |---|---|---|---|---|
 //! | running | yes | succeed | [`Stop::set`] | stopped |
-//! | stopped | no | fail | the table has folded the backlog that it had when it began to fold again | reopened |
+//! | stopped | no | fail | the table is folding again, and has cleared its initial backlog | reopened |
 //! | reopened | yes | fail | the table has folded all effects from before it was reopened | running |
 //!
-//! [`Stop::set`] also leads from *reopened* back to *stopped*. The first step spares commands the wait for a long
-//! backlog. The second step ensures that a read finds the effects of the commands that did not wait.
+//! [`Stop::set`] also leads from *reopened* back to *stopped*. Commands start waiting for the table only in *reopened*,
+//! so that they do not have to wait for a long backlog. Reads succeed only in *running*, so that they see the effects
+//! of all commands that did not wait.
 
 use catga_core::{Fault, Offset, Quarantined, TableError};
 use catga_journal::{Journal, Watermark};
@@ -55,18 +56,19 @@ impl From<Fault> for Setback {
 #[derive(Debug, Default)]
 pub(super) struct Stop(Mutex<Option<Stopped>>);
 
-/// A table that is stopped or reopened. The table's `folded` watermark is closed in the first of these states.
+/// A table that is stopped or reopened. The table's `folded` watermark tells the two apart: it is closed while the
+/// table is stopped.
 #[derive(Debug)]
 struct Stopped {
     /// The reason is leaked, since `Table::stopped` lends it out for as long as the table exists. The leak is small,
     /// because a stopped table can stop again only after an operator's retry or discard.
     why: &'static Quarantined,
-    /// The offset that the table must fold to reach its next state. None until the table folds again.
+    /// The offset that the table must fold to reach its next state. `None` until the table folds again.
     target: Option<Offset>,
 }
 
 impl Stop {
-    /// Why the table refuses reads; none if it is running.
+    /// Why the table refuses reads; `None` if it is running.
     pub(super) fn get(&self) -> Option<&'static Quarantined> {
         self.0.lock().as_ref().map(|stopped| stopped.why)
     }
@@ -87,7 +89,8 @@ impl Stop {
 
         if folded.get() >= *target && folded.is_closed() {
             folded.reopen();
-            // Read after the reopening, so that the command of every later effect waits for the table.
+            // Read the new target only after reopening. Every effect beyond the target then belongs to a command that
+            // waits for the table.
             *target = journal.applied().get();
         }
         if folded.get() >= *target {

@@ -2,6 +2,9 @@
 //!
 //! Nothing here touches the database. An effect is never split, so the rows have either all of its events or none.
 //!
+//! An effect that is not written is *held back* and put on a list: as a *dead letter* if it has failed, or as *parked*
+//! if it has to wait behind an earlier held effect on one of its streams.
+//!
 //! | the next effect of the batch | what the transaction does |
 //! |---|---|
 //! | is an operator's request | retries or discards a dead letter, in the child module `unparking` |
@@ -22,13 +25,13 @@ use super::held_effect::{FailedEvent, HeldEffect};
 use super::requests::{RecordedRequest, Request};
 use crate::command::Commands;
 
-/// The most characters of an error that a dead letter keeps.
+/// A dead letter's error text is cut to this many characters.
 const ERROR_CHARS_MAX: usize = 500;
 
 /// What a batch changes in a table.
 pub(super) struct Transaction<'a> {
     pub(super) statements: Vec<Statement>,
-    /// For each of `statements`, the call of a fold that has made it.
+    /// `steps[i]` is the fold call that produced `statements[i]`.
     pub(super) steps: Vec<FoldStep>,
     /// The offset that the transaction reaches. It is before the end of the batch if the table stops, or if a request
     /// needs a further transaction.
@@ -44,7 +47,7 @@ pub(super) struct Transaction<'a> {
     unparked: Unparked,
     /// The dead letters before this transaction.
     pub(super) known: &'a DeadLetters,
-    /// False if the database stores no notes, and so cannot keep dead letters.
+    /// False if the database can store nothing beside the rows, and so cannot keep dead letters.
     can_keep_dead_letters: bool,
     batch: &'a Batch,
     fold_runner: &'a FoldRunner,
@@ -56,7 +59,8 @@ pub(super) struct Transaction<'a> {
 pub(super) struct Progress {
     /// The newest effect whose statements are stored. Storing an older effect afterwards is out of order.
     pub(super) last_stored: Offset,
-    /// The newest request that was handled before the table reached it, to make room in full dead letters.
+    /// The offset of the newest operator request that was handled ahead of its turn. When the list of held effects is
+    /// full, the table looks ahead in the journal for retries and discards that make room.
     pub(super) looked_ahead: Offset,
 }
 
@@ -87,7 +91,7 @@ impl<'a> Transaction<'a> {
             commands,
         };
 
-        // A request that the last transaction left unfinished comes before all new effects.
+        // If the last transaction left a retry or a discard unfinished, continue it before any new effect.
         if known.is_unparking && batch.upto.0 >= known.changed_at {
             transaction.unpark(None, Offset(known.changed_at)).await?;
         }
@@ -113,8 +117,8 @@ impl<'a> Transaction<'a> {
     async fn store_or_hold(&mut self, events: &[RecordedEvent], at: Offset) -> Result<(), Fault> {
         let journal = &*self.commands.node.journal;
         let table = &self.fold_runner.table.definition;
-        // The loop runs a second time if a request has made room. Its condition fails once the transaction has been
-        // ended before this effect.
+        // The loop repeats only if a retry or a discard has changed the list, which may have made room. It also exits
+        // once `self.upto` has been lowered to end the transaction before this effect.
         while at <= self.upto {
             let is_parked = events.iter().any(|event| self.is_held(event.meta.stream.as_str()));
             let failure = if is_parked {
@@ -125,16 +129,18 @@ impl<'a> Transaction<'a> {
                     // The effect is stored.
                     return Ok(());
                 };
-                // A rebuild meets a failing effect before the request that has discarded it. Skipping the effect at
-                // once parks no later effects, so they are stored in their order.
+                // Skip the effect if an operator has already asked to discard it. That happens in a rebuild, which
+                // reaches the failing effect before the request. Holding it until then would park the later effects on
+                // its streams, and they would be stored out of order.
                 if Request::discarded(journal, table).await?.contains(&at) {
                     return Ok(());
                 }
                 Some(failure)
             };
 
-            // If a request has just changed the dead letters at this offset, the effect is held even beyond the limits.
-            // The position must move past that change, since only a moved position fences other nodes.
+            // If a request has just changed the list at this offset, hold the effect even if that exceeds the limits.
+            // The table must not stop before the effect: it would store the changed list without advancing its stored
+            // offset to `at`. Only that advance keeps other nodes from committing on top of the old list.
             let effect = HeldEffect::new(at, events, failure);
             let why_full = if self.has_changed_at(at) { None } else { self.no_room_for(&effect) };
             let Some(why_full) = why_full else {
@@ -142,8 +148,8 @@ impl<'a> Transaction<'a> {
                 return Ok(());
             };
 
-            // A request that makes room is later in the journal, and a table that stops here would never reach it. So
-            // the later requests are handled now.
+            // The list is full, so look ahead and handle the operators' later requests now. They may make room, but
+            // they come after this effect in the journal, and a table that stopped here would never reach them.
             for RecordedRequest { recorded_at, request } in Request::all(journal, table).await? {
                 if recorded_at > at.max(self.progress.looked_ahead) && at <= self.upto {
                     self.progress.looked_ahead = recorded_at;
@@ -160,8 +166,8 @@ impl<'a> Transaction<'a> {
 
     /// Adds the statements of all `events` of one effect. If an event fails, adds none and returns the failure.
     ///
-    /// `at` is the offset that the transaction has reached. `attempts` counts the attempts at the effect, with this
-    /// one.
+    /// `at` is the offset that the transaction has reached, which in a retry is later than the effect's own. `attempts`
+    /// is how often the effect has been tried, including this time.
     fn add_effect(
         &mut self,
         events: &[RecordedEvent],
@@ -195,7 +201,8 @@ impl<'a> Transaction<'a> {
             }
         }
 
-        // An effect without statements changes no rows, so its order does not matter.
+        // Note whether the effect is stored after a newer one. An effect without statements is ignored: it changes no
+        // rows, so its order does not matter.
         if let Some(&FoldStep { effect, .. }) = self.steps.get(len_before) {
             if effect < self.progress.last_stored {
                 self.overtaken.get_or_insert(effect);
@@ -206,8 +213,9 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Holds `effect` back, which changes the dead letters at the offset `at`. Once `limits.parked` effects are parked,
-    /// a further one usually stays unlisted and changes nothing.
+    /// Holds `effect` back by adding an entry to the list, as a change at the offset `at`. Once `limits.parked` effects
+    /// are parked, further parked ones are usually *unlisted*: they get no entry, and are later found again in the
+    /// history.
     fn hold(&mut self, effect: HeldEffect, at: Offset) {
         let held = self.held_lists();
         let is_list_full = self.held_counts().parked >= self.commands.node.limits.parked;
@@ -223,7 +231,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Returns why the table must stop instead of holding back `effect`; none if there is room for the effect.
+    /// Returns why the table must stop instead of holding back `effect`; `None` if there is room for the effect.
     fn no_room_for(&self, effect: &HeldEffect) -> Option<String> {
         const REMEDY: &str = "retry or discard the dead letters with `letters`";
         let HeldCounts { failed, parked } = self.held_counts();
@@ -249,18 +257,19 @@ impl<'a> Transaction<'a> {
         self.upto = Offset(at.0 - 1);
     }
 
-    /// True if this transaction has last changed the dead letters at the offset `at`.
+    /// True if this transaction's latest change to the dead letters was at the offset `at`.
     fn has_changed_at(&self, at: Offset) -> bool {
         self.change.at == at.0
     }
 
-    /// The lists that together have the effects held at this point of the transaction, the older list first.
+    /// The effects held at this point of the transaction, as one or two lists: the stored list (unless the transaction
+    /// replaces it), and then the entries that the transaction adds.
     fn held_lists(&self) -> Vec<&DeadLetters> {
         let added = &self.change.added;
         if self.change.replaces { vec![added] } else { vec![self.known, added] }
     }
 
-    /// The numbers of listed effects at this point of the transaction.
+    /// How many dead letters and parked effects are in the list at this point of the transaction.
     fn held_counts(&self) -> HeldCounts {
         let mut total = HeldCounts::default();
         for list in self.held_lists() {

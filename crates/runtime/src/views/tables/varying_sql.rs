@@ -1,7 +1,9 @@
-//! Reports SQL of a table that gives other rows each time it runs, such as a statement with `now()` or `random()`.
+//! Reports SQL of a table that produces different rows each time it runs, such as a statement with `now()` or
+//! `random()`.
 //!
 //! The rows of such a table differ between nodes and after a rebuild, so the table gets the finding `view-unproven`.
-//! The schema and the known statements are checked at the start. Other statements are checked when a fold returns them.
+//! The schema is checked when the node starts, and so are the statements that are known without running a fold. Other
+//! statements are checked when a fold returns them.
 
 use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{payload_hash, varying_sql};

@@ -50,16 +50,16 @@ pub(crate) struct TableWatch {
 #[derive(Clone)]
 enum State {
     Serving,
-    /// A peer is ahead in a failing table, but this node still serves, until the table's next attempt has failed too.
+    /// A peer is ahead in a failing table. This node still serves until the table's next attempt has failed too.
     ///
-    /// The reason is a shared database that comes back. A peer may then continue first, while this node is still in its
-    /// backoff.
+    /// The delay matters when a shared database recovers from an outage. A peer may then get ahead only because this
+    /// node is still in its backoff.
     Suspected {
         /// The number of failed attempts when the suspicion began.
         failures: u32,
     },
     StandingDown {
-        /// The text for the health and for peers.
+        /// The reason, which appears in the node's health report and is sent to peers.
         why: String,
     },
     /// The tables work again. The node stays out of service until they have folded their backlog.
@@ -74,8 +74,8 @@ struct Outage {
     table: &'static str,
     /// The offset up to which the table has folded the journal.
     folded: Offset,
-    /// The number of failed attempts. Zero if no further attempt may follow, since the table has stopped or its
-    /// transaction hangs.
+    /// The number of failed attempts. Zero if the table has stopped or its transaction hangs, so that no further
+    /// attempt can be expected.
     failures: u32,
     error: String,
 }
@@ -83,7 +83,8 @@ struct Outage {
 /// A peer that can write a table that this node cannot.
 struct Replacement {
     name: NodeName,
-    /// True if the peer is a reachable voter that would keep the leadership.
+    /// True if the peer is a reachable voter, and has no reason of its own to pass the leadership on, such as an
+    /// outdated release.
     can_lead: bool,
     /// True if the peer handles exactly the commands that this node handles.
     has_same_commands: bool,
@@ -94,7 +95,7 @@ impl TableWatch {
         Arc::new(Self { commands, tables, state: Mutex::new(State::Serving) })
     }
 
-    /// Why the node stands down; none if it serves.
+    /// Why the node stands down; `None` if it serves.
     pub(crate) fn reason(&self) -> Option<String> {
         match &*self.state.lock() {
             State::Serving | State::Suspected { .. } => None,
@@ -105,15 +106,16 @@ impl TableWatch {
         }
     }
 
-    /// What the node tells a peer about its tables. The peer learns from it whether this node can replace the peer.
+    /// What the node tells a peer about its tables. A peer with a failing table uses the report to decide whether this
+    /// node can replace it.
     pub(crate) fn report(&self) -> TableReport {
         let node = &self.commands.node;
         let stands_down = self.reason().is_some();
         let is_current =
             node.journal.behind().is_none() && self.commands.releases.outdated().is_none();
 
-        // A stopped table does not count as an outage here. Dead letters stop a table on all nodes, and a peer must
-        // still learn that the other tables work on this node.
+        // A stopped table does not count as an outage here. Too many dead letters (failed effects) stop a table on all
+        // nodes alike, and a peer must still learn that the other tables work on this node.
         let running = || self.tables.iter().filter(|table| table.stopped().is_none());
         let has_outage = running().any(|table| Outage::of(table, node).is_some());
 
@@ -137,7 +139,8 @@ impl TableWatch {
         Some(node.host.spawn("table-watch", Box::pin(self.clone().run())))
     }
 
-    /// Checks the tables periodically. While the node stands down, it sheds its leadership and its balanced work.
+    /// Checks the tables periodically. While the node stands down, it gives up its leadership, and its share of the
+    /// commands under balanced execution.
     async fn run(self: Arc<Self>) {
         let node = &*self.commands.node;
         let Some(peers) = node.peers.as_deref() else { return };
@@ -150,8 +153,8 @@ impl TableWatch {
                 Some(why) if node.leads() => {
                     transfer_leadership(node, peers, &replacements, &why).await;
                 }
-                // Balanced peers would go on sending commands to this node, so it withdraws its announcement. It does
-                // so only if a peer can run all of those commands.
+                // Under balanced execution, peers send commands to this node as long as it announces that it takes
+                // them. Withdraw that announcement, but only if a peer can run all of those commands.
                 Some(_) if replacements.iter().any(|peer| peer.has_same_commands) => {
                     balancer.withdraw();
                     has_withdrawn = true;
@@ -253,7 +256,7 @@ impl State {
 }
 
 impl Outage {
-    /// The outage of `table`; none if the table works.
+    /// The outage of `table`; `None` if the table works.
     fn of(table: &TableState, node: &NodeContext) -> Option<Self> {
         let name = table.definition.name;
         let work = node.supervisor.work(WorkKind::Table, name);

@@ -1,8 +1,12 @@
-//! Decides which types of events a copy asks for, when the releases of a program import different ones.
+//! Decides which event types the copier requests from the source, given that two releases of the program may import
+//! different types.
 //!
-//! The record of an import lists every type that any release has imported, and each leader copies all of those types.
-//! So an older release that leads during an upgrade, or after a rollback, leaves no gap in the events of a newer one.
-//! A type is copied only from the time at which it is added to the record, and a finding reports the missing events.
+//! The import's `ImportRecord` in the journal lists every type that any release has imported, and each leader copies
+//! all of them. Suppose release 2 adds `Refunded` to the record, and release 1 then leads again, during the upgrade or
+//! after a rollback. Release 1 copies `Refunded` too, so release 2 finds no gap.
+//!
+//! A type is copied only from the moment it is added to the record. If the cursor has already passed events of that
+//! type, a finding reports them as missing.
 
 use catga_core::{Fault, FaultCode};
 use catga_journal::failpoints::Failpoint;
@@ -17,9 +21,9 @@ use crate::calls::{Calls, ImportRecord};
 use crate::maintenance::retention::importers::RECORD_INTERVAL;
 
 impl Copier {
-    /// A read that asks for everything that any release imports. The caller adds where the read begins.
+    /// Builds a `Read` that asks for everything that any release imports. The caller fills in where the read begins.
     ///
-    /// The types of this release come first, so that an event's index in the read is also its index in `self.events`.
+    /// This release's types come first, so each of them has the same index in `Read::events` as in `self.events`.
     pub(super) fn read_of(&self, record: &ImportRecord) -> Read {
         let own = self.events.0.iter().map(EventType::joined_names);
         let is_only_of_other_releases = |names: &&String| {
@@ -51,12 +55,14 @@ impl Copier {
     }
 
     /// Runs on a follower. Waits for a while, and then fails if the record still lacks something that this release
-    /// imports. Only a leader extends the record, so the leader then runs another release.
+    /// imports. The leader adds its own imports to the record, so in that case the leader runs a release that imports
+    /// less.
     pub(super) async fn check_leader_imports_all(&self, calls: &Calls) -> Result<(), Fault> {
         calls.node.host.sleep(RECORD_INTERVAL).await;
         let (_, record) = ImportRecord::of(&self.link, &calls.commands).await?;
 
-        // No leader extends the record before the source has answered once.
+        // Skip the check until the source has answered once, which sets `incarnation`. Before that, no leader extends
+        // the record.
         if record.incarnation.is_some() && self.extended(&record) != record {
             return Err(Fault::internal(
                 "the leader does not import all of these events; finish the upgrade",
@@ -77,7 +83,8 @@ impl Copier {
             self.events.0.iter().filter(is_new).map(EventType::joined_names).collect();
         let cursor = Cursor::read(&*node.journal, &self.cursor).await?;
         let Some(passed) = cursor.place else { return Ok(()) };
-        // A copy that began at its first read has never promised the earlier events.
+        // There is nothing to report without new types, or for a `from_now` import, which never promised earlier
+        // events.
         if events.is_empty() || !self.has_known_start(record) {
             return Ok(());
         }
@@ -90,7 +97,7 @@ impl Copier {
         let has_gap = match read_page(&self.link, calls, read).await {
             Ok(page) => match page.effects.first() {
                 Some(first) => first.place.offset <= passed.offset,
-                // If the source has stopped searching before the cursor, assume that there is such an event.
+                // The source found none. If its search ended before it reached the cursor, assume a gap anyway.
                 None => page.upto.offset < passed.offset,
             },
             Err(fault) if fault.code() == FaultCode::Forgotten => true,

@@ -1,7 +1,7 @@
-//! Picks the events that one read of an importer wants from the history, and fills a page with them.
+//! Searches this journal's history for the events that an importer's `Read` asks for, and fills a page with them.
 //!
-//! A page has the events of the wanted types, the ends of their streams, and the erasures if the read asks for them.
-//! If the history has none of these yet, the read waits for new effects.
+//! A page has the events of the wanted types, the events that end their streams, and the erasures of people if the read
+//! asks for them. If the history has none of these yet, the read waits for new effects.
 
 use bytes::Bytes;
 use catga_core::{Boundary, Fault, FaultCode, MessageId, Offset, RecordedEvent};
@@ -21,13 +21,14 @@ use crate::command::sends::PassedCause;
 use crate::command::stored::StoredContext;
 use crate::scheduler::Scheduler;
 
-/// How many events are read from the journal at a time, and so about the most events of a page.
+/// How many events are read from the journal at a time. This is also roughly the maximum number of events in a page.
 const PAGE_EVENTS: usize = 1000;
 
-/// The most bytes of effects in a page that has several effects. Such a page then always fits into one part.
+/// The size limit for the effects of a page, chosen so that the page fits into one reply (`Part`). Only a page with a
+/// single effect may exceed it.
 const PAGE_BYTES: usize = PART_BYTES - (16 << 10);
 
-/// What one read asks for, of all that the source exports.
+/// The subset of the exported events and erasures that one read asks for.
 pub(super) struct Selection<'a> {
     types: Vec<WantedType<'a>>,
     /// The stream categories of `types`. The ends of those streams are copied too.
@@ -66,12 +67,12 @@ impl<'a> Selection<'a> {
         Ok(Self { types, categories, has_erasures: read.has_erasures })
     }
 
-    /// False if the read asks for no events, but at most for erasures.
+    /// True if the read asks for at least one event type. A read may also ask for erasures only.
     pub(super) fn has_types(&self) -> bool {
         !self.types.is_empty()
     }
 
-    /// The index in [`Read::events`] of the type of `event`; none if the read does not ask for that type.
+    /// The index in [`Read::events`] of the type of `event`; `None` if the read does not ask for that type.
     pub(super) fn index_of(&self, event: &RecordedEvent) -> Option<u32> {
         self.types.iter().find(|wanted| (wanted.exported.is)(event)).map(|wanted| wanted.index)
     }
@@ -97,8 +98,9 @@ impl<'a> Selection<'a> {
                 history.events.chunk_by(|one, next| one.meta.position == next.meta.position);
             for events in by_effect {
                 let Some(mut effect) = self.copy_of_effect(events) else {
-                    // An effect that moves a cursor of this application does not count. Otherwise two applications
-                    // that import each other would make each other record new cursors for ever.
+                    // `has_passed_events` makes the importer record a new cursor after a while. Do not set it for an
+                    // effect that moves one of this application's own import cursors. Otherwise, with two applications
+                    // that import each other, each cursor write would trigger one on the other side, for ever.
                     page.has_passed_events |= !events.iter().any(cursor::is_cursor);
                     continue;
                 };
@@ -110,8 +112,9 @@ impl<'a> Selection<'a> {
                 if bytes <= PAGE_BYTES || page.effects.is_empty() {
                     page.effects.push(effect);
                 }
-                // The page is full. The read for each part builds the page anew, and must get the same bytes. So a full
-                // page ends at its last effect, however far the history has grown.
+                // If the page is full, end it at its last effect, not at the end of the history read so far. A page
+                // that is sent in parts is rebuilt for each part. It must have the same bytes each time, even if the
+                // history has grown.
                 if bytes > PAGE_BYTES {
                     let upto = page.effects.last().expect("the first effect always fits").place;
                     return Ok(Page { upto, has_passed_events: false, ..page });
@@ -119,8 +122,8 @@ impl<'a> Selection<'a> {
             }
             upto = history.upto;
 
-            // The search ends once the page has an effect, the time is over, or the node drains. Until then, it goes on
-            // whenever the journal has more effects.
+            // Return once the page has an effect, the time is up, or the node drains. Otherwise wait until the journal
+            // has more effects, and search those.
             let more = unless(scheduler.draining(), node.journal.applied().reach(upto.next()));
             if !page.effects.is_empty()
                 || node.host.now() >= until
@@ -134,7 +137,7 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// The copy of the effect that has these `events`; none if the importer wants nothing of that effect.
+    /// The copy of the effect that has these `events`; `None` if the importer wants nothing of that effect.
     fn copy_of_effect(&self, events: &[RecordedEvent]) -> Option<CopiedEffect> {
         let is_wanted_erasure =
             |event: &&RecordedEvent| self.has_erasures && &*event.name == ErasedPeople::EVENT;
@@ -157,7 +160,7 @@ impl<'a> Selection<'a> {
         })
     }
 
-    /// The copy of `event`; none if the importer does not get that event.
+    /// The copy of `event`; `None` if the importer does not get that event.
     fn copy_of_event(&self, event: &RecordedEvent) -> Option<CopiedEvent> {
         let stream = &event.meta.stream;
         if let Some(index) = self.index_of(event) {
@@ -186,7 +189,8 @@ impl<'a> Selection<'a> {
     }
 }
 
-/// Fails if this node is cut off from its log. Such a node sees no new events, and must not claim that there are none.
+/// Fails if this node is cut off from its log. Such a node cannot see new events, so an empty page would wrongly tell
+/// the importer that it is up to date.
 fn check_connected(node: &NodeContext) -> Result<(), Fault> {
     let has_no_leader = node.peers.is_some() && node.journal.leadership().leader.is_none();
     let why = match node.journal.unavailable() {

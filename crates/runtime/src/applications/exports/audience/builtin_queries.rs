@@ -4,7 +4,7 @@
 //! |-----------------|--------------------------------------------------------|------------------------------|
 //! | [`description`] | the exported messages, and the origin of this journal  | every caller                 |
 //! | [`page`]        | the next events to copy                                | every caller                 |
-//! | [`event_use`]   | the events that are used here since a module has moved | every caller                 |
+//! | [`event_use`]   | the events that a moved module reads and records here  | every caller                 |
 //! | [`decryption`]  | the plain text of a personal value                     | an export with `.people()`   |
 //! | [`saga_search`] | the saga with an idempotency key                       | other shards of this program |
 //! | [`people`]      | the key or the erasure of a person                     | other shards of this program |
@@ -25,7 +25,8 @@ use crate::command::people::person;
 use crate::sagas::SagaRuntime;
 
 impl Audience {
-    /// The reply to the query `name`, which is no exported message. An unknown name fails with `no-handler`.
+    /// The reply to the query `name`, which is not one of the exported messages. An unknown name fails with
+    /// `no-handler`.
     pub(super) async fn builtin_query(
         &self,
         calls: &Calls,
@@ -87,7 +88,8 @@ impl Audience {
             taken_back: origin::taken_back(journal).await?,
             parted_from: origin::parted_from(calls, caller).await?,
             shard: self.shard.as_ref().map(|own| own.identity()),
-            // With this, a shard notices that it has lost its journal.
+            // Tell a calling shard which incarnation of its journal this shard remembers. By comparing that with its
+            // own journal, the caller notices if it has lost its data.
             journal_of_caller: if self.is_other_shard(caller) {
                 let record = ImportRecord::read(journal, caller).await?;
                 record.incarnation.map(|incarnation| (caller.to_owned(), incarnation))

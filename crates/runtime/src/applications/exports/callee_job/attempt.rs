@@ -1,8 +1,10 @@
-//! Runs the handler of a job once, and records the answer if it is final.
+//! Runs the handler once for another application's job (a send or a saga step). Records the answer if it is *final*: a
+//! reply, or a rejection that is not transient.
 //!
 //! A handler with a `Tx` records its answer in its own effect, and a saga in its own stream. This module records the
-//! other final answers, such as the reply of a handler without a `Tx` or the rejection of an edge layer. It also
-//! records permanent faults. The caller ends a job only for a recorded answer, and repeats the job after any other.
+//! other final answers, such as the reply of a handler without a `Tx` or a rejection by an edge layer (middleware
+//! around the whole call). It also records permanent faults. The caller retries the job until it gets an answer that is
+//! recorded.
 
 use std::pin::pin;
 
@@ -49,7 +51,8 @@ impl HandlerKind {
         }
     }
 
-    /// True if the handler runs within the request, which must then supervise it. A saga is run by the scheduler.
+    /// True if the handler runs in the request's own task, and so must be run under the supervisor from here. False for
+    /// a saga, which the scheduler runs.
     pub(super) fn is_supervised(self) -> bool {
         matches!(self, Self::Plain | Self::Durable)
     }
@@ -83,7 +86,7 @@ impl CalleeJob<'_> {
         let is_late = self.time_left().is_zero();
 
         let answer = match answer {
-            // The effect of the handler has recorded this answer, so the journal need not be read again.
+            // The handler's own effect has recorded this answer, so the journal need not be read again.
             Ok(answer) if handler == HandlerKind::Durable && answer.recorded_at.is_some() => {
                 Ok(CallAnswer { is_external: self.is_external, ..answer })
             }
@@ -93,12 +96,12 @@ impl CalleeJob<'_> {
         EndedAttempt { answer, is_late }
     }
 
-    /// Runs the edge layers and the handler, for as long as this kind of `handler` may take.
+    /// Runs the edge layers and the handler, with the time limit that applies to this kind of `handler`.
     async fn run_handler(&self, payload: &[u8], handler: HandlerKind) -> CallAnswer {
         let node = self.node;
         let mut context = self.context.clone();
-        // The caller's deadline limits only the wait for a saga. Any other handler has the time that this node allows.
-        // If the caller has stopped waiting by then, a later request gets the answer.
+        // The caller's deadline limits only the wait for a saga. Any other handler runs under this node's own time
+        // limits. If it finishes after the caller has stopped waiting, a later request gets the answer.
         context.deadline = if handler.is_supervised() { None } else { Some(self.time_left()) };
         let run = pin!(self.message.run(node, payload, context, self.headers));
 
@@ -122,10 +125,11 @@ impl CalleeJob<'_> {
         unless(saga_record.changed(), run).await.unwrap_or_else(not_returned)
     }
 
-    /// Records `answer` if it is final or a permanent fault. If the key already has an answer, returns that answer
-    /// instead.
+    /// Records `answer` if it is final or a permanent fault. If the job's idempotency key already has an answer,
+    /// returns that answer instead.
     async fn record_if_final(mut self, mut answer: CallAnswer) -> Result<CallAnswer, Fault> {
-        // The leader may have recorded the answer before this node has applied it.
+        // If the answer is already recorded, wait until this node has applied that effect: it may lag behind the
+        // leader.
         if let Some(position) = answer.recorded_at {
             self.node.context.wait_applied(position.offset).await;
         }
@@ -154,13 +158,14 @@ impl CalleeJob<'_> {
                 let code = Bytes::from_static(fault.code().as_str().as_bytes());
                 let mut recorded =
                     self.record(JobMark::Failed, RecordedAnswer::Rejection(code)).await?;
-                // This one response has the text, unless another request has recorded a different result first.
+                // Still send the full fault, with its text, in this response, unless another request has recorded a
+                // different result first.
                 if recorded.fault().is_some_and(|stored| stored.code() == fault.code()) {
                     recorded.said = Said::Fault(fault);
                 }
                 Ok(recorded)
             }
-            // The caller would take this code to mean that the job itself has expired.
+            // Do not pass `expired` on: the caller would conclude that the job itself has expired. Make it ask again.
             Said::Fault(fault) if fault.code() == FaultCode::Expired => Err(answer_not_visible()),
             // Another attempt may succeed, so nothing is recorded.
             _ => Ok(CallAnswer { is_external: self.is_external, ..answer }),

@@ -1,8 +1,9 @@
-//! Reads the state of another application's job from the journal, and writes effects under the keys of that job.
+//! Reads the state of another application's job (a send or a saga step) from the journal, and writes effects under the
+//! job's idempotency keys.
 //!
-//! The state is the first effect with the job's key. That effect either comes from a handler with a `Tx`, or has a
-//! [`JobMark`] that says what it means. Two requests may write under one key at once. So a request never assumes that
-//! its own write has won, and always reads the answer back.
+//! The engine commits only the first effect with a given key, and that effect is the job's state. That effect either
+//! comes from a handler with a `Tx`, or has a [`JobMark`] that says what it means. Two requests may write under one key
+//! at once. So a request never assumes that its own write has won, and always reads the answer back.
 
 use std::time::Duration;
 
@@ -21,15 +22,15 @@ use crate::sagas::JoinedSaga;
 enum Recorded {
     /// The job has ended with this answer, in the effect at this offset.
     Answer(Said, Offset),
-    /// A handler without a `Tx` may have run. Its answer belongs under the second key.
+    /// A handler without a `Tx` may have run. Its answer is recorded under the job's *second key*, `KEY/answer`.
     HandlerBegun,
     /// The saga of the job has begun. Its answer is in the stream of that saga.
     SagaBegun,
 }
 
 impl CalleeJob<'_> {
-    /// Records `answer` with `mark`, unless the key already has an effect. Returns the answer that the key has
-    /// afterwards, which may come from another request.
+    /// Records `answer` with `mark`, unless the key already has an effect. Returns whichever answer is recorded under
+    /// the key afterwards; another request may have written it.
     pub(super) async fn record(
         mut self,
         mark: JobMark,
@@ -39,10 +40,10 @@ impl CalleeJob<'_> {
         self.recorded_answer().await?.ok_or_else(answer_not_visible)
     }
 
-    /// The answer of the job, as far as this node has applied the journal; none if the job has no answer yet.
+    /// The answer of the job, as far as this node has applied the journal; `None` if the job has no answer yet.
     ///
-    /// If the job has begun a saga, this [joins](Self::join_saga) the saga. If a handler without a `Tx` has begun, this
-    /// sets `is_external`, and switches the job to its second key.
+    /// If the job has begun a saga, this gets the saga's answer from [`join_saga`](Self::join_saga). If a handler
+    /// without a `Tx` has begun, this sets `is_external`, and switches the job to its second key.
     pub(super) async fn recorded_answer(&mut self) -> Result<Option<CallAnswer>, Fault> {
         // The loop repeats only to read the second key.
         loop {
@@ -62,7 +63,7 @@ impl CalleeJob<'_> {
         }
     }
 
-    /// Reads the effect under the current key; none if this node has applied no such effect.
+    /// Reads the effect under the current key; `None` if this node has applied no such effect.
     async fn read_key(&self) -> Result<Option<Recorded>, Fault> {
         let node = &self.node.context;
         let key = job_key(self.message.message.name, self.key());
@@ -71,7 +72,8 @@ impl CalleeJob<'_> {
             return Ok(None);
         };
 
-        // A mark is stored in place of the payload hash, so a lookup with the hash of a mark tests for that mark.
+        // An effect stores its `JobMark` as a reserved payload hash. `lookup_key` returns `Known` only if the hash
+        // matches, and so tells whether the effect has that mark.
         let has_mark = |mark: JobMark| -> Result<bool, Fault> {
             let lookup = node.journal.lookup_key(&key, mark.hashes().exact)?;
             Ok(matches!(lookup, Lookup::Known { .. }))
@@ -97,7 +99,8 @@ impl CalleeJob<'_> {
         Ok(Some(Recorded::Answer(said, offset)))
     }
 
-    /// Returns the answer of the job's saga; none if this node knows no such saga. A withdrawal first cancels the saga.
+    /// Returns the answer of the job's saga; `None` if this node knows no such saga. If the request is a *withdrawal*
+    /// (the caller gives the job up), this first cancels the saga.
     ///
     /// The answer is the fault `saga-running` if the saga has not ended by the time that this request stops waiting.
     pub(super) async fn join_saga(&self) -> Result<Option<CallAnswer>, Fault> {
@@ -118,8 +121,8 @@ impl CalleeJob<'_> {
             Said::Fault(fault) => Said::Fault(for_caller(fault)),
             said => said,
         };
-        // A withdrawn saga may have received events without using them. So the caller is told that it is unknown which
-        // events its later sagas must skip.
+        // `got` lists the events that the saga has received, so that the caller's later sagas skip them. A withdrawn
+        // saga may have received events without acting on them, so report the list as unknown instead.
         let got = if is_withdrawal && !got.is_empty() { GotEvents::unknown() } else { got };
         Ok(Some(CallAnswer { got, ..self.answer_at(said, offset)? }))
     }
@@ -127,12 +130,13 @@ impl CalleeJob<'_> {
     /// Builds the answer for the caller from what the journal has recorded at `offset`.
     fn answer_at(&self, said: Said, offset: Offset) -> Result<CallAnswer, Fault> {
         let said = match said {
-            // The reply has the current schema, which a caller with an older version may be unable to decode.
+            // The reply is in the current schema. Fail if the caller's version of the message is too old to decode it.
             Said::Reply(_) if self.headers.version < self.message.description.version => {
                 self.message.check_version(self.headers.version)?;
                 said
             }
-            // `Withdrawn` would promise that the job has had no effect, and the caller would not compensate it.
+            // The handler may have had side effects, so report a timeout. `Withdrawn` would promise that nothing has
+            // happened, and the caller would not compensate the step.
             Said::Withdrawn if self.is_external => Said::Fault(Fault::new(
                 FaultCode::StepTimedOut,
                 "the job was withdrawn after its handler had begun",
@@ -170,7 +174,7 @@ pub(super) async fn claim_key(
         Err(fault) if fault.code() == FaultCode::PayloadMismatch => {
             commands.node.confirmed_head(commands.node.limits.deadline).await.map(drop)
         }
-        // The caller would take this code to mean that the job itself has expired.
+        // Do not pass `expired` on: the caller would conclude that the job itself has expired. Make it ask again.
         Err(fault) if fault.code() == FaultCode::Expired => Err(answer_not_visible()),
         appended => appended,
     }

@@ -1,25 +1,33 @@
-//! Lets one node at a time run the handler of another application's job, if that handler takes no `Tx`.
+//! Lets one node at a time run the handler of another application's job (a send or a saga step), if that handler takes
+//! no `Tx`.
 //!
-//! A node *takes the turn* before it runs the handler, and ends the turn if the attempt leaves no recorded answer. It
-//! does each by adding a *note* to the journal, and the last note of a job gives the state:
+//! A node *takes the turn* before it runs the handler, and ends the turn if the attempt leaves no recorded answer. Both
+//! steps add a *note* to the journal: an effect whose recorded answer is a short text. The job's last note gives the
+//! state:
 //!
 //! | state       | last note           | what happens                                          | next state  |
 //! |-------------|---------------------|-------------------------------------------------------|-------------|
 //! | free        | none, or `ended`    | a node takes the turn                                 | taken       |
-//! | taken       | `MILLISECONDS NODE` | the attempt fails in time, or is postponed            | free        |
+//! | taken       | `MILLISECONDS NODE` | the attempt fails before the caller stops waiting     | free        |
+//! | taken       | `MILLISECONDS NODE` | the attempt is postponed                              | free        |
 //! | taken       | `MILLISECONDS NODE` | the attempt fails after the caller stopped waiting    | failed late |
 //! | taken       | `MILLISECONDS NODE` | the note grows older than an attempt can take         | free        |
 //! | failed late | `ended CODE`        | a request arrives, and gets the failure as its answer | free        |
 //! | failed late | `ended CODE`        | a withdrawal takes the turn                           | taken       |
 //!
-//! Note 0 has the key of the job, and note n has the key `KEY/turn/n`. The engine commits only the first effect with a
-//! key, so only one node can write the next note. A node without peers writes only note 0.
+//! `MILLISECONDS NODE` says at what wall time the turn was taken, and by which node. `CODE` is a fault code. A
+//! *withdrawal* is the request with which the caller gives the job up.
+//!
+//! Notes are numbered from 0. Note 0 is written under the job's idempotency key `KEY`, and note n under `KEY/turn/n`.
+//! The engine commits only the first effect with a key, so only one node can write the next note. A node without peers
+//! writes only note 0.
 //!
 //! # Earlier builds
 //!
-//! Earlier builds of Catga read only note 0, and never end a turn. If note 0 has the name of their node, they repeat
-//! the handler without a further note. So in a cluster, this build adds a line break to the name in its notes. An
-//! earlier build on the same node then does not mistake the turn for its own.
+//! Earlier builds of Catga read only note 0, and never end a turn. If note 0 names their own node, they assume that the
+//! turn is still theirs, and run the handler again without writing a note. That would be wrong if this build had taken
+//! the turn and ended it, and the node was then rolled back. In a cluster, this build therefore appends a line break to
+//! the node name in its notes, so that an earlier build never recognizes the name as its own.
 
 use std::time::Duration;
 
@@ -39,8 +47,8 @@ pub(super) enum TurnState {
     Taken,
     /// The handler has failed with this code after the caller had stopped waiting.
     FailedLate(FaultCode),
-    /// The last turn has ended or timed out. A turn that this node has taken is free for this node too, since the node
-    /// knows from its memory which handlers it still runs.
+    /// No other node has the turn: it was never taken, has ended, or has timed out. A turn that this node itself has
+    /// taken also counts as free, because `RunningJobs` already tracks which handlers still run here.
     Free,
 }
 
@@ -82,10 +90,11 @@ impl<'a> JobTurns<'a> {
         Ok(self.state_of(&String::from_utf8_lossy(&note)))
     }
 
-    /// Parses `note`, and compares its name and time with this node's.
+    /// Parses `note`. The turn counts as taken only if the note names another node and is recent.
     fn state_of(&self, note: &str) -> TurnState {
         let node = &self.node.context;
-        // The handler begins only once its note is committed, which may itself take up to `limits.deadline`.
+        // A turn lasts for one attempt plus `limits.deadline`. The handler begins only once its note is committed, and
+        // that commit may take up to `limits.deadline`.
         let limit = node.limits.attempt_timeout.saturating_add(node.limits.deadline);
         let is_recent = |at_ms| Duration::from_millis(node.host.wall_ms().abs_diff(at_ms)) < limit;
 
@@ -102,7 +111,7 @@ impl<'a> JobTurns<'a> {
         }
     }
 
-    /// Takes the turn. Returns false if another effect has taken the key of the next note first.
+    /// Takes the turn. Returns false if another request has written under the key of the next note first.
     pub(super) async fn take(&mut self) -> Result<bool, Fault> {
         let node = &self.node.context;
         // The line break is for earlier builds; see the top of this file.
@@ -110,8 +119,8 @@ impl<'a> JobTurns<'a> {
         self.write(format!("{} {}{end}", node.host.wall_ms(), node.name)).await
     }
 
-    /// Ends the turn, so that any node may make the next attempt. `late_failure` is the code of a failure that the
-    /// caller has missed.
+    /// Ends the turn, so that any node may make the next attempt. `late_failure` is the fault code if the attempt
+    /// failed after the caller had stopped waiting.
     ///
     /// If the note cannot be recorded, this node keeps the turn until the turn times out.
     pub(super) async fn end(&mut self, late_failure: Option<FaultCode>) {
@@ -144,7 +153,7 @@ impl<'a> JobTurns<'a> {
         Ok(node.outcome(offset).await?.payload == note)
     }
 
-    /// The offset of the note with this `number`; none if this node has not applied such a note.
+    /// The offset of the note with this `number`; `None` if this node has not applied such a note.
     async fn find(&self, number: u64) -> Result<Option<Offset>, Fault> {
         let key = job_key(self.command, &self.key_of(number));
         let found = self.node.context.journal.recorded(MessageId::default(), Some(&key)).await?;

@@ -1,7 +1,8 @@
 //! Converts the body of a request into the payload that the handler of its message decodes.
 //!
-//! A node of Catga sends a message in the message's own format, whereas a script may send JSON. Either caller may have
-//! an older version of the message. The payload always has the message's own format and current version.
+//! A Catga node encodes a message in the format that its type declares (`M::Format`), whereas a script may send JSON.
+//! Either caller may have an older version of the message. The payload is always in the declared format and the current
+//! version.
 
 use bytes::Bytes;
 use catga_core::secret_fields::with_passwords;
@@ -15,7 +16,7 @@ use crate::calls::request::CallHeaders;
 use crate::command::releases::peer_fields;
 use crate::command::schemas::CommandSchemas;
 
-/// Converts `body`, whose format and version the `headers` name, into a payload of the current `M`.
+/// Converts `body` into a payload of the current version of `M`. The `headers` give the body's format and version.
 pub(super) fn to_payload<M: Request>(
     node: &NodeContext,
     headers: &CallHeaders,
@@ -36,7 +37,8 @@ pub(super) fn to_payload<M: Request>(
         body = if is_current {
             from_json::<M>(json)?
         } else {
-            // A past version is no `M`. So only its format changes here, and the upcast below converts its fields.
+            // An older version cannot be decoded as an `M`. Only convert it from JSON to `M::Format` here; the upcast
+            // below converts its fields.
             let value: Value =
                 serde_json::from_slice(json).map_err(|error| malformed::<M>(&error))?;
             encoded::<M::Format, _>(&value).map_err(|error| malformed::<M>(&error))?
@@ -49,7 +51,8 @@ pub(super) fn to_payload<M: Request>(
 
     // Decoded only as a check, so that a malformed request fails before anything is recorded under its key.
     M::Format::decode_stored::<M>(&body).map_err(|error| malformed::<M>(&error))?;
-    // In JSON, an unknown field has already failed the request. Otherwise it is ignored and reported.
+    // Report any field that this release does not know and therefore ignores. JSON needs no such check, since
+    // `from_json` has already rejected unknown fields.
     if !headers.is_json {
         peer_fields::check_command::<M>(node, &body);
     }
@@ -68,7 +71,7 @@ fn json_text(body: &[u8]) -> &[u8] {
 /// Converts the JSON of the current version of `M` into the format of `M`.
 fn from_json<M: Request>(json: &[u8]) -> Result<Bytes, Fault> {
     let message = typed_json::decode::<M>(json).map_err(|error| malformed::<M>(&error))?;
-    // The payload is on its way to the handler, so it keeps the passwords of the message.
+    // Serialization normally leaves out a `Password`. Keep it here, since this payload goes to the handler.
     let read = with_passwords(|| read_back::<M::Format, M>(&message));
     read.map(|read| read.bytes).map_err(|error| error.fault(format_args!("`{}`", M::NAME)))
 }

@@ -1,7 +1,8 @@
-//! Encodes the note of a running attempt for the file `attempts`.
+//! Encodes the notes in the file `attempts`. A note is written before an attempt and erased after it, so the notes that
+//! a crash leaves behind show which items (such as events) were being processed.
 //!
-//! A note has 16 bytes: the three fields of [`Note`] in little-endian order, and a checksum of 4 bytes. A free slot has
-//! only zeros, which fail the checksum.
+//! A note has 16 bytes: the three fields of [`Note`] in little-endian order, and a checksum of 4 bytes. The file is an
+//! array of such 16-byte slots. A free slot has only zeros, which fail the checksum.
 
 use bytes::{Buf, BufMut};
 use xxhash_rust::xxh3::xxh3_64;
@@ -9,9 +10,10 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Says that an attempt at an item has begun and not ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Note {
-    /// The hash of the work and the item.
+    /// A hash that identifies the item and its background work, such as an event and its subscriber.
     pub(super) item: u64,
-    /// How many attempts at the item in a row have not ended, including the one that has written the note.
+    /// How many consecutive attempts at the item were cut off by a crash. The attempt that writes the note is counted
+    /// in advance.
     pub(super) crashes: u16,
     /// How often the node has started since the last of those attempts.
     pub(super) starts: u16,

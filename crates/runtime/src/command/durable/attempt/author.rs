@@ -1,5 +1,8 @@
-//! What a command contributes while [`from_tx`](crate::command::effect::from_tx) turns its transaction into an effect:
-//! the gate of releases, the cause, the answer, and the queues of streams and tags.
+//! Implements `Author` for a command: the hooks that [`from_tx`](crate::command::effect::from_tx) calls while it turns
+//! a transaction into an effect.
+//!
+//! The author checks that older nodes can read the events, finds the *cause* (the event or command that has led to this
+//! call), encodes the answer, and checks the queues of streams and tags.
 
 use catga_core::{Failure, Fault, FaultCode, Offset, RejectionKind, Staged, StreamName, Tx};
 use catga_engine::RecordedAnswer;
@@ -18,24 +21,25 @@ use crate::command::sends::{Cause, CurrentJob, SendOrigin, cause_of_call};
 pub(super) struct CommandAuthor<'t, 'r, 'a> {
     pub(super) attempt: &'t mut CommandAttempt<'r, 'a>,
     pub(super) answer: &'t UntypedAnswer,
-    /// Set by `prepare_sends` if a job has called the command. Boxed, so that other commands move and drop only a null
-    /// pointer.
+    /// The cause that the effect passes on. Set by `prepare_sends` if a job has called the command. Boxed, so that
+    /// other commands move and drop only a null pointer.
     pub(super) cause: Option<Box<Cause>>,
     /// The answer as the effect records it. Set by `encode_answer`.
     pub(super) recorded: RecordedAnswer,
-    /// The streams that the effect changes and whose permits the attempt holds. Set by `accept`.
+    /// Commands on the same stream take turns. These are the streams that the effect changes and at which this attempt
+    /// has the turn. Set by `accept`.
     pub(super) changed: Vec<StreamName>,
 }
 
 /// Why an attempt has proposed no effect.
 pub(super) enum Unproposed {
-    /// A check that reads the journal, or the gate of releases, has failed.
+    /// The `ReleaseGate` has refused the transaction, or a check that reads the journal has failed.
     NotAdmitted(Fault),
     /// The handler's answer is of a kind that is not recorded.
     UnrecordedAnswer,
     /// The answer or the transaction cannot be recorded.
     Failed(Fault),
-    /// Other commands wait for one of its tags, so the attempt conflicts at once.
+    /// Other commands already queue for a tag that the attempt requires. It ends as a conflict, to queue behind them.
     Queued(Unanswered),
 }
 
@@ -58,7 +62,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
         Unproposed::NotAdmitted(fault)
     }
 
-    /// Waits at the gate of releases, which also holds back the events that an older node cannot read.
+    /// Waits at the `ReleaseGate` for the engine version that `tx` needs. The gate also holds back events that a node
+    /// of an older release cannot read.
     async fn wait_for_upgrades(&self, tx: &Tx) -> Result<(), Unproposed> {
         let run = &*self.attempt.run;
         let gate = &run.path.commands.gate;
@@ -74,8 +79,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
         let journal = &*run.path.commands.node.journal;
         let context = run.context;
 
-        // The ids of sends derive from the origin of the job. Only a broker's message can bring the same origin again,
-        // so only its sends may get ids that are in use.
+        // For a broker's message, check that the ids of its sends are not in use. The ids derive from the job's
+        // `origin`, a text that names the job, and only a broker's message can arrive twice with the same origin.
         if let Some(job) = run.call.joined
             && job.origin.starts_with(OF_MESSAGE)
             && self.answer.is_ok()
@@ -86,8 +91,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
             check.await.map_err(Unproposed::NotAdmitted)?;
         }
 
-        // Finding the cause may take a read of the journal. So it is done only if the cause is passed on: by a send, or
-        // by the job of another application.
+        // Find the cause only if the effect passes it on, since that may take a read of the journal. The effect passes
+        // it on if the transaction has sends, or if the command runs as a job of another application.
         let calling_job = CurrentJob::of_call(journal, context);
         if calling_job.is_some() && (tx.has_sends() || is_job(context)) {
             let cause = cause_of_call(calling_job, journal, run.path.name, run.call.id).await;
@@ -96,7 +101,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
         Ok(())
     }
 
-    /// Faults and transient rejections are not recorded. An answer that could not be decoded for a retry is an error.
+    /// Encodes the answer into `recorded`. Faults and transient rejections are not recorded. It is an error if the
+    /// encoded answer cannot be read back, since a retry could not get it.
     ///
     /// A `Forbidden` rejection depends on the grants of the caller, which may change, so normally it is not recorded.
     /// It is recorded for a send or a step: a job has no grants, and would keep retrying after an unrecorded answer.
@@ -134,8 +140,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
         Fault::new(FaultCode::AnswerTooLarge, message).into()
     }
 
-    /// Checks that the caller can read the reply, and that the attempt overtakes no queue of a tag. Notes the subject
-    /// of each condition, for the case of a conflict.
+    /// Checks that the caller can read the reply, and that the attempt would not overtake commands that queue for a
+    /// tag. Also notes the stream or tag of each condition, so that a conflict can be traced to it.
     fn accept(
         &mut self,
         staged: &Staged,

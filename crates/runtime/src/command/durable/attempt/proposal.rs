@@ -1,4 +1,5 @@
-//! Completes the effect of a command with its answer, its digest and its cause, and proposes it.
+//! Completes the effect of a command, and proposes it. This adds the answer, the digest (a payload hash for recognizing
+//! retries), and the cause (the event or command that has led to this command).
 
 use std::mem::take;
 use std::sync::Arc;
@@ -20,13 +21,14 @@ use crate::command::streams::queues::EffectDecision;
 /// An effect that waits for its verdict.
 pub(super) struct Proposed {
     pub(super) pending: Proposal,
-    /// Passes the verdict on to the next commands on the changed streams. None if the attempt held the permit of no
-    /// changed stream.
+    /// Passes the verdict on to the commands that are queued for the changed streams. `None` if this attempt held the
+    /// permit (the right to run next) of none of those streams.
     pub(super) decision: Option<EffectDecision>,
 }
 
 impl CommandAuthor<'_, '_, '_> {
-    /// Proposes the effect that has the writes of `draft`, and lets the next commands on its streams start from it.
+    /// Builds the effect from `draft` and proposes it. The next commands on its streams may then run on the resulting
+    /// state, without waiting for the verdict.
     ///
     /// Not async, so that the large effect is not stored in the future of the command.
     pub(super) fn propose(&mut self, draft: Draft) -> Result<Proposed, Unproposed> {
@@ -42,7 +44,8 @@ impl CommandAuthor<'_, '_, '_> {
         path.handled.add_to(&commands.node, path.name, &mut effect);
         effect.digest = with_order(effect.digest, self.attempt.order);
 
-        // The job of another application passes its cause on to the subscribers of the events.
+        // If the command is a send or a saga step of another application, record its cause for the subscribers of the
+        // events.
         if let Some(cause) = &self.cause
             && is_job(run.context)
             && !effect.events.is_empty()
@@ -65,7 +68,7 @@ impl CommandAuthor<'_, '_, '_> {
     }
 }
 
-/// Adds to `effect` what a retry of the caller needs. `code` is the code of a rejection.
+/// Adds to `effect` what is needed in case the caller retries. `code` is the code of a rejection.
 fn answer_caller(run: &Run<'_>, code: Option<&'static str>, effect: &mut Effect) {
     if let Some(code) = code {
         effect.records.push(RecordedOutcome::code_write(code));
@@ -88,7 +91,7 @@ fn answer_job(job: &JoinedJob<'_>, code: Option<&str>, effect: &mut Effect) -> R
         RecordedAnswer::None => return Err(Fault::internal("a command has no answer")),
     };
 
-    // The field of the answer is free, so it carries the job's cause to the subscribers of the events.
+    // `effect.answer` is now unused, so it carries the job's cause to the subscribers of the events.
     if let Some(cause) = job.cause
         && cause.is_event()
         && !effect.events.is_empty()

@@ -22,9 +22,9 @@ pub(super) fn has_added_field<F: Format>(
     let Some(digest_as_past) = digest_as(Some(version), payload) else { return false };
     let Ok(Value::Map(fields)) = F::decode::<Value>(payload) else { return false };
 
-    // Serde does not say which fields it skips, so each field in turn gets a value that fits no ordinary type. If the
-    // past schema has the field, it fails or reads a different value. If it reads the same value, it has skipped the
-    // field.
+    // Serde does not say which fields it skips. To find out, replace each field in turn with a value that fits no
+    // ordinary type, and decode again. If the past schema has the field, it fails or reads a different value. If it
+    // reads the same value, it has skipped the field.
     let misfit = Value::Array(vec![Value::Map(vec![("misfit".into(), Value::Nil)]), true.into()]);
     let is_skipped = |index: usize| {
         let mut fields = fields.clone();

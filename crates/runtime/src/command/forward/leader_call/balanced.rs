@@ -1,8 +1,9 @@
 //! The steps of a [`LeaderCall`] that only a balanced node takes.
 //!
-//! A balanced follower runs the handler of a command itself. It first asks for the leader's [head](LeaderCall::head),
-//! to learn how far it must catch up. After the handler has run, it asks the leader to [order](LeaderCall::order) the
-//! effect. It may also [send the command to a peer](LeaderCall::send_to_peer) that does not lead.
+//! A balanced follower runs the handler of a command itself. It first asks for the leader's [head](LeaderCall::head)
+//! (term, applied offset and journal time), to learn how far it must catch up. After the handler has run, it asks the
+//! leader to [order](LeaderCall::order) the effect, that is, to append it to the log. It may also [send the command to
+//! a peer](LeaderCall::send_to_peer) that does not lead.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -22,15 +23,15 @@ use crate::command::forward::{
     EncodedAnswer, ForwardResponse, LeaderHead, Order, OrderVerdict, RequestBatcher, head_request,
 };
 
-/// How long a follower that has applied the effect still waits for the response, before it asks whether the leader has
-/// applied the effect too. A response within this time saves the extra request.
+/// A follower may apply an effect before the leader's response arrives. It then waits this long for the response,
+/// before it sends an extra request to ask whether the leader has applied the effect too.
 const RESPONSE_WAIT: Duration = Duration::from_millis(10);
 
 /// What a balanced follower does with a command, after it has asked for the head of the leader.
 pub(crate) enum NextStep {
     /// Catch up to this head, and run the handler on this node.
     RunHere(LeaderHead),
-    /// Send the command to the leader, whose release has no balanced execution.
+    /// Send the command to the leader, because the leader's release does not support balanced execution.
     ForwardToLeader,
     /// No head arrived. Choose the next target, and ask again.
     AskAgain,
@@ -74,8 +75,8 @@ impl<'a> LeaderCall<'a> {
 
     /// As [`send`](Self::send), to a peer that need not lead.
     ///
-    /// The crash of a follower causes no election that would end the wait. So the attempt is also given up when
-    /// `directory` loses the peer.
+    /// `send` stops waiting when another leader is elected, but the crash of a follower causes no election. So this
+    /// function also gives up the attempt when the peer stops answering and is removed from `directory`.
     pub(crate) async fn send_to_peer(
         &mut self,
         directory: &Directory,
@@ -94,7 +95,7 @@ impl<'a> LeaderCall<'a> {
     /// Asks `leader` for its head, and whether it has the handler of `command`.
     ///
     /// # Errors
-    /// `Ok(offset)` if this node applies the effect of an earlier attempt meanwhile.
+    /// [`Resolution::Applied`] if this node applies the effect of an earlier attempt meanwhile.
     pub(crate) async fn head(
         &mut self,
         balancer: &Balancer,
@@ -125,7 +126,7 @@ impl<'a> LeaderCall<'a> {
             Ok(Err(why)) | Err(PeerError::NotSent(why) | PeerError::Unknown(why)) => why,
             Err(error @ PeerError::TimedOut) => error.to_string(),
         };
-        // A request for the head records nothing, so even a lost response leaves no doubt.
+        // Asking for the head records nothing, so the outcome is `NotExecuted` even if the response was lost.
         self.retry(Outcome::NotExecuted, format!("{leader} did not report its head: {why}"));
         Ok(NextStep::AskAgain)
     }

@@ -17,7 +17,7 @@ use crate::base::context::leadership_changed;
 use crate::command::forward::{EncodedAnswer, ForwardResponse};
 
 impl LeaderCall<'_> {
-    /// Sends `request` to the leader `to`. Returns the answer, or none if the command must be tried again.
+    /// Sends `request` to the leader `to`. Returns the answer, or `None` if the command must be tried again.
     ///
     /// # Errors
     /// The [`Resolution`] that ends the call: this node has applied the effect, or the command has failed.
@@ -59,7 +59,7 @@ impl LeaderCall<'_> {
     /// another leader is elected: a leader that was cut off may never respond.
     ///
     /// # Errors
-    /// `Ok(offset)` if this node applies the effect before the response arrives.
+    /// [`Resolution::Applied`] if this node applies the effect before the response arrives.
     pub(super) async fn wait_for_response(
         &mut self,
         to: &NodeName,
@@ -86,7 +86,7 @@ impl LeaderCall<'_> {
         })
     }
 
-    /// Returns the answer in a response, or schedules a retry and returns none.
+    /// Returns the answer in a response, or schedules a retry and returns `None`.
     ///
     /// # Errors
     /// The fault in the response, if the peer allows no retry.
@@ -101,7 +101,8 @@ impl LeaderCall<'_> {
             Ok(ForwardResponse::Failed { fault, retry: true }) => {
                 self.retry(fault.outcome(), format!("{from} failed: {}", fault.message()));
             }
-            // A peer should wait for a request that was sent alone. Back off, or this would be a busy loop.
+            // The request was sent alone, not in a batch, so the peer should have waited for the command to finish. It
+            // has not, so back off, or this would be a busy loop.
             Ok(ForwardResponse::Running) if self.send_alone => {
                 let error = format!("{from} still runs it and did not wait for its end");
                 self.retry(Outcome::Unknown, error);
@@ -139,7 +140,7 @@ impl LeaderCall<'_> {
     }
 }
 
-/// Ready once this node knows a newer leader than `called`.
+/// Resolves once this node knows a newer leader than `called`, which was the leader at the time of the request.
 ///
 /// Another node in the same term also counts as newer, because a candidate can still replace the first elected leader
 /// of a term.

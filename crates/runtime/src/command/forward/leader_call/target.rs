@@ -28,16 +28,16 @@ impl LeaderCall<'_> {
     /// The [`Resolution`] that ends the call: this node has applied the effect, or the command has failed.
     pub(crate) async fn next_target(&mut self) -> Result<Target, Resolution> {
         loop {
-            // An earlier attempt was recorded, although its response has not arrived.
+            // End the call if an earlier attempt was recorded, even though its response has not arrived.
             if let Some(offset) = self.applied_offset().await {
                 return Err(Resolution::Applied(offset));
             }
-            // The journal has stopped for good, so this node will learn of no leader and no effect.
+            // Give up if the journal has stopped for good, since this node will then learn of no leader and no effect.
             if let Some(fault) = self.context.journal.failure() {
                 return Err(self.conclude(fault).await);
             }
-            // Fail early while the log rejects commits. A command in doubt keeps waiting, since its outcome may still
-            // become known.
+            // Fail early while the log rejects commits. But keep waiting if an earlier attempt may have been recorded,
+            // since its outcome may still become known.
             if !self.in_doubt
                 && let Some(why) = self.context.journal.unavailable()
             {
@@ -64,7 +64,9 @@ impl LeaderCall<'_> {
         }
     }
 
-    /// The leader that the local journal names, or the leader that a peer has named if the peer knows more.
+    /// The leader according to the local journal, or according to `hint`, which a peer has named in a `NotLeader`
+    /// response. The hint wins if it is from a later term, or if it is from the same term and the journal knows no
+    /// leader.
     fn latest_leader(&self) -> Option<Leader> {
         let Leadership { term, role, leader } = self.context.journal.leadership();
         let this_node = self.context.node;
@@ -95,7 +97,7 @@ impl LeaderCall<'_> {
     /// Waits until the counter of leadership changes passes `changes`, or until the time `until`.
     ///
     /// # Errors
-    /// `Ok(offset)` if this node applies the effect meanwhile.
+    /// [`Resolution::Applied`] if this node applies the effect meanwhile.
     async fn wait_for_change(
         &mut self,
         changes: Offset,

@@ -1,8 +1,9 @@
 //! The request to run a command on another node.
 //!
 //! The sender encodes an [`OutgoingCommand`], and the receiver decodes a [`ForwardedCommand`]. Besides the payload and
-//! the context, the request carries what the called node has fixed for all attempts: the message id, the time, and the
-//! key for new ids. So the handler sees the same values on whichever node it runs.
+//! the context, the request carries the values that the originating node has chosen, which stay the same in all
+//! attempts: the message id, the time, and the key for new ids. So the handler sees the same values on whichever node
+//! it runs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,9 +30,10 @@ pub(crate) struct ForwardedCommand {
     /// The hashes by which a retry of the command is recognized. An older build sends none, and the receiver then
     /// hashes the payload.
     pub(crate) hashes: Option<PayloadHashes>,
-    /// The hashes that the effect records in place of `hashes`, if the command has `Private` fields.
+    /// For a command with `Private` fields: hashes that depend on the journal's secret. The effect records them in
+    /// place of `hashes`, which would let a reader test guesses of those fields.
     pub(crate) keyed_hashes: Option<PayloadHashes>,
-    /// The key for `tx.new_id()`; none from an older build.
+    /// The key for `tx.new_id()`; `None` from an older build.
     pub(crate) id_key: Option<HashKey>,
     pub(crate) id: MessageId,
     /// The wall time at the sender, which the handler sees as `tx.now()`.
@@ -40,7 +42,8 @@ pub(crate) struct ForwardedCommand {
     pub(crate) acks: SessionAcks,
     /// The context of the call, with the message id and the remaining time filled in.
     pub(crate) context: Context,
-    /// If a job has called the command: the cause that the command's sends inherit.
+    /// Set if a job has called the command: the event or command that led to that job. The command's sends inherit this
+    /// cause.
     pub(crate) cause: Option<Box<Cause>>,
     pub(crate) placement: Placement,
     /// True if this node may reject the command early under overload.
@@ -71,8 +74,9 @@ pub(crate) struct SentVersion {
     pub(crate) version: u32,
     /// Identifies the build of the sender; zero if unknown.
     pub(crate) build: u64,
-    /// True if a past schema of the command would decode the payload as another value. A receiver whose build ignores
-    /// `version` must then refuse the command.
+    /// True if a past schema of the command would decode the payload as a different value. An older build ignores
+    /// `version` and could misread the payload, so the request then demands a newer protocol version, which makes such
+    /// a build refuse it.
     pub(crate) is_ambiguous: bool,
 }
 
@@ -82,8 +86,9 @@ impl OutgoingCommand<'_> {
         let context = self.context;
         let text = |text: &Option<Arc<str>>| text.as_ref().map(ToString::to_string);
 
-        // An older leader skips `caller`, and scopes the idempotency key by `principal`. So `principal` carries the
-        // owner of the key, and the true principal travels in `caller`.
+        // An idempotency key is scoped to its owner, who may differ from the principal. An older leader does not know
+        // the field `caller`, and always scopes the key by `principal`. So send the key's owner in `principal`, and the
+        // true principal in `caller`.
         let principal = if context.key.is_some() && context.key_owner.is_some() {
             context.owner_of_key().map(str::to_owned)
         } else {

@@ -1,7 +1,8 @@
 //! The request to commit an effect that needs no handler, such as the opening of a session or a published event.
 //!
-//! The leader commits such an effect without knowing which state the sender has read. So decoding rejects an effect
-//! with conditions or records that only a handler may produce.
+//! For such an effect, the leader does not check that the sender's state was current. A handler's effect needs that
+//! check, so it must not arrive this way. Decoding therefore rejects conditions and records that only a handler may
+//! produce.
 
 use std::time::Duration;
 
@@ -55,7 +56,7 @@ fn needs_handler(effect: &Effect) -> bool {
 
 fn is_allowed_condition(effect: &Effect, condition: &Condition) -> bool {
     match condition {
-        // The effect's events begin their stream, or are appended at an expected version.
+        // Allowed on a stream that the effect appends to: the stream must be new, or at an expected version.
         Condition::StreamAbsent { stream } | Condition::StreamAt { stream, .. }
             if effect.events.iter().any(|event| event.stream == *stream) =>
         {

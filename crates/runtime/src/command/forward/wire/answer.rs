@@ -16,7 +16,7 @@ pub(crate) struct Completed {
     /// The id of the recorded command. After a retry by idempotency key, this is the id of the first call.
     #[prost(message, optional, tag = "3")]
     pub(crate) id: Option<Id>,
-    /// The offset at which the journal has recorded the answer; none for an answer that is not recorded.
+    /// The offset at which the journal has recorded the answer; `None` for an answer that is not recorded.
     #[prost(uint64, optional, tag = "4")]
     pub(crate) offset: Option<u64>,
     /// The microseconds of each stage of the command; empty from a node without telemetry.
@@ -25,13 +25,13 @@ pub(crate) struct Completed {
     /// True if the responding node has already exported the stages as spans of a trace.
     #[prost(bool, tag = "6")]
     pub(crate) stages_exported: bool,
-    /// None if the command has no past schemas, or if an older build responds.
+    /// `None` if the command has no past schemas, or if an older build responds.
     #[prost(message, optional, tag = "7")]
     pub(crate) version: Option<AnswerVersion>,
     /// Identifies the executable and the type that have written the payload; zero if unknown.
     #[prost(fixed64, tag = "8")]
     pub(crate) build: u64,
-    /// The code of a rejection; none from an older build.
+    /// The code of a rejection; `None` from an older build.
     #[prost(string, optional, tag = "9")]
     pub(crate) code: Option<String>,
 }
@@ -66,7 +66,8 @@ pub(crate) struct Failed {
     /// How long the caller should wait before it calls again.
     #[prost(uint64, optional, tag = "6")]
     pub(crate) retry_after_ms: Option<u64>,
-    /// How many calls have ended with the fault: more than one if a handler has passed on the fault of a nested call.
+    /// How many calls this fault has ended. That is more than one if a handler has passed on the fault of a nested
+    /// call.
     #[prost(uint32, tag = "7")]
     pub(crate) ended_calls: u32,
 }
@@ -89,6 +90,6 @@ pub(crate) struct NotLeader {
     pub(crate) leader: Option<String>,
 }
 
-/// The command was still running when its batch was answered.
+/// The command had not finished yet when the node responded to the batch that contained it.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Running {}

@@ -1,4 +1,5 @@
-//! The protobuf messages of balanced execution, in which a follower runs the handler and the leader orders the effect.
+//! The protobuf messages of balanced execution, in which a follower runs the handler and the leader only *orders* the
+//! effect: it gives the effect a place in the log.
 
 use bytes::Bytes;
 use prost::{Enumeration, Message};
@@ -44,7 +45,7 @@ pub(crate) enum OnConflict {
     Stay = 0,
     /// At the leader, in the queue of the command's stream. Chosen if the leader has the handler.
     ToLeader = 1,
-    /// On the node for which the leader has reserved the command's stream.
+    /// On the follower that the leader has chosen to run all commands on this stream for a while.
     ToPeer = 2,
 }
 
@@ -53,7 +54,8 @@ pub(crate) enum OnConflict {
 pub(crate) struct Ordered {
     #[prost(enumeration = "VerdictKind", tag = "1")]
     pub(crate) kind: i32,
-    /// The offset in the verdict: of the effect, of the original of a duplicate, or of the conflicting effect.
+    /// For `Counted`, the offset of the effect. For `Duplicate`, the offset of the original. For `Conflict`, the offset
+    /// of the conflicting effect.
     #[prost(uint64, tag = "2")]
     pub(crate) offset: u64,
     /// After a conflict: the index of the condition that has failed.
@@ -62,7 +64,8 @@ pub(crate) struct Ordered {
     /// The offset that the leader had applied at the time of the verdict.
     #[prost(uint64, tag = "4")]
     pub(crate) applied: u64,
-    /// After a conflict: the node at which the command is to queue up, unless that is the follower itself.
+    /// After a conflict: the node to which the follower must forward the command. `None` if the follower should rerun
+    /// the command itself.
     #[prost(string, optional, tag = "5")]
     pub(crate) queue_at: Option<String>,
 }
@@ -80,10 +83,11 @@ pub(crate) enum VerdictKind {
     EngineVersion = 6,
 }
 
-/// One half of an exchange of announcements. The request and the response have the same layout.
+/// Carries a node's announcement, the list of what it can run. Two nodes exchange theirs in one call, so this message
+/// is both the request and the response.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Announced {
-    /// None from a node that is not balanced, or is not running.
+    /// `None` from a node that is not balanced, or is not running.
     #[prost(message, optional, boxed, tag = "1")]
     pub(crate) announcement: Option<Box<Announcement>>,
     /// Set only in the response of the leader.

@@ -20,7 +20,8 @@ pub(crate) struct Command {
     /// The wall time at the sender, in milliseconds.
     #[prost(uint64, tag = "4")]
     pub(crate) at_ms: u64,
-    /// The sender will never retry an id of its session with a lower sequence, except for those in `kept`.
+    /// The sender will never retry a command of its session whose `Id::sequence` is below this, except for those in
+    /// `kept`.
     #[prost(uint64, tag = "5")]
     pub(crate) low_water: u64,
     /// The sequences below `low_water` that the sender may still retry.
@@ -33,8 +34,8 @@ pub(crate) struct Command {
     pub(crate) correlation: Option<String>,
     #[prost(message, optional, tag = "9")]
     pub(crate) causation: Option<Id>,
-    /// The principal; or the owner of the idempotency key, if the command has a key with a separate owner. An older
-    /// leader skips `caller`, and scopes the key by this field.
+    /// Usually the principal. If the command has an idempotency key whose owner is not the principal, this is the owner
+    /// instead, because an older leader skips `caller` and scopes the key by this field.
     #[prost(string, optional, tag = "10")]
     pub(crate) principal: Option<String>,
     #[prost(string, optional, tag = "11")]
@@ -66,7 +67,8 @@ pub(crate) struct Command {
     /// The version of the command's schema; zero from an older build.
     #[prost(uint32, tag = "24")]
     pub(crate) version: u32,
-    /// If a job has called the command: the cause that the command's sends inherit.
+    /// Set if a job has called the command: the event or command that led to that job. The command's sends inherit this
+    /// cause.
     #[prost(message, optional, boxed, tag = "25")]
     pub(crate) cause: Option<Box<Cause>>,
     /// Identifies the executable and the type that have written the payload; zero if unknown.
@@ -74,25 +76,26 @@ pub(crate) struct Command {
     pub(crate) build: u64,
     #[prost(string, optional, tag = "27")]
     pub(crate) trace_state: Option<String>,
-    /// The key for `tx.new_id()`; none from an older build.
+    /// The key for `tx.new_id()`; `None` from an older build.
     #[prost(message, optional, tag = "28")]
     pub(crate) id_key: Option<EncodedKey>,
-    /// The hashes that the effect records in place of `payload_hash` and `digest`, if the command has `Private` fields.
-    /// Set only once all members support this field.
+    /// For a command with `Private` fields: hashes that depend on the journal's secret. The effect records them in
+    /// place of `payload_hash` and `digest`. Set only once all members support this field.
     #[prost(message, optional, tag = "29")]
     pub(crate) keyed_hashes: Option<PayloadHashes>,
 }
 
 /// Why the sender chose the receiver of a command.
 ///
-/// A follower accepts only `Any` and `Queue`, and only if it is balanced.
+/// A follower accepts only `Any` and `Queue`, and only if it is balanced, that is, configured to run handlers as a
+/// follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(crate) enum Placement {
-    /// The sender takes the receiver for the leader.
+    /// The sender believes that the receiver leads.
     Leader = 0,
     /// The receiver has announced that it has the handler.
     Any = 1,
-    /// The leader has reserved the command's stream for the receiver.
+    /// After a conflict, the leader has chosen the receiver to run all commands on this command's stream for a while.
     Queue = 2,
 }
 

@@ -1,4 +1,4 @@
-//! The protobuf messages of the requests that any member answers: for its release, its wall clock, or a named question.
+//! The protobuf messages with which any member reports its release or its wall clock, or answers a named question.
 //!
 //! These responses are not wrapped in a [`Response`](super::Response). But an older build or a stopped node sends a
 //! `Response` with a fault instead, and the reader must be able to tell the two apart. So no response in this file may
@@ -15,13 +15,13 @@ use crate::command::releases::Release;
 pub(crate) struct ReleaseResponse {
     #[prost(message, optional, tag = "15")]
     pub(crate) release: Option<Release>,
-    /// Why the member would give up the leadership at once; none if it can lead.
+    /// Why the member would give up the leadership at once; `None` if it can lead.
     #[prost(string, optional, tag = "14")]
     pub(crate) reason_to_yield: Option<String>,
-    /// None from an older build.
+    /// `None` from an older build.
     #[prost(message, optional, tag = "20")]
     pub(crate) subscribers: Option<SubscriberNames>,
-    /// None from an older build.
+    /// `None` from an older build.
     #[prost(message, optional, tag = "25")]
     pub(crate) tables: Option<TableReport>,
 }
@@ -31,10 +31,12 @@ pub(crate) struct ReleaseResponse {
 pub(crate) struct SubscriberNames {
     #[prost(string, repeated, tag = "1")]
     pub(crate) names: Vec<String>,
-    /// Always true. Without this flag, a peer with protocol 1.1 stores each queue of dead letters as one record.
+    /// Always true; only peers with protocol 1.1 read it. If it were false, such a peer would store each queue of dead
+    /// letters as one record.
     #[prost(bool, tag = "2")]
     pub(crate) reads_queue_changes: bool,
-    /// Always true. Without this flag, a peer with protocol 1.1 pauses a subscriber at `limits.parked` events.
+    /// Always true; only peers with protocol 1.1 read it. If it were false, such a peer would pause a subscriber once
+    /// `limits.parked` events are parked.
     #[prost(bool, tag = "3")]
     pub(crate) reads_parked_ranges: bool,
 }
@@ -42,7 +44,7 @@ pub(crate) struct SubscriberNames {
 /// The response to [`Body::WallClock`](super::Body::WallClock).
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct WallClock {
-    /// The sender always sets this field. A reader finds none if the peer has sent a `Response` instead.
+    /// The sender always sets this field. A reader finds `None` if the peer has sent a `Response` instead.
     #[prost(uint64, optional, tag = "7")]
     pub(crate) ms: Option<u64>,
 }
@@ -68,7 +70,8 @@ pub(crate) struct QuestionResponse {
     pub(crate) refusal: Option<i32>,
 }
 
-/// Why a member sends no answer to a question. Each variant stands for one of [`Unanswered`](crate::Unanswered).
+/// Why a member sends no answer to a question. Each variant corresponds to a variant of
+/// [`Unanswered`](crate::Unanswered).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(crate) enum Refusal {
     Unreadable = 0,

@@ -9,7 +9,8 @@ use prost::Message;
 
 /// The content of a snapshot file.
 ///
-/// The version of the state is not a field. It is stored as the position of the frame that encloses this content.
+/// The state's version (the stream version of its last folded event) is not a field here. The file wraps this content
+/// in a frame, whose `position` holds that version.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SnapshotFile {
     /// The hash of the executable that wrote the snapshot.
@@ -18,7 +19,7 @@ pub(super) struct SnapshotFile {
     /// The incarnation of the journal whose events were folded.
     #[prost(fixed64, tag = "2")]
     pub(super) incarnation: u64,
-    /// The name of the stream, since many streams share the name of one file.
+    /// The name of the stream. It is needed because many streams hash to the same file.
     #[prost(string, tag = "3")]
     pub(super) stream: String,
     /// The Rust type of the aggregate, since two aggregates may fold one stream. Such names are comparable only within
@@ -31,13 +32,13 @@ pub(super) struct SnapshotFile {
     /// The offset of the last event that is folded into the state.
     #[prost(uint64, tag = "6")]
     pub(super) offset: u64,
-    /// The journal's [stamp](crate::base::stamp::stamp) at `offset`, which identifies the history up to there.
+    /// The journal's [stamp](crate::base::stamp::stamp) at `offset`: a hash that identifies the history up to there.
     #[prost(fixed64, tag = "7")]
     pub(super) stamp: u64,
 }
 
 impl SnapshotFile {
-    /// Reads the version of the state and the content of the file; none if there is no file. Blocks the thread.
+    /// Reads the version of the state and the content of the file; `None` if there is no file. Blocks the thread.
     pub(super) fn read(files: &dyn Files, path: &Path) -> Result<Option<(u64, Self)>, String> {
         let found = read_whole(files, path, FileKind::View).map_err(|error| error.to_string())?;
         let Some((version, content)) = found else { return Ok(None) };

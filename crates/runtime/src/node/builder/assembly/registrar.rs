@@ -103,8 +103,9 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         let profiler = self.assembly.profiler.clone();
         self.assembly.registry.insert::<M>(TimedDispatch { handler, profiler });
 
-        // A job can also run a command, so the catalog gets a second dispatch, which has no edge layers. The condition
-        // is constant, so that this code is not generated for queries.
+        // A job can also run a command, but must skip the edge layers. So add a second dispatch without them to the
+        // catalog, where jobs look up their handlers. The condition is constant, so that this code is not generated for
+        // queries.
         if const { is_command::<M>() } {
             let handler = PlainDispatch::new(self.service.clone(), self.handler_layers.clone());
             let handler = TimedDispatch { handler, profiler: self.assembly.profiler.clone() };
@@ -133,9 +134,10 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
             let sagas = jobs.sagas.clone();
             let metrics = metrics.handler(M::NAME).of_saga();
 
-            // No layer wraps a saga that a send or a parent saga starts, even if that job comes from another shard. The
-            // edge layers already skip such a job. So the wrapper is needed only if there are handler layers, that is,
-            // if `H` has a size.
+            // A saga that a job (a send or a parent saga) starts must skip all layers. A job from another shard arrives
+            // through this dispatch, so the layers need the wrapper `UnlessPassedJob`, which skips them for such a job.
+            // The edge layers have that wrapper already. Add it here only if there are handler layers too, that is, if
+            // `H` is not zero-sized.
             if const { size_of::<H>() == 0 } {
                 registry.insert::<M>(SagaDispatch { sagas, layers, views, metrics });
             } else {

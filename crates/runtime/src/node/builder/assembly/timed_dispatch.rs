@@ -50,7 +50,7 @@ impl<D> TimedDispatch<D> {
         D: Dispatch<M>,
     {
         slot.start(cx, || async move {
-            // `slot` holds this future, so the handler needs a slot of its own.
+            // A `Slot` stores one future. This `async` block occupies `slot`, so the handler needs its own.
             let mut unstarted_call = Some((message, envelope));
             let mut handler_slot = pin!(Slot::new());
 

@@ -1,4 +1,5 @@
-//! Finds an awaited event that came before the start of a saga, but after its cause in another application.
+//! Finds an awaited event that came before the start of a saga, but after its *cause*: the event or command in another
+//! application that has led to the saga.
 //!
 //! Suppose a shop records an order and then calls a saga here, and the payment arrives before that call. The saga must
 //! get the payment. The two journals have no common offsets, so [`RemoteCause::judge`] decides mainly by the wall
@@ -19,8 +20,8 @@ const PAGE: usize = 16;
 impl EventWait<'_> {
     /// The oldest awaited event that lies before the offset `start` and follows `cause`.
     ///
-    /// The saga does not get an event for which that is in doubt. Such an event is reported, unless the wait has a
-    /// name.
+    /// If it is unclear whether an event is meant for this saga, the saga does not get it, and a finding reports that.
+    /// The program can silence the finding by giving the wait a name.
     pub(super) async fn event_before_start(
         &self,
         cause: &RemoteCause,
@@ -40,10 +41,10 @@ impl EventWait<'_> {
                     // The wait's cursor is at this event, or past it.
                     _ if event.meta.version <= self.cursor.version => return Ok(oldest),
                     EarlierEvent::TooEarly => return Ok(oldest),
-                    // A named wait reports nothing, so the type of the event does not matter.
+                    // An event in doubt is never reported for a named wait, so stop without checking its type.
                     EarlierEvent::InDoubt if plan.name.is_some() => return Ok(oldest),
                     _ if !(self.matches)(&event) => {}
-                    // Another saga of the chain has received this event.
+                    // Stop if another saga that goes back to the same cause has received this event.
                     _ if cause.got.has(&*node.journal, &event).await? => return Ok(oldest),
                     EarlierEvent::Counts => oldest = Some(event),
                     EarlierEvent::InDoubt => {

@@ -1,6 +1,13 @@
 //! Finds the next event that a waiting saga may take. It skips the events that other sagas of its chain have received.
 //!
-//! The [parent module](super) explains the rule, and the words *chain*, *round*, *early*, *family* and *series*.
+//! The [parent module](super) explains the rule. In short:
+//!
+//! - A *chain* is all work that goes back to one first cause. Each repetition of that work is a *round*.
+//! - An event from before a saga's round is *early* for that saga.
+//! - A *family* is a saga without a parent, with its descendants.
+//! - A *series* is the sagas that one transaction has scheduled for different times.
+//! - A *receipt*, in the journal, says that a saga of a later round has received an event.
+//! - A *claim*, in memory, says which family was offered an event first.
 
 use catga_core::{Fault, Offset, RecordedEvent};
 
@@ -27,10 +34,11 @@ impl EventWait<'_> {
         let round_start = round.as_ref().map_or(0, |round| round.start);
         let chain = round.map(|round| round.chain);
 
-        // The cursor of this copy moves during the search.
+        // Search with a clone of this wait, so that its cursor can move.
         let mut wait = self.clone();
 
-        // A saga that has received an event from within its round is past all early events.
+        // Look at early events only if the cursor is not past the round's start. It is past once the saga has received
+        // an event from within its round.
         if self.cursor.offset <= round_start {
             if let Some(remote_cause) = remote_cause {
                 let start = Offset(round_start);
@@ -55,7 +63,8 @@ impl EventWait<'_> {
             }
         }
 
-        // The first wait sets this offset, even if it finds nothing. Later events then need no read of their receipts.
+        // Up to the offset `unclaimed_upto`, the claims may be incomplete, so receipts must be read. If it is unset,
+        // set it now, even if this wait finds nothing. Later events then need no such read.
         claims.unclaimed_upto.lock().get_or_insert(journal.applied().get());
 
         while let Some(event) = wait.find(end).await? {
@@ -63,7 +72,8 @@ impl EventWait<'_> {
             let Some(chain) = chain else { return Ok(Some(event)) };
             wait.cursor = EventCursor::of(&event.meta);
 
-            // The chain may reach into another application, whose sagas have received the event or might have.
+            // If the chain passes through another application, skip an event that a saga there has received, or may
+            // have.
             if let Some(remote_cause) = remote_cause
                 && (Box::pin(remote_cause.got.has(journal, &event)).await?
                     || self.skips_late_copy(remote_cause, &event))
@@ -82,7 +92,7 @@ impl EventWait<'_> {
                 let receipt = Box::pin(saga.foreign_receipt(journal, key)).await?;
                 if receipt.is_some() { TakenByOther::Yes } else { TakenByOther::No }
             } else {
-                // If another saga has taken so recent an event, its claim shows that.
+                // Read no receipt for an event this recent. If another saga has taken it, `claim` below finds that out.
                 TakenByOther::No
             };
 
@@ -110,7 +120,7 @@ impl EventWait<'_> {
             TakenByOther::Yes | TakenByOther::No => {
                 self.report_missed("another saga of its chain has asked for it first");
             }
-            // The saga skips all remaining early events, rather than risk taking one that is used.
+            // Skip all remaining early events, rather than risk taking one that another saga has received.
             TakenByOther::Unknown => {
                 self.report_missed("another saga of its chain may have got it long ago");
                 self.cursor.offset = round_start;
@@ -121,14 +131,14 @@ impl EventWait<'_> {
     /// The cursor at which a saga of a later round begins to search: after the last event that `chain` is known to have
     /// received, or else at the beginning of the chain.
     ///
-    /// `receipt` is the last such event according to the journal. This node may know of a later one.
+    /// `receipt` is the last received event according to the journal. The cache `last_taken` may know of a later one.
     fn cursor_in_later_round(
         &self,
         chain: Chain,
         round_start: u64,
         receipt: Option<EventCursor>,
     ) -> EventCursor {
-        // The event that has begun the chain does not count.
+        // Begin after the event that began the chain, which no saga of the chain gets.
         let version = self.cursor.version.max(chain.version_in(self.stream.as_str()));
 
         let claims = &self.event_waits.claims;
@@ -143,8 +153,8 @@ impl EventWait<'_> {
         }
     }
 
-    /// True if `event` is a copy from another application that has happened before the saga's round. Such a copy may
-    /// arrive after the round has begun, so its offset does not show that it is early.
+    /// True if `event` was copied from another application, and the original happened before the saga's round. The copy
+    /// may arrive after the round has begun, so its offset does not show that it is early.
     ///
     /// The skipped event is reported, unless the wait has a name.
     fn skips_late_copy(&self, cause: &RemoteCause, event: &RecordedEvent) -> bool {
@@ -162,7 +172,8 @@ impl EventWait<'_> {
         let saga = self.saga;
         let key = key_of_event(series, self.plan(), event.meta.version);
 
-        // A claim on an early event fails whenever another family has claimed the event, which is the question here.
+        // Claim the event as if it were early. Such a claim fails whenever another family has claimed the event, which
+        // is exactly what this check needs to know.
         let is_early = true;
         let is_shared = !self.event_waits.claims.claim(series, saga, event, is_early)
             || saga.foreign_receipt(&*node.journal, key).await?.is_some();

@@ -1,10 +1,11 @@
-//! Reports an event that a saga misses because the send that began it has replaced an earlier send.
+//! Reports an event that a saga misses because the saga was postponed before it began.
 //!
-//! A command can postpone a named send by replacing it. The saga then gets only the events since that later command,
-//! and not those between the two sends.
+//! Suppose a command schedules a named send that will begin a saga, and a later command postpones that send by
+//! replacing it. The saga then gets only the events since that later command, and not those between the two sends.
 //!
-//! The runtime cannot simply give the saga those events. A postponed reminder needs the payment from before. But the
-//! review of a document that was submitted again must not take the former approval, and the two programs look the same.
+//! The runtime cannot simply give the saga those events. A postponed reminder needs the payment from before. But if a
+//! document is submitted again, its new review must not take the approval of the former version. To the runtime, the
+//! two programs look the same.
 
 use catga_core::{Fault, Offset};
 
@@ -14,7 +15,10 @@ use crate::sagas::machine::event_wait::EventWait;
 use crate::sagas::records::event::EventCursor;
 
 impl EventWait<'_> {
-    /// Reports an awaited event that lies between the cause of the replaced send and the beginning of `chain`.
+    /// Reports an awaited event that the saga would have got if its send had not been replaced.
+    ///
+    /// `chain` is the work that the replacing command has begun. A missed event lies before the start of `chain`, and
+    /// after the command or event that led to the replaced send.
     pub(super) async fn check_replaced_send(
         &self,
         chain: Chain,
@@ -35,8 +39,8 @@ impl EventWait<'_> {
             return Ok(());
         };
 
-        // A watchdog or a debounce is postponed by each effect that has the awaited event, and misses the earlier
-        // events on purpose. So there is no report if the effect that began the chain has such an event too.
+        // Report nothing if the replacing effect has the awaited event too. That is how a watchdog or a debounce works:
+        // each heartbeat, say, postpones the send, and the saga is meant to miss the earlier heartbeats.
         let version = chain.version_in(stream).saturating_sub(1);
         wait.cursor = EventCursor { offset: chain.offset, version };
         let next = wait.find(chain_start).await?;

@@ -1,7 +1,9 @@
-//! Caches where in the journal a step of a saga has recorded an awaited event as its result.
+//! Caches, for each event that a saga has received, the offset at which the saga recorded it as a step's result.
 //!
-//! A [search](super::result_search) adds what it has read, and a later search skips the ranges that have no result with
-//! its event. Without this cache, each round of a chain would read the results of all rounds before it.
+//! A [search](super::result_search) finds out whether another saga has received an event, by looking for a result that
+//! contains the event. It adds all results that it reads to this cache. A later search can then skip the ranges that
+//! are known not to contain its event. Without the cache, each repetition of some work, such as a monthly saga, would
+//! read the results of all repetitions before it.
 
 use catga_core::Offset;
 use catga_core::sorted::VecSet;
@@ -11,14 +13,14 @@ use crate::sagas::records::event::EventCursor;
 /// With more entries than this, the next search begins a new index.
 const ENTRIES_MAX: usize = 65_536;
 
-/// The results with an event, for those ranges of the journal that searches have read.
+/// The step results that contain an event. It covers only the ranges of the journal that searches have read.
 #[derive(Debug, Default)]
 pub(super) struct ResultIndex {
     results: VecSet<IndexedResult>,
     /// The ranges that were read.
     pub(super) read: OffsetRanges,
-    /// The ranges that were read before any of their results was forgotten. For these, the index has every result that
-    /// was ever recorded.
+    /// The ranges that were read before retention had forgotten any of their results. For these, the index has every
+    /// result that was ever recorded.
     pub(super) complete: OffsetRanges,
 }
 
@@ -58,7 +60,7 @@ impl ResultIndex {
         self.skip(&self.read, event, after)
     }
 
-    /// The offset up to which no result has ever had `event`, not even a result that is forgotten by now.
+    /// Returns an offset up to which no result has ever contained `event`, counting forgotten results too.
     pub(super) fn skip_complete(&self, event: EventCursor) -> Offset {
         self.skip(&self.complete, event, Offset(event.offset))
     }

@@ -1,7 +1,9 @@
 //! Searches the recorded results of all sagas, to learn whether another saga of a chain has received an event.
 //!
-//! The first round of a chain writes no receipts, so its `Completed` events are the only trace of what it has received.
-//! The search is bounded, and retention may have forgotten those events. So the answer can be "unknown".
+//! A *chain* is all work that goes back to one first cause, and each repetition of that work is a *round*; see the
+//! [parent module](super). Later rounds write a receipt record for the events that they receive, but the first round
+//! does not. Its `Completed` events are the only trace of what it has received. The search is bounded, and retention
+//! may have forgotten those events. So the answer can be "unknown".
 
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal, KeptFrom};
@@ -22,7 +24,7 @@ const PAGE: usize = 256;
 /// The maximum number of reads in one search.
 const PAGES_MAX: usize = 64;
 
-/// Whether another family of sagas in the same chain has received an event.
+/// Whether another *family* (a saga without a parent, with its descendants) in the same chain has received an event.
 pub(super) enum TakenByOther {
     Yes,
     No,
@@ -31,8 +33,8 @@ pub(super) enum TakenByOther {
 }
 
 impl EventWait<'_> {
-    /// Finds out whether another family of `chain` has received the event at this wait's cursor, which is called
-    /// `event_name`. The search reads the results from that event up to the offset `end`.
+    /// Finds out whether another family of `chain` has received the event at this wait's cursor. `event_name` is that
+    /// event's name. The search reads the results from that event up to the offset `end`.
     pub(super) async fn search_results(
         &self,
         chain: Chain,
@@ -68,7 +70,8 @@ impl EventWait<'_> {
                     if other_cursor.version >= self.cursor.version {
                         return Ok(TakenByOther::Yes);
                     }
-                    // The other saga has kept cursors in records, which are removed when it ends.
+                    // The cursor that was just read may be too old: the other saga has stored its cursors in separate
+                    // records, and those are removed when it ends.
                     if other.history.has_stored_cursors {
                         return Ok(TakenByOther::Unknown);
                     }
@@ -78,7 +81,7 @@ impl EventWait<'_> {
             index.lock().read.add(after, page.upto);
             after = page.upto;
 
-            // No result that is left in the journal has the event.
+            // At `end`, the search has found no other receiver. But retention may have forgotten the result of one.
             if after >= end {
                 let is_unknown = self.may_be_in_forgotten_result(journal, &index, after).await?;
                 return Ok(if is_unknown { TakenByOther::Unknown } else { TakenByOther::No });
@@ -88,7 +91,7 @@ impl EventWait<'_> {
         Ok(TakenByOther::Unknown)
     }
 
-    /// True if a saga whose steps are forgotten may have received the event at the cursor.
+    /// True if a saga may have received the event at the cursor, and retention has since forgotten that saga's steps.
     ///
     /// `index` must have the results from that event up to `read_upto`.
     async fn may_be_in_forgotten_result(
@@ -100,7 +103,8 @@ impl EventWait<'_> {
         let after = index.lock().skip_complete(self.cursor);
         let upto = journal.forgotten_upto();
 
-        // This check comes first, since `has_forgotten` counts each compacted event of any stream as a possible result.
+        // First check whether any saga's steps were forgotten at all. `has_forgotten` alone would be too pessimistic:
+        // it counts each compacted event, of any stream, as a possible result.
         if !may_have_forgotten_saga(journal, after, upto).await? {
             index.lock().complete.add(after, read_upto);
             return Ok(false);
@@ -118,8 +122,8 @@ impl EventWait<'_> {
     }
 }
 
-/// False if each saga that has answered in `(after, upto]` still has its steps. True if one has not, or if there are
-/// too many to check.
+/// True if retention has forgotten the steps of a saga that answered in `(after, upto]`. Also true if there are too
+/// many such sagas to check.
 ///
 /// It finds the sagas by their answers, which are never forgotten.
 async fn may_have_forgotten_saga(

@@ -6,6 +6,8 @@
 //! 2. It reads the answer of each stale child that has ended.
 //! 3. It searches the stream of each stale wait for the next event.
 //! 4. It sorts the results by their place in the journal, so that the function gets them in the order of their effects.
+//!
+//! On the way, it reports events that a wait misses, and received events that look wrong.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +36,7 @@ use crate::scheduler::Scheduler;
 /// The number of events in one page, when the journal is scanned for changed streams.
 const PAGE: usize = 64;
 
-/// Up to this number of waits, each read checks them all.
+/// If a saga has at most this many waits, each read checks them all.
 const FEW_WAITS: usize = 16;
 
 /// Scanning this many effects for changed streams costs about as much as checking one wait.
@@ -50,7 +52,7 @@ struct Signal {
     result: AttemptResult,
 }
 
-/// A wait for an event that the function awaits.
+/// A step that waits for an event, and that the function is currently awaiting.
 struct AwaitedEvent {
     step: u32,
     matcher: EventMatcher,
@@ -61,14 +63,14 @@ struct EventSearch {
     step: u32,
     stream: StreamName,
     matches: fn(&RecordedEvent) -> bool,
-    /// The last such event that the saga has received. The search begins after it.
+    /// The last matching event that the saga has received. The search begins after it.
     cursor: EventCursor,
 }
 
 impl Signals {
     /// Returns the results of the waits that have ended, in the order of the journal.
     ///
-    /// The records of the waits must be committed, so that an event after this read wakes the saga.
+    /// The wait records must be committed before this is called, so that an event after this read wakes the saga.
     pub(in crate::sagas::machine) async fn read(
         &mut self,
         sagas: &SagaRuntime,
@@ -92,7 +94,8 @@ impl Signals {
         let (children, awaited) = self.take_stale_waits(&saga.history, function.as_deref_mut());
         let searches = self.prepare_searches(sagas, saga, awaited).await?;
 
-        // The streams are watched before the offset is taken. So each event either wakes the saga, or is found below.
+        // Watch the streams first, and only then take `watched_from`, the offset up to which to search. That way each
+        // event either wakes the saga, or is found below.
         searches.iter().for_each(|search| event_waits.watch(&search.stream, journal));
         let mut signals = Vec::<Signal>::new();
         let watched_from = journal.applied().get();
@@ -100,8 +103,8 @@ impl Signals {
         for step in children {
             let id = SagaId::of_job(&saga.history.step(step).plan.target);
             let has_outcome = saga.history.outcome.is_some();
-            // A child has a record until it ends. Before the run has an outcome, the answer is taken only if the
-            // function awaits it. The function, or that of a new release, may still ask for it later.
+            // Skip a child that still has a record, since it has not ended. While the function runs, also skip a child
+            // that it does not await. Its answer is left for later, when this function or a new release may ask for it.
             if journal.record(id.stream()).await?.is_some()
                 || !(has_outcome || self.probe(step, function.as_deref_mut()))
             {
@@ -123,7 +126,8 @@ impl Signals {
                 signals.push(Signal { offset: child.loaded_upto, index: 0, step, result });
             }
         }
-        // This follows the children, since a child writes records of cursors until it ends.
+        // Cursor records say which events the saga and its children have received. Remove those that are no longer
+        // needed. This must follow the reading of the children, since a child writes such records until it ends.
         saga.tidy_cursors(journal).await?;
 
         let node = &*scheduler.node;
@@ -140,7 +144,7 @@ impl Signals {
                 let result = Ok(StepResult::Fault(stream_end.fault));
                 // This index sorts the fault after the stream's last event, which another step may wait for.
                 signals.push(Signal { offset: stream_end.offset, index: u32::MAX, step, result });
-                // The fault already says if events were forgotten.
+                // Skip the check below: the fault already says whether events were forgotten.
                 continue;
             }
             if wait.began_too_late().await? {
@@ -149,7 +153,8 @@ impl Signals {
         }
 
         let has_later_signals = self.sort_and_cut(&mut signals, end, &saga.history);
-        // A renewed wait is read again, since an event between this read and its new record may cause no wake-up.
+        // Also read again if `renew_waits` has rewritten a wait's record. An event that comes between this read and the
+        // commit of the new record may cause no wake-up.
         self.is_unread = has_later_signals || has_renewed_waits;
         self.read_at = now;
         Ok(signals.into_iter().map(|Signal { step, result, .. }| UnrecordedResult { step, result }))
@@ -183,8 +188,8 @@ impl Signals {
         Ok(())
     }
 
-    /// Takes the stale targets. Returns the steps of their children, and for each awaited event the first step that
-    /// awaits it.
+    /// Empties `stale_targets`, and returns the waits on those streams and children as two lists. The first has the
+    /// steps that wait for a child. The second has, for each type of event, the first step that awaits it.
     fn take_stale_waits(
         &mut self,
         history: &RunHistory,
@@ -211,7 +216,8 @@ impl Signals {
             }
         }
 
-        // This makes neighbours of the steps that wait for the same event under different names.
+        // After an event type was renamed, steps may wait for it under different names. Sort so that such steps are
+        // adjacent, which `prepare_searches` relies on.
         sort_by_key(&mut awaited, |wait| {
             (wait.matcher.names, &history.step(wait.step).plan.target, wait.step)
         });
@@ -244,15 +250,17 @@ impl Signals {
         for AwaitedEvent { step, matcher } in awaited {
             let plan = &saga.history.step(step).plan;
 
-            // The previous step waits for the same event under another name. Both must not get the same event.
+            // Skip this step if the previous one waits for the same type of event under another name. Otherwise both
+            // would get the same event.
             let event = (matcher.names, &plan.target);
             if previous_event.replace(event) == Some(event) {
                 self.has_aliases = true;
                 continue;
             }
 
-            // A child skips the events that its relatives had received before it began. That loses an event if the
-            // relative was a child whose answer was dropped.
+            // A child inherits cursors from its relatives (its ancestors and their children), and so skips the events
+            // that they had received before it began. Such an event is lost if it went to a child whose answer was
+            // dropped. `check_inherited` reports that.
             let cursor = saga.event_cursor(journal, plan, matcher.names).await?;
             let is_cursor_inherited = began.family.is_some()
                 && cursor.version > 0
@@ -263,7 +271,8 @@ impl Signals {
                 _ = Box::pin(check_inherited(sagas, saga, plan, matcher.names, cursor)).await;
             }
 
-            // An earlier release may have recorded the awaited events in another stream.
+            // Check whether an earlier release has recorded the awaited events in another stream, where this wait would
+            // miss them.
             let stream = StreamName::from_stored(plan.target.as_str());
             let event_type = (matcher.shape)().id;
             if let Some(name_collisions) = name_collisions
@@ -302,15 +311,16 @@ impl Signals {
 
     /// Sorts `signals` in the order of the journal, and removes those after `end`. Returns true if it has removed any.
     ///
-    /// `end` is the offset at which this read began. A later signal waits for the next read, since a stream that was
-    /// searched first may have got an earlier event meanwhile.
+    /// `end` is the offset at which this read began. A later signal waits for the next read, to keep the order: a
+    /// stream that this read has already searched may have got an event since then that precedes the signal.
     fn sort_and_cut(
         &mut self,
         signals: &mut Vec<Signal>,
         end: Offset,
         history: &RunHistory,
     ) -> bool {
-        // These waits stay stale, so that the next read finds their signals again if they are not recorded by then.
+        // Mark each wait that has a signal as stale again, so that the next read finds the signal again if it is not
+        // recorded by then. The waits that this read has skipped stay stale too.
         let unfinished = signals.iter().map(|signal| &signal.step).chain(&self.held);
         let targets = unfinished.map(|step| WaitKey::of(*step, &history.step(*step).plan).target);
         self.stale_targets.extend(targets);
@@ -321,8 +331,8 @@ impl Signals {
     }
 }
 
-/// Reports an `event` that the saga gets although it looks wrong. One of its fields may have been renamed, or it may be
-/// a copy of an event that is much older than the saga.
+/// Reports an `event` that the saga gets although it looks wrong. One of its fields may have been renamed, or it may
+/// have been copied from another application and be much older than the saga.
 fn report_oddities(scheduler: &Scheduler, saga: &Instance, event: &RecordedEvent) {
     if let Some(name_collisions) = scheduler.commands.releases.name_collisions.get() {
         name_collisions.check_fields(std::slice::from_ref(event));

@@ -1,7 +1,8 @@
-//! Rewrites the records of a saga's waits that another build has made.
+//! Rewrites a saga's wait records if another build has written them.
 //!
-//! The record of a wait names the awaited events, but another build may call them differently. So the record of another
-//! build wakes the saga for each event of the stream. Renewing the record with the names of this build ends that.
+//! A wait record lists the names of the awaited events, but those names can differ between builds. So if another build
+//! wrote the record, this node wakes the saga for every event of the stream. *Renewing* the record, which means
+//! rewriting it with this build's names, stops those needless wake-ups.
 
 use catga_core::Fault;
 
@@ -13,14 +14,16 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::replay::function::Function;
 use crate::sagas::waits::event_waits::{WaitRecord, build_of_waits, wait_key};
 
-/// Adds the renewed records to the saga's next effect. Returns true if the function holds one of the renewed waits.
+/// Adds the renewed records to the saga's next effect. Returns true if one of the renewed waits is among the function's
+/// open steps.
 pub(super) async fn renew_waits(
     sagas: &SagaRuntime,
     saga: &mut Instance,
     function: Option<&mut Function>,
 ) -> Result<bool, Fault> {
     let Instance { id, history, pending, has_former_waits, .. } = saga;
-    // The flag is cleared, so that not every read checks the records. A run with an outcome has removed its waits.
+    // Clear `has_former_waits`, so that the records are checked only once. Skip a run whose function has ended, since
+    // it has no wait records left.
     if !std::mem::take(has_former_waits) || history.outcome.is_some() {
         return Ok(false);
     }

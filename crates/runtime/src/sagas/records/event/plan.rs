@@ -19,7 +19,7 @@ pub(crate) struct Plan {
     /// The name of the command, of the awaited event, or of the method of `Saga` that made the step.
     #[prost(string, tag = "2")]
     pub(crate) operation: String,
-    /// The digest of the input. For a timer or a deadline it is the time in milliseconds, and for the wait for an event
+    /// The digest of the input. A timer or a deadline stores its time in milliseconds here. A wait for an event stores
     /// the hash of the stream's name.
     #[prost(fixed64, tag = "3")]
     pub(crate) digest: u64,
@@ -35,7 +35,8 @@ pub(crate) struct Plan {
     /// When a timer or a deadline fires, or when a step of another kind times out.
     #[prost(message, optional, tag = "7")]
     pub(crate) due: Option<Time>,
-    /// The stream of the awaited event, or the job name of the child. Empty for other steps.
+    /// The stream of the awaited event, or the name of the child saga (`COMMAND/KEY[/PRINCIPAL]`). Empty for other
+    /// steps.
     #[prost(string, tag = "8")]
     pub(crate) target: String,
     /// For a `saga.keep()`, the steps whose compensations it removes.
@@ -44,15 +45,16 @@ pub(crate) struct Plan {
     /// The version of the command; zero if the build that planned the step did not record versions.
     #[prost(uint32, tag = "10")]
     pub(crate) schema: u32,
-    /// The hashes of the [names in `saga.id`](crate::sagas::replay::id_names) that the function has used for the first
-    /// time since the previous plan.
+    /// Hashes of the [names](crate::sagas::replay::id_names) that the function has passed to `saga.id`. Only the names
+    /// that are new since the previous plan are included.
     #[prost(fixed32, repeated, tag = "11")]
     pub(crate) ids: Vec<u32>,
-    /// For a command that is too large for `input`, hashes of the order of its elements. `digest` ignores that order.
+    /// For a command that is too large for `input`, hashes of its element order. They tell `(1, 2)` from `(2, 1)`,
+    /// which have the same `digest`.
     #[prost(message, optional, tag = "12")]
     pub(crate) order: Option<PayloadOrder>,
     /// For a timer, a deadline or a compensation, the id of the build that planned it; zero if that build has no id.
-    /// None for other steps, and in the plans of earlier builds.
+    /// `None` for other steps, and in the plans of earlier builds.
     #[prost(fixed64, optional, tag = "13")]
     pub(crate) build: Option<u64>,
     /// True if the step may have to wait for its first attempt, for example behind other steps. The timeout in `due`
@@ -90,7 +92,7 @@ impl Plan {
         self.name.as_deref().unwrap_or(&self.operation)
     }
 
-    /// The name of the command that the step runs, or with which it begins a child. None for other steps.
+    /// The name of the step's command, which for a child step is the child saga's command. `None` for other steps.
     pub(crate) fn command(&self) -> Option<&str> {
         matches!(self.kind(), StepKind::Command | StepKind::PlainCommand | StepKind::Child)
             .then_some(&self.operation)
@@ -101,8 +103,9 @@ impl Plan {
         self.kind() == StepKind::Call || self.command().is_some()
     }
 
-    /// The version and the payload of the command by which a replay recognizes the step. For a `saga.compensate`, that
-    /// is the compensation. None if the step has no such command, or if the payload was too large to keep.
+    /// The version and the payload of the step's command. A replay recognizes the step by them. For a
+    /// `saga.compensate`, the command is the compensation. `None` if the step has no such command, or if the payload
+    /// was too large to keep.
     pub(crate) fn stored_input(&self) -> Option<(u32, &Bytes)> {
         match &self.compensation {
             Some(command) if self.kind() == StepKind::Compensation => {
@@ -123,7 +126,8 @@ impl Plan {
         payload_hash(self.label().as_bytes()) ^ self.digest
     }
 
-    /// The key of the cursor for events named `event` in the awaited stream, such as `paid order/1`.
+    /// The key of the cursor for events named `event` in the awaited stream, such as `paid order/1`. A cursor is the
+    /// position of the last such event that the saga has received.
     pub(crate) fn cursor_name(&self, event: &str) -> String {
         format!("{event} {}", self.target)
     }

@@ -1,7 +1,10 @@
 //! Turns the pending changes of a saga into the writes of one effect, and notes the commit of that effect.
 //!
-//! Besides the new events, the effect writes the saga's record and moves its pointers to the times of its alarms. The
-//! effect has the condition that the record is unchanged. So if two nodes run the same saga, only one effect counts.
+//! Besides the new events, the effect writes the saga's record. It also keeps one *pointer* for each of the record's
+//! *alarms* (due times). A pointer is a small record by which the scheduler finds a due job.
+//!
+//! The effect has the condition that the saga's record is unchanged. So if two nodes run the same saga, only one effect
+//! counts.
 
 use catga_core::sorted::sort;
 use catga_core::{Fault, Offset};
@@ -26,7 +29,7 @@ impl Instance {
         is_record_changed
             || self.failures.has_changes()
             || !self.pending.records.is_empty()
-            // A running saga commits a later effect anyway, which removes the due pointers.
+            // The pointers that woke the saga must be deleted. A running saga can leave that to its next effect.
             || (!self.pointers.is_empty() && !self.record.is_running())
     }
 
@@ -42,7 +45,7 @@ impl Instance {
         self.pending_bytes = 0;
         self.require_unchanged(&mut writes);
 
-        // The failures come before the record, since writing them changes the record.
+        // Write the failures before encoding the record, since `failures.write` changes the record.
         if self.has_ended() {
             self.failures.clear();
         }
@@ -60,8 +63,8 @@ impl Instance {
         writes
     }
 
-    /// Writes a pointer for each new alarm. Deletes the pointers of former alarms, and the due pointers that the worker
-    /// has received.
+    /// Writes a pointer for each new alarm. Deletes the pointers of former alarms, and those that have woken the
+    /// worker.
     fn move_pointers(&mut self, writes: &mut Writes) {
         let alarms = &self.record.alarms;
         let former_alarms = self.stored.as_ref().map_or(&[][..], |(_, stored)| &stored.alarms);
@@ -73,8 +76,8 @@ impl Instance {
         let pointer_of = |alarm: &Time| QUEUE.pointer(*alarm, 0, self.id.job());
         for alarm in alarms {
             let key = pointer_of(alarm);
-            // The scanner has delivered this timer, but the saga does not find it due, as after a clock was set back.
-            // The pointer is written again, so that the scanner delivers it again.
+            // The scheduler may have woken the saga for an alarm that the saga does not find due yet, for example after
+            // a clock was set back. Write that pointer again, so that the scheduler wakes the saga again.
             let came_early = alarm.clock() != Clock::Ready && obsolete.contains(&key);
             obsolete.retain(|other| *other != key);
             if came_early || !former_alarms.contains(alarm) {
@@ -124,8 +127,12 @@ impl Instance {
 
     /// The writes that add only `event` to the stored saga, without changing this instance.
     ///
-    /// The worker adds a draft to the effect of a command with a `Tx`, so that the command and its result commit
-    /// together. If the handler runs again or the effect fails, the draft is just dropped.
+    /// The worker adds this draft to the effect of a step's command whose handler takes a `Tx`. The command's changes
+    /// and the step's result then commit together. If the handler runs again or the effect fails, the draft is just
+    /// dropped.
+    ///
+    /// A draft is used when the saga's function must not get the result before the commit, for example while other
+    /// attempts are running.
     pub(crate) fn draft(&self, event: Option<&SagaEvent>) -> Writes {
         let mut draft = Self::of_record(self.id.clone(), self.stored.clone());
         if let Some(event) = event {
@@ -134,8 +141,9 @@ impl Instance {
         draft.take_writes()
     }
 
-    /// Notes that a [`draft`](Self::draft) was committed at `offset`. If the draft had an event, the caller has pushed
-    /// that event since, and it must not be written a second time.
+    /// Notes that a [`draft`](Self::draft) was committed at `offset`. If the draft had an event, the caller must
+    /// already have pushed the same event to this instance. This method removes it from the pending writes, so that it
+    /// is not written twice.
     ///
     /// Fails if the number of pushed events differs from the draft's. The record's version would not match the stream
     /// then, so the saga must be loaded again.

@@ -1,7 +1,7 @@
 //! Reads a saga from the journal: first its record, then its failures, then the events of its current run.
 //!
-//! These reads are not atomic. The record names the versions at which the run begins and currently ends, so the result
-//! is the run as of the first read.
+//! These reads are not atomic. But the record holds the stream versions at which the run begins and currently ends, and
+//! later events are ignored. So the loaded run is the one at the time of the first read.
 
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Journal;
@@ -16,7 +16,7 @@ use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::downtime::Downtimes;
 
 impl Instance {
-    /// Reads the current run of a saga, or the last run if the saga has ended. None if the saga does not exist.
+    /// Reads the current run of a saga, or the last run if the saga has ended. `None` if the saga does not exist.
     pub(crate) fn load(
         journal: &dyn Journal,
         id: &SagaId,
@@ -61,7 +61,8 @@ impl Instance {
         saga.cursor_records = saga.cursor_records_at_load();
         saga.has_former_waits = true;
 
-        // Timers and retries are not rewritten after a downtime, so each load subtracts the downtimes from them.
+        // A downtime (a time in which no node ran) makes timers and retries due earlier. Their stored due times are
+        // never rewritten, so each load subtracts the downtimes again.
         if saga.history.counts_downtimes() || saga.failures.counts_downtimes() {
             let downtimes = Downtimes::read(journal).await?;
             saga.history.apply_downtimes(&downtimes);
@@ -93,7 +94,7 @@ impl Instance {
             apply(&mut self.history, decoded).ok_or_else(unknown)?;
 
             self.loaded_upto = event.meta.position.offset;
-            // A start without `events_from` means the offset of the first event.
+            // If `Began` has no `events_from`, use the offset of `Began` itself, which is the first event of this loop.
             self.history.began.events_from.get_or_insert(self.loaded_upto.0);
         }
 

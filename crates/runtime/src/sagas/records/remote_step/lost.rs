@@ -1,8 +1,8 @@
 //! Lists the steps of sagas whose effects another application has lost.
 //!
 //! Suppose that `billing` has charged a card for a saga, and is then restored from an older backup. The saga still has
-//! the reply, but `billing` no longer has the charge. Each settlement names the position of its answer, so a scan of
-//! the settlements finds such steps for an operator.
+//! the reply, but `billing` no longer has the charge. Each `Settled` event of a saga records where the answer is in the
+//! other application's journal, so a scan of these events finds such steps for an operator.
 
 use catga_core::{Fault, Offset, Timestamp};
 use catga_journal::{Filter, Journal};
@@ -16,7 +16,7 @@ use crate::sagas::{PREFIX, SagaId};
 /// The most steps that [`lost_steps`] lists.
 const LOST_MAX: usize = 10_000;
 
-/// The number of settlements in one read.
+/// The number of `Settled` events in one read.
 const PAGE_EVENTS: usize = 1000;
 
 /// A step or a compensation that has run in another application, which no longer has its effect.
@@ -40,8 +40,8 @@ pub struct LostStep {
 
 /// Lists the steps whose answers the restored `application` no longer has.
 ///
-/// `incarnation` is the current one of the application's journal, and `common` is the offset up to which that journal
-/// equals the former one. An answer is lost if it is from another incarnation and lies after `common`.
+/// `incarnation` identifies the application's restored journal. `common` is the offset up to which that journal equals
+/// the journal before the restore. An answer is lost if it is from another incarnation and lies after `common`.
 pub(crate) async fn lost_steps(
     journal: &dyn Journal,
     application: &str,

@@ -1,7 +1,8 @@
 //! Decides which steps of a run are compensated, and in which order.
 //!
-//! Compensations run one at a time, from the last step to the first, once the run has its outcome.
-//! `docs/reference/saga-rules.md` lists which steps need one. A compensation has these states:
+//! Compensations run one at a time, from the last step to the first, once the run has its outcome (the function has
+//! ended, or the saga was cancelled). `docs/reference/saga-rules.md` lists which steps need one. A compensation has
+//! these states:
 //!
 //! | state | when | next state |
 //! |---|---|---|
@@ -12,8 +13,8 @@
 //! | `Stuck` | the saga is retried, or an operator replaces the command | `Due` |
 //! | `Stuck` | an operator skips the compensation | `Skipped` |
 //!
-//! [`RecordedStep::compensation`] holds only `Done`, `Skipped` and the `NotNeeded` of a `keep`. The status for
-//! operators derives the other states.
+//! [`RecordedStep::compensation`] stores only `Done`, `Skipped`, and the `NotNeeded` that comes from a `saga.keep()`.
+//! The other states are computed when an operator asks for the status.
 
 use catga_journal::failpoints::Failpoint;
 use serde::Serialize;
@@ -44,8 +45,9 @@ pub enum CompensationState {
 impl RunHistory {
     /// The step to compensate next, and its compensation.
     ///
-    /// None if no compensation is left. Also none until the function and all children have ended, and all remote steps
-    /// that are not detached are settled.
+    /// `None` if no compensation is left. Also `None` while compensations must wait: until the function and all
+    /// children have ended, and until it is known for each step in another application whether it has run. They do not
+    /// wait for a step that is marked `detached`.
     pub(crate) fn next_compensation(&self) -> Option<(u32, &StoredCommand)> {
         let holds_up = |number: &u32| {
             self.step(*number).remote.as_ref().is_some_and(|remote| remote.holds_up())
@@ -82,13 +84,14 @@ impl RunHistory {
             || kind == StepKind::Compensation
             || (Failpoint::TimedOutStepStands.is_active()
                 && result.is_some_and(StoredResult::is_timeout));
-        // Even without a success, an external system, a late child or another application may have done the work.
+        // The work may be done even though no success is recorded: by an external system, by a child that replied after
+        // its step was dropped or timed out, or by another application.
         let may_have_effect = has_succeeded
             || kind.is_external()
             || step.has_child_replied
             || step.remote.as_ref().is_some_and(|remote| remote.has_run)
             || (Failpoint::UncountedTxCompensated.is_active() && kind == StepKind::Command);
-        // A success stays in effect if the saga replies or calls `again`.
+        // A successful step is not reverted if the saga replies or calls `again`.
         let stays_in_effect = has_succeeded && self.answer().is_none_or(StoredResult::is_success);
 
         step.plan.compensation.is_some()

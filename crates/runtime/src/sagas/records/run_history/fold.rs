@@ -15,7 +15,7 @@ use crate::command::stored::StoredCommand;
 use crate::sagas::records::event::{Plan, SagaChange, SagaEvent, StepKind, StoredResult};
 
 impl RunHistory {
-    /// Applies `event`. None if this build does not know its change, or if its step does not exist.
+    /// Applies `event`. `None` if this build does not know its change, or if its step does not exist.
     pub(crate) fn apply(&mut self, event: SagaEvent) -> Option<()> {
         self.apply_sized(event.encoded_len(), event)
     }
@@ -58,7 +58,7 @@ impl RunHistory {
                 self.settled.get_or_insert_default().add(&settlement, at);
                 self.unsettled.remove(&number);
             }
-            // A retry changes only the saga's record.
+            // An operator's retry changes only the saga's record, and not the history.
             SagaChange::Retried(()) => {}
             SagaChange::CompensationSkipped(()) => {
                 self.end_compensation(number, CompensationState::Skipped)?;
@@ -81,8 +81,9 @@ impl RunHistory {
         Some(())
     }
 
-    /// Applies an event of a saga whose steps retention has forgotten. Only the answer, the end and the summary count,
-    /// since the other remaining events are about forgotten steps.
+    /// Like [`apply`](Self::apply), for an ended saga whose early events were removed by retention. Applies only
+    /// `Answered` and `Ended`, since the other remaining events are about forgotten steps. `Ended` has a `summary`,
+    /// which repeats a few facts of the removed `Began`.
     pub(crate) fn apply_remaining(&mut self, event: SagaEvent) -> Option<()> {
         self.is_forgotten = true;
         if let Some(summary) = &event.summary {
@@ -123,8 +124,9 @@ impl RunHistory {
             _ => {}
         }
 
-        // A new release awaits an abandoned remote step again, and the saga has no result for it. The step becomes
-        // unsettled, so that the saga asks the callee for the answer that the callee has recorded.
+        // An abandoned step is planned again if a new release awaits it. If another application runs such a step and
+        // the saga has no result for it, mark it as unsettled (not known to have run). The saga then asks that
+        // application for its recorded answer.
         if step.is_abandoned
             && step.deferred.is_none()
             && let Some(remote) = &mut step.remote
@@ -157,10 +159,14 @@ impl RunHistory {
         });
     }
 
-    /// Notes the new step `number` as the last use of its command. Returns its [`RecordedStep::is_next_round`].
+    /// Notes the new step `number` as the last use of its command.
+    ///
+    /// Returns its [`RecordedStep::is_next_round`]: true if the step repeats the command, as the next turn of a loop
+    /// does. That is so if the run has got a result, but no event, since it last sent the command.
     fn note_command(&mut self, number: u32, plan: &Plan) -> bool {
         let Some(command) = plan.command() else { return false };
-        // Any handler without a `Tx` may call a saga that takes events, so all such commands count as the same one.
+        // Treat all commands without a `Tx` as one command: their handlers may call any saga, so two different commands
+        // may begin sagas that wait for the same events.
         let command = if plan.kind() == StepKind::PlainCommand { "" } else { command };
 
         let current = LastCommand { step: number, last_event: self.last_event };
@@ -169,14 +175,15 @@ impl RunHistory {
 
         let previous_step = self.step(previous.step);
         if previous_step.after == self.last_completed {
-            // No result lies between the two steps, so they run in parallel and belong to the same round.
+            // No result arrived between the two plans, so the steps run in parallel, in the same turn of a loop.
             previous_step.is_next_round
         } else {
             previous.last_event == self.last_event
         }
     }
 
-    /// Gives the step `number` its result. If the result is an event, the cursor for such events advances.
+    /// Gives the step `number` its result. If the result is an event, also advances the cursor, so that the next wait
+    /// for such an event begins after this one.
     fn complete(&mut self, number: u32, result: StoredResult, at: Timestamp) -> Option<()> {
         let step = self.steps.get_mut(number as usize)?;
         let order = self.result_count;
@@ -202,7 +209,8 @@ impl RunHistory {
         Some(())
     }
 
-    /// Binds the step `number` to another application, or its compensation if the function has ended.
+    /// Notes that another application runs the step `number`. If the function has ended, `job` is the call for the
+    /// step's compensation instead.
     fn bind_to_callee(&mut self, number: u32, job: RemoteJob) -> Option<()> {
         let remote = self.steps.get_mut(number as usize)?.remote.get_or_insert_default();
         self.has_remote_steps = true;
@@ -230,7 +238,7 @@ impl RunHistory {
     fn replace_compensation(&mut self, number: u32, command: StoredCommand) -> Option<()> {
         let step = self.step_mut(number)?;
         let replaced = step.plan.compensation.replace(command);
-        // After several replacements, this still names the command that the program had planned.
+        // Set this only at the first replacement, so that it keeps naming the command that the program had planned.
         if step.planned_compensation.is_none() {
             step.planned_compensation = replaced.map(|command| command.name);
         }

@@ -22,37 +22,39 @@ use crate::sagas::records::remote_step::RemoteStep;
 pub(crate) struct RecordedStep {
     /// The latest plan, with the changes that operators have made.
     pub(crate) plan: Plan,
-    /// The [`Plan::identity`] of the first plan. Requests of operators do not change it, so the keys that are derived
-    /// from it stay the same.
+    /// The [`Plan::identity`] of the first plan: a hash of the step's label and input. It stays the same even if an
+    /// operator changes the plan, and so do the keys that are derived from it.
     pub(crate) identity: u64,
     /// The number of earlier steps with the same identity.
     pub(crate) repetition: u32,
-    /// True if the step repeats a command like the next turn of a loop: the run has sent the command before, and since
-    /// then has got a result but no event. A saga that the command's handler begins is then in a new
-    /// [round](crate::sagas::waits::receipts).
+    /// True if the step repeats a command, as the next turn of a loop does: the run has sent the command before, and
+    /// since then has got a result but no event. If the command's handler begins a saga, that saga then counts as a new
+    /// [round](crate::sagas::waits::receipts) of repeated work, and skips the events that earlier rounds have taken.
     pub(crate) is_next_round: bool,
     /// The time of the first plan.
     pub(crate) planned_at: Timestamp,
-    /// The step that had the most recent result when this step was planned; none before the run's first result. Steps
-    /// that the function asks for in parallel have the same value.
+    /// The step that was completed last before this step was planned; `None` before the run's first result. Steps that
+    /// the function asks for in parallel have the same value.
     pub(crate) after: Option<u32>,
     pub(crate) completion: Option<Completion>,
-    /// A result that arrived while the function did not await the step. It completes the step once the function does.
-    /// Boxed, since it is rare.
+    /// A result that arrived while the function did not await the step. The step is completed with it once the function
+    /// awaits the step. Boxed, since it is rare.
     pub(crate) deferred: Option<Box<StoredResult>>,
     /// True if the function has dropped the step before its result.
     pub(crate) is_abandoned: bool,
-    /// True if an operator has skipped the step. A replay does not match it to a request with a changed input.
+    /// True if an operator has skipped the step. If the function later asks for such a step with another input, a
+    /// replay treats that request as a separate step.
     pub(crate) is_skipped: bool,
-    /// True if an operator has accepted a changed input. The plan's digest then need not be that of its stored input.
+    /// True if an operator has accepted a changed input. `plan.digest` is then the accepted digest, and may not match
+    /// `plan.input`.
     pub(crate) is_input_accepted: bool,
     /// If an operator has replaced the compensation, the name of the command that the program had planned.
     pub(crate) planned_compensation: Option<String>,
-    /// None while the compensation may still run.
+    /// How the compensation has ended, such as done or skipped; `None` while it may still run.
     pub(crate) compensation: Option<CompensationState>,
     /// True if the step's child has ended with a reply, even after the step was abandoned or had timed out.
     pub(super) has_child_replied: bool,
-    /// None unless another application runs the step or its compensation.
+    /// `None` unless another application runs the step or its compensation.
     pub(crate) remote: Option<Box<RemoteStep>>,
 }
 
@@ -87,7 +89,7 @@ impl RecordedStep {
         self.remote.as_ref().is_some_and(|remote| remote.job.is_some())
     }
 
-    /// True if the compensation is bound to another application.
+    /// True if the compensation was sent to another application, which has not said yet whether it has run.
     pub(crate) fn has_remote_compensation(&self) -> bool {
         self.remote.as_ref().is_some_and(|remote| remote.compensation.is_some())
     }

@@ -3,8 +3,11 @@
 //! Suppose a `join` waits for `Paid` and `Packed`. It receives `Paid`, and then loses a `select` to a timer. The saga
 //! never gets that `Paid` again, although the function has done nothing with it.
 //!
-//! [`dropped_events`](crate::sagas::waits::dropped_events) notes the waits to which this may have happened. A trial
+//! [`dropped_events`](crate::sagas::waits::dropped_events) notes the waits to which this may have happened. A *trial*
 //! then replays the function without the event. If the function still does the same work, it has not used the event.
+//!
+//! A *child* (a saga that this one has called) is checked like a wait, since its reply may pass on an event. This file
+//! also has the trial that tells whether given steps depend on a result: `needs_result`.
 
 use super::Function;
 use crate::FindingCode;
@@ -14,19 +17,20 @@ use crate::sagas::records::instance::{Instance, STEPS_MAX};
 use crate::sagas::records::run_history::RunHistory;
 use crate::scheduler::Scheduler;
 
-/// The number of trials that each budget allows, however long the run is.
+/// Each [`TrialBudget`] allows at least this many trials, however long the run is.
 const TRIALS_MIN: usize = 8;
 
 /// What the trials for dropped events have cost since the function started.
 ///
-/// Each trial replays the whole run. Without a limit, a loop with one trial in each round would cost the square of its
-/// steps.
+/// Each trial replays the whole run. Without a limit, a loop that needs a trial in each iteration would take quadratic
+/// time.
 #[derive(Debug, Default)]
 pub(super) struct DropTrials {
-    /// For waits for events.
+    /// The budget for trials that withhold the event of a wait.
     events: TrialBudget,
-    /// For a child that has replied while a parallel or later child was abandoned, which is the likely case of a lost
-    /// event. The budget is separate, so that rounds whose `join` wins do not use it up.
+    /// The budget for trials that withhold a child's reply, if a parallel or later child was abandoned. An event is
+    /// most likely lost in this case. With a shared budget, the loop iterations whose `join` wins its `select` could
+    /// leave no trials for it.
     children_beside_abandoned: TrialBudget,
     other_children: TrialBudget,
 }
@@ -60,8 +64,8 @@ impl DropTrials {
 }
 
 impl TrialBudget {
-    /// Counts a trial of `steps`, and returns whether it may run. The first [`TRIALS_MIN`] trials always may. Later
-    /// ones may as long as all trials together have at most [`STEPS_MAX`] steps.
+    /// Counts a trial that replays this many `steps`, and returns whether it may run. The first [`TRIALS_MIN`] trials
+    /// always may. Later ones may as long as all trials together have at most [`STEPS_MAX`] steps.
     fn admit(&mut self, steps: usize) -> bool {
         self.trials += 1;
         self.steps += steps;
@@ -70,8 +74,8 @@ impl TrialBudget {
 }
 
 impl Function {
-    /// True if the function of `saga` needs the result of the step `wait` to get to one of `steps`, as a trial without
-    /// that result shows. Also true if this build cannot start the function.
+    /// Runs a trial that withholds the result of the step `wait`. Returns true if the function of `saga` then fails to
+    /// reach at least one of `steps`. Also true if this build cannot start the function.
     pub(crate) fn needs_result(
         scheduler: &Scheduler,
         saga: &Instance,
@@ -91,9 +95,9 @@ impl Function {
 
     /// Raises a finding if the function has dropped the event of the step `number`, which is a wait or a child.
     ///
-    /// A trial replays the function without the step's result. The event was not used if the function then drops the
-    /// step, and still asks for all its calls and commands. A `join` that had won its `select` would go on waiting
-    /// instead.
+    /// A trial replays the function without the step's result. If the function then drops the step and still asks for
+    /// all its calls and commands, it has not used the event. In contrast, if the step is part of a `join` that won its
+    /// `select`, the function keeps waiting for the withheld result.
     #[cold]
     pub(crate) fn report_dropped(&mut self, node: &NodeContext, history: &RunHistory, number: u32) {
         let plan = &history.step(number).plan;
@@ -105,7 +109,8 @@ impl Function {
         };
 
         if !self.drop_trials.budget_of(history, number).admit(history.steps.len()) {
-            // A correct loop of children with a timeout uses up its budget too, so that is no reason for a finding.
+            // The budget is used up. Do not report that for a child: even a correct loop that runs children with a
+            // timeout uses up its budget.
             if plan.kind() == StepKind::Child {
                 return;
             }

@@ -1,15 +1,21 @@
 //! Decides which recorded step each request of a saga's function claims.
 //!
+//! The function makes a *request* for each step that it asks for. In a replay, a request *claims* the recorded step
+//! that it corresponds to. A `keep` is the request of `saga.keep()`. It *covers* the steps that have succeeded so far,
+//! and removes their compensations.
+//!
 //! There are three passes, so that an inexact match never takes a step that fits another request exactly:
 //!
 //! 1. After each poll, each request claims the step with its name or its input.
-//! 2. The remaining requests of that poll look for a [stand-in](crate::sagas::replay::stand_ins). A command may claim a
-//!    step whose lists have another order, and a timer without a name may claim a timer with another time.
-//! 3. A compensation, a deadline or a `keep` has no result for which the function would wait. So its stand-in is
-//!    chosen only at the end of the replay, when all exact matches are known.
+//! 2. The remaining requests of that poll look for a [stand-in](crate::sagas::replay::stand_ins): a recorded step with
+//!    a different input. A command may claim a step whose lists have another order, and a timer without a name may
+//!    claim a timer with another time.
+//! 3. At the end of the replay, when all exact matches are known, the remaining compensations, deadlines and `keep`s
+//!    look for a stand-in. They can be left until then because they have no result that the function waits for.
 //!
-//! A request that claims no step is new. Each pass goes on after a failure and returns the first one, so that the new
-//! requests are known even if the saga pauses.
+//! A request that claims no step is new, unless matching it has failed: such a request is discarded. After a failure,
+//! each pass continues with the other requests and returns the first failure at its end. So the new requests are known
+//! even if the saga pauses.
 
 use catga_core::saga::{Action, RequestId, StepRequest};
 use catga_core::sorted::sort;
@@ -51,8 +57,8 @@ impl Function {
                     .inspect_err(|_| self.is_in_doubt = true),
                 Err(block) => Err(block),
             };
-            // A `keep` counts as recorded only if the compensations that it covers are. So it waits for the earlier
-            // requests that are still without a match.
+            // Postpone a `keep` while earlier requests are still unmatched. It counts as recorded only if all the steps
+            // that it covers have a recorded compensation. That is not known until their requests are matched.
             let must_wait = matches!(request.action, Action::Keep(_))
                 && !(self.undecided.is_empty() && unmatched.is_empty());
 
@@ -75,8 +81,8 @@ impl Function {
         matched
     }
 
-    /// For each of the `requests` that waits for an event, the batch in which its step was planned; none if the wait is
-    /// not recorded. The result is sorted.
+    /// Returns one entry for each wait for an event among `requests`: the batch (the group of steps planned together)
+    /// of its recorded step, or `None` if the wait is not recorded. The entries are sorted.
     fn batches_of_waits(
         &self,
         requests: &[(RequestId, Box<StepRequest>)],
@@ -107,8 +113,8 @@ impl Function {
 
     /// The unclaimed step with the name or the input of `request`.
     ///
-    /// Fails if that step may be another one than the function means. Also fails if `request` has the input of a step
-    /// that already stands in for an earlier request.
+    /// Fails if that step may not be the one that the function means, for example if it has the same name but another
+    /// command. Also fails if `request` has the input of a step that already stands in for an earlier request.
     fn find_exact_step(
         &self,
         request: &StepRequest,
@@ -139,7 +145,7 @@ impl Function {
         let UnmatchedRequest { id, request, asked_at } = unmatched;
         let stand_in = match &request.action {
             Action::Command(_) => {
-                // The first pass has taken the exact matches, so this step has a list in another order.
+                // The first pass has taken the exact matches, so any step found now differs in the order of a list.
                 let found = self.unclaimed.find(history, &request).map(|(number, _)| number);
                 self.reordered = self.reordered.or(found);
                 found
@@ -191,7 +197,8 @@ impl Function {
                     matched = matched.and(self.claim(id, request, number, history));
                 }
                 Ok(None) => _ = self.new.insert(id, request),
-                // A request in doubt does not return to `new`, so that the machine does not record it before the pause.
+                // The request may or may not be a recorded step. Leave it out of `new`, so that the machine does not
+                // record it before the saga pauses.
                 Err(block) => matched = matched.and(Err(block)),
             }
         }
@@ -217,7 +224,8 @@ impl Function {
             )));
         }
 
-        // A step may keep its name and change its input. The end of the replay checks that no names were swapped.
+        // A named step may change its input. Note such a change, so that `check_shifts` can verify at the end of the
+        // replay that no steps have swapped their names.
         if matches!(request.action, Action::Call) {
             self.changed_inputs.note_call(&request, number, plan);
         } else if plan.digest != request.digest {

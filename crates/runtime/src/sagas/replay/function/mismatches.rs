@@ -1,7 +1,10 @@
 //! Pauses a saga whose function makes a request that plainly conflicts with a recorded step.
 //!
 //! For example, the function asks for an unnamed `Charge` of 120, and has not asked for the recorded `Charge` of 100.
-//! Running the request might charge the customer twice. These checks compare requests with plans, and need no trial.
+//! Running the request might charge the customer twice. These checks only compare the requests with the recorded steps,
+//! and need no extra replay of the function.
+//!
+//! A request is *new* if it matches no recorded step. A recorded step is *unclaimed* if no request matches it.
 
 use catga_core::saga::{Action, StepRequest};
 
@@ -26,7 +29,8 @@ impl Function {
             }
         }
 
-        // Another release may have removed a step. The build that has planned the step must ask for it again.
+        // An unclaimed step is normally fine, since a release may have removed it. But if this same build has planned
+        // all steps, a deterministic function must ask for each of them again.
         if self.is_same_build
             && let Some(number) = self.unclaimed.first()
         {
@@ -64,7 +68,7 @@ impl Function {
     }
 }
 
-/// Fails if `request` has found the step `number` by its name, but has another command, event or stream.
+/// Fails if `request` has the name of the recorded step `number`, but another command, event or stream.
 pub(super) fn check_message(
     request: &StepRequest,
     number: u32,

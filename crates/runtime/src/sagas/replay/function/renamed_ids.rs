@@ -1,4 +1,5 @@
-//! Pauses a saga whose release has replaced a name in `saga.id` while an external step is open.
+//! Pauses a saga if a release has changed a name passed to `saga.id` while an external step is open. An external step
+//! acts outside of the journal: it is a `saga.run`, or a command whose handler takes no `Tx`.
 //!
 //! The open step may have reached the external system under the former id. If the next attempt had another id, that
 //! system would take it for a second request. [`id_names`](crate::sagas::replay::id_names) tracks the names.
@@ -20,15 +21,18 @@ impl Function {
         }
 
         let reason = format!("{warning}, or run `sagas accept` to go on with the new one");
-        // The digest is the step's own, so `sagas accept` changes nothing but `is_input_accepted`.
+        // `sagas accept` stores the digest given here as the step's input digest, and sets `is_input_accepted`, which
+        // skips this check. Only that flag is wanted, so give the digest that the step already has.
         Err(Blocker::by_code(reason).by_input(number, step.plan.digest))
     }
 
-    /// The first claimed step whose plan has a name that the function seems to have replaced, and a text about that.
+    /// Finds the first step whose plan records a `saga.id` name that the function seems to have replaced. Returns the
+    /// step's number and a warning.
     pub(super) fn renamed_id(&self, history: &RunHistory) -> Option<(u32, String)> {
         history.steps.iter().zip(0..).find_map(|(step, number)| {
             let name = self.ids.in_place_of(&step.plan.ids)?;
-            // The function has not got to this step, or no longer has it. So it need not have used the step's names.
+            // Skip a step that the function has not asked for in this replay. The function has not reached it yet or no
+            // longer has it, so it is no surprise that the step's id names are unused.
             if self.unclaimed.contains(number, history) {
                 return None;
             }

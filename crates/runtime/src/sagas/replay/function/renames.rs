@@ -1,9 +1,15 @@
-//! Finds the recorded steps that a release may have renamed, so that they do not run again.
+//! Finds the recorded steps that a release may have renamed, and pauses the saga before they run a second time.
 //!
 //! Suppose a saga has recorded the step `hotel`, and the function asks for the new step `room` instead. The release may
 //! have added `room` before `hotel`, or it may have renamed `hotel`. A [trial](super::trials) tells the two apart: it
 //! gives `room` the recorded result of `hotel`. If the function then still asks for `hotel`, `room` is an added step.
 //! Otherwise the saga pauses until an operator decides.
+//!
+//! A recorded step is *unclaimed* while the function has not asked for it, and *open* until it is completed or
+//! abandoned. A request is *new* if it matches no recorded step.
+//!
+//! This file also notices a rename that a downgrade has undone. To make that possible, it chooses the time that is
+//! recorded in the plans of new steps.
 
 use catga_core::Timestamp;
 use catga_core::saga::{Action, StepRequest, StepResult};
@@ -19,10 +25,10 @@ use crate::sagas::records::upcast::current_result;
 use crate::sagas::replay::stand_ins::PlanBatch;
 use crate::sagas::replay::unclaimed::{has_same_input, has_same_kind, kind_of};
 
-/// The most recorded steps that are tried for one request. Each trial costs a whole replay.
+/// At most this many recorded steps are tried for one request. Each trial costs a whole replay.
 const CANDIDATES_MAX: usize = 4;
 
-/// The most trials for all new requests after one result.
+/// The maximum number of trials in one call of `check_renames`, for all new requests together.
 const TRIALS_MAX: usize = 16;
 
 /// What the search for renames knows, as it goes through the new requests.
@@ -39,7 +45,8 @@ struct RenameSearch {
 }
 
 impl Function {
-    /// Fails if a request may be a recorded step under another name, or if an open step may get another id.
+    /// Fails if a request may be a recorded step under another name, or if an open step may be retried with another
+    /// `saga.id`.
     pub(super) fn check_renames(&mut self, history: &RunHistory) -> Result<(), Blocker> {
         if !self.resumed.is_empty() {
             self.check_ids(history)?;
@@ -53,7 +60,8 @@ impl Function {
         let unclaimed = self.unclaimed.all();
         let has_open_step = unclaimed.iter().any(|number| history.step(*number).is_open());
         let asked_later = std::mem::take(&mut self.asked_later);
-        // An operator has answered a changed input of these commands with `skip`, and so has declared them new.
+        // The operations of the unnamed steps that an operator has skipped. By skipping, the operator has declared that
+        // a request with such an operation is a new step, so it is not checked for a rename.
         let declared_new: VecSet<_> = unclaimed
             .iter()
             .map(|number| history.step(*number))
@@ -89,7 +97,7 @@ impl Function {
         sort_by_key(&mut candidates, |number| differences(request, &history.step(*number).plan));
 
         for number in candidates.into_iter().take(CANDIDATES_MAX) {
-            // The trial for an earlier candidate may have cleared this one, or may have been the last trial allowed.
+            // An earlier trial may have shown that this candidate was not renamed, or may have used up the trials.
             if asked_later.contains(&number) || *trial_count == TRIALS_MAX {
                 continue;
             }
@@ -108,7 +116,7 @@ impl Function {
             }
 
             *trial_count += 1;
-            // If the function does not accept the result, the request is another step.
+            // If the function fails on the recorded result, for example on its type, the request is a different step.
             let Some(trial) = self.try_result(request, &result, history) else { continue };
             trial.function.check_shift(request, history)?;
 
@@ -120,9 +128,10 @@ impl Function {
                 continue;
             }
 
-            // Suppose `a` and `b` are recorded, `b` is this step, and the function asks for the request and then for
-            // `a`. The request is not in the place of `b` then. So it counts as added, unless it has the input of `b`
-            // and no other new call or command follows it.
+            // Suppose the steps `a` and `b` are recorded in that order, and `b` is the candidate. The function now asks
+            // for the new step `x` and then for `a`. Since `x` comes before `a`, it is not where `b` was, and counts as
+            // an added step. The exception is an `x` that has the input of `b` and is followed by no other new call or
+            // command: that may be `b`, renamed and moved.
             let mut earlier = unclaimed.iter().take_while(|other| **other < number);
             let is_elsewhere =
                 earlier.any(|other| asked_later.contains(other) && is_candidate(other));
@@ -139,8 +148,11 @@ impl Function {
         Ok(())
     }
 
-    /// True if running `request` could do the work of `step` a second time, although `step` has no result. Any other
-    /// step without a result would be attempted again anyway, so its rename does no harm.
+    /// For a `step` without a result: true if running `request` in its place could do the step's work twice.
+    ///
+    /// Usually the rename of such a step does no harm, since the step would be attempted again anyway. The exceptions
+    /// are a child saga, an external step with a changed `saga.id`, a step in another application, and a
+    /// `saga.compensate`.
     fn is_unsafe_to_repeat(&self, step: &RecordedStep, request: &StepRequest) -> bool {
         let kind = step.plan.kind();
         let begins_second_child =
@@ -161,7 +173,7 @@ impl Function {
         history: &RunHistory,
     ) -> bool {
         let step = history.step(number);
-        // An operator has said that the step is separate from the request that conflicted with it.
+        // By skipping the step, an operator has said that it was not renamed.
         if step.is_skipped {
             return false;
         }
@@ -171,13 +183,15 @@ impl Function {
         let has_ended_before = |order: Option<u32>| {
             step.completion.as_ref().is_some_and(|completion| Some(completion.order) < order)
         };
-        // The function has got a later result without asking for this step, so the release has probably removed the
-        // step. While an open step is unclaimed, the function has not caught up with the history, and may still ask.
+        // If the function has got a later result without asking for this step, the release has probably removed the
+        // step. That conclusion is not drawn while an open step is unclaimed: the function has not caught up with the
+        // history then, and may still ask for this step.
         let is_passed = !has_open_step && has_ended_before(self.latest_result);
 
         match request.action {
             Action::Command(_) if has_same_input(request, plan) => true,
-            // The request has another input than the step, and the function makes it at a later point of the run.
+            // Not a rename: the command or the input differs, and the function had got a result later than this step's
+            // before it made its first new request.
             Action::Command(_) if has_ended_before(self.result_before_new) => false,
             Action::Call | Action::Command(_) => {
                 plan.has_effect() && !is_passed && (is_same_kind || step.has_succeeded())
@@ -213,8 +227,8 @@ impl Function {
             let batch = PlanBatch::of(*open, history);
             let may_have_replaced_it = |number: &&u32| {
                 let step = history.step(**number);
-                // A function plans all steps that follow one result at once. So a step that follows the same result,
-                // but has another time, was planned by another release.
+                // All steps that a function asks for after one result are planned at the same time. So a step that
+                // follows the same result, but has another `planned_at`, was planned by another release.
                 let is_in_same_place =
                     step.after == batch.after && step.planned_at != batch.planned_at;
                 is_in_same_place
@@ -239,8 +253,9 @@ impl Function {
     /// The time to record in the next plans: `now`, or a few milliseconds later.
     ///
     /// Steps with the same time count as planned together, which `check_replaced_open_steps` relies on. So the time
-    /// must differ from that of each open step that only another release has asked for. `now` alone does not ensure
-    /// that, since the clocks of two nodes may show the same time one after the other.
+    /// must differ from the `planned_at` of each unclaimed open step, which another release has planned. `now` alone
+    /// does not ensure that: if this node's clock is behind, it may now show the time at which another node planned
+    /// that step.
     pub(crate) fn time_of_batch(&self, mut now: Timestamp, history: &RunHistory) -> Timestamp {
         if self.unclaimed.first().is_none() {
             return now;
@@ -273,7 +288,8 @@ fn differences(request: &StepRequest, plan: &Plan) -> [bool; 3] {
     ]
 }
 
-/// The result that `step` has, or that it will have if it is a timer. None if this build cannot read the result.
+/// The recorded result of `step`. A timer without a result is treated as fired. `None` if any other step has no result,
+/// or if this build cannot read the result.
 fn result_for_trial(catalog: &Catalog, step: &RecordedStep) -> Option<StepResult> {
     match step.result() {
         Some(result) => current_result(catalog, &step.plan, result).ok(),
@@ -290,7 +306,7 @@ pub(super) fn renamed_step(number: u32, plan: &Plan, request: &StepRequest) -> B
         plan.label()
     );
     let blocker = Blocker { name: request.name.clone(), ..Blocker::by_code(reason).at(number) };
-    // If only the name differs, `sagas accept` needs nothing but that name.
+    // If only the name differs, the blocker needs to carry only the new name for `sagas accept`.
     if has_same_input(request, plan) && request.name.is_some() {
         return blocker;
     }
@@ -308,10 +324,11 @@ pub(super) fn renamed_step(number: u32, plan: &Plan, request: &StepRequest) -> B
     Blocker { digest: Some(request.digest), asked: Some(Box::new(asked)), ..blocker }
 }
 
-/// The blocker for a saga whose wait `number` may have received the event of `request` under a former name.
+/// The blocker for an event type that may have been renamed: the wait `number` may already have received the event that
+/// `request` asks for, under its former name.
 ///
-/// The function can read that event only if the program declares a past schema. So the blocker has no digest, and
-/// `sagas accept` is refused.
+/// Accepting the rename would not help, since the function can read that event only if the program declares a past
+/// schema. So the blocker sets `asked` without a digest, which makes `sagas accept` refuse.
 fn renamed_event(number: u32, plan: &Plan, request: &StepRequest) -> Blocker {
     let reason = format!(
         "the function waits for `{}` and has not asked for the recorded event `{}`; declare that name in a `Past` \

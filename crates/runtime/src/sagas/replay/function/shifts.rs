@@ -2,11 +2,12 @@
 //!
 //! Suppose a function names its steps by their index in a list, and has reserved tea as `item-0`. A release puts coffee
 //! first in the list. By name, coffee would get the result for tea, and tea would be reserved again as `item-1`. The
-//! sign of this is that a request has the recorded input of a step whose name is requested with another input.
+//! check looks for exactly that: one request (`item-1`) has the recorded input of a step (`item-0`), and that step is
+//! now requested with another input.
 //!
-//! A command is recognized by its input, a timer by its time, and a call by its compensation. A call without a
-//! compensation has nothing to compare. A wait for an event needs no such check, since
-//! [any change](super::mismatches::check_message) of it pauses the saga.
+//! A command is recognized by its input, a timer by its time, and a *call* (a step that runs a closure) by its
+//! compensation. A call without a compensation has nothing to compare. A named wait needs no such check, since [any
+//! change](super::mismatches::check_message) of its event or stream pauses the saga.
 
 use catga_core::payload_hash;
 use catga_core::saga::{Action, StepRequest};
@@ -20,11 +21,11 @@ use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::records::upcast::may_be_same;
 use crate::sagas::replay::unclaimed::Likeness;
 
-/// The steps that a request has claimed by name although it has another input. For a call, the compensation counts as
-/// the input.
+/// The recorded steps that the function now requests with another input. A request *claims* the recorded step that has
+/// its name. For a call, the compensation counts as the input.
 #[derive(Default)]
 pub(super) struct ChangedInputs {
-    /// The digest of the recorded input, and the number of the step.
+    /// Pairs of the recorded input's digest and the step's number.
     recorded: VecSet<(u64, u32)>,
     /// The requests that have claimed these steps.
     requests: Vec<StepRequest>,
@@ -35,7 +36,10 @@ impl ChangedInputs {
         self.requests.is_empty()
     }
 
-    /// Notes a command or a named timer that claims the step `number`, unless it has one of the step's `digests`.
+    /// Notes a command or a named timer that claims the step `number` with a changed input.
+    ///
+    /// `digests` are the possible digests of the recorded input in the current schema. Does nothing if the request has
+    /// one of them.
     pub(super) fn note(&mut self, request: &StepRequest, number: u32, digests: &[u64]) {
         let is_named_timer = matches!(request.action, Action::Timer(_)) && request.name.is_some();
         let is_command = matches!(request.action, Action::Command(_));
@@ -68,8 +72,8 @@ impl ChangedInputs {
         same.map(|(_, number)| *number)
     }
 
-    /// True if the call with `plan` was noted only because its compensation has another encoding, such as a set in
-    /// another order.
+    /// True if the compensation of the call with `plan` may be unchanged after all. `note_call` compares bytes, so it
+    /// also notes a compensation that is merely encoded differently, such as a set in another order.
     fn has_kept_compensation(&self, catalog: &Catalog, plan: &Plan) -> bool {
         let is_its_request = |request: &&StepRequest| {
             matches!(request.action, Action::Call) && request.name == plan.name
@@ -90,7 +94,8 @@ impl Function {
         requests.try_for_each(|request| self.check_shift(request, history))
     }
 
-    /// Fails if `request` has the recorded input of a step whose name the function has used with another input.
+    /// Fails if `request` has the recorded input of some step, and the function now asks for that step's name with a
+    /// different input.
     pub(super) fn check_shift(
         &self,
         request: &StepRequest,
@@ -115,15 +120,15 @@ impl Function {
             request.label(),
             plan.label()
         );
-        // With `asked` and no digest, `sagas accept` is refused: the recorded step cannot serve both names.
+        // Set `asked` without a digest, which makes `sagas accept` refuse: one recorded step cannot serve both names.
         let name = plan.name.clone();
         let asked = Some(Box::default());
         Err(Blocker { name, asked, ..Blocker::by_code(reason).at(number) })
     }
 }
 
-/// The digest by which the step of `request` can be recognized under another name, and what the blocker's text calls
-/// that part of the step.
+/// The digest by which the step of `request` can be recognized under another name, and the words for what was hashed,
+/// such as "the time", for use in the blocker's text.
 fn recognized_by(request: &StepRequest) -> Option<(u64, &'static str)> {
     match (&request.action, &request.compensation) {
         (Action::Command(_), _) => Some((request.digest, "the command and the input")),
@@ -142,7 +147,7 @@ fn compensation_digest(name: &str, payload: &[u8]) -> u64 {
 /// True if `request` may be the recorded `timer` under a shifted name.
 ///
 /// Unrelated timers often have the same time, so more evidence is needed. The names must differ only in their digits,
-/// as `reminder-1` and `reminder-2` do. And the timer must not be known to come from this `build`.
+/// as `reminder-1` and `reminder-2` do. Also, a timer that this same `build` has planned never counts as shifted.
 fn may_be_shifted_timer(request: &StepRequest, timer: &Plan, build: Option<u64>) -> bool {
     let is_no_digit = |byte: &u8| !byte.is_ascii_digit();
     let asked = request.label().bytes().filter(is_no_digit);

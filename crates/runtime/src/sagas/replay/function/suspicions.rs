@@ -1,8 +1,8 @@
 //! Warns about changes of a saga's function that may be renames, but that do not pause the saga.
 //!
-//! A release that adds one step and removes another looks the same as one that renames a step. Where the checks of a
-//! replay let such a saga go on, a rehearsal warns beforehand. When the function ends, a finding reports a step that
-//! may have run twice.
+//! A release that adds one step and removes another looks the same as one that renames a step. If the replay lets such
+//! a saga go on, there are two warnings. The rehearsal (the test replay of open sagas, as at a node's start) warns
+//! before the new step runs. And when the function ends, a finding reports a step that may have run twice.
 
 use catga_core::saga::{Action, StepRequest};
 
@@ -15,8 +15,8 @@ impl Function {
     /// Raises a finding for the first recorded step that the function has never asked for, and that a later step may
     /// have repeated.
     ///
-    /// Call this only after the function has ended. Until then, the function may still ask for the recorded step, which
-    /// would show the later step to be an added one.
+    /// Call this only after the function has ended. Until then, the function may still ask for the recorded step. That
+    /// would show that the later step was added, and is not a repetition.
     pub(crate) fn report_repeated(&self, node: &NodeContext, history: &RunHistory) {
         for number in self.unclaimed.all() {
             let former = history.step(number);
@@ -36,18 +36,20 @@ impl Function {
         }
     }
 
-    /// A step of the function that has run after the unclaimed step `former`, and may have done the same work.
+    /// Finds a step that has run after the step `former`, and may have done the same work. `former` is *unclaimed*: it
+    /// is recorded, but the function has not asked for it.
     fn find_repetition(&self, former: u32, history: &RunHistory) -> Option<u32> {
         let operation = &history.step(former).plan.operation;
-        // The loop goes from the function's last request to its first. This is the lowest step that it has seen.
+        // The loop goes from the function's last request to its first. `lowest` is the lowest step number so far.
         let mut lowest = u32::MAX;
 
         for &number in self.numbers.values().rev() {
             lowest = lowest.min(number);
             let step = history.step(number);
-            // The function asks for an older step after this one, so a release has inserted this one.
+            // Steps are numbered in the order of their recording. If the function asks for an older step after this
+            // one, a release has inserted this one.
             let is_inserted = lowest < number;
-            // A step that was planned upon the result of `former` is its successor, and not its replacement.
+            // A step that was planned right after the result of `former` is its successor, and not its replacement.
             let is_similar = step.plan.operation == *operation && step.after != Some(former);
             if number > former && has_run(step) && (is_inserted || is_similar) {
                 return Some(number);
@@ -56,8 +58,8 @@ impl Function {
         None
     }
 
-    /// The warnings of a rehearsal after a replay: steps and ids that may be renamed, and a list in another order. They
-    /// are no errors, since an added or removed step or id looks the same.
+    /// The warnings that a rehearsal reports after its replay: steps and ids that may have been renamed, and an input
+    /// whose list has changed its order. They are not errors, since an added or removed step or id looks the same.
     pub(crate) fn suspected_renames(&self, history: &RunHistory) -> Vec<String> {
         let steps = self.new.values().filter_map(|request| self.suspected_rename(request, history));
         let id = self.renamed_id(history).map(|(_, warning)| warning);

@@ -1,8 +1,8 @@
 //! Runs trials: extra replays of a saga's function, which get made-up results.
 //!
 //! A replay stops at the first step without a result, so it cannot show what the function asks for later. A trial can.
-//! For example, it gives the new request `room` the recorded result of `hotel`, and then shows whether the function
-//! still asks for `hotel`. A trial runs no step and records nothing.
+//! For example, to find out whether the step `hotel` was renamed to `room`, a trial gives `room` the recorded result of
+//! `hotel`, and watches whether the function still asks for `hotel`. A trial runs no step and records nothing.
 
 use catga_core::saga::{Action, RequestId, StepRequest, StepResult};
 
@@ -10,12 +10,12 @@ use super::Function;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunHistory;
 
-/// The most steps for which one trial makes up a result. The function may loop forever.
+/// One trial makes up results for at most this many steps, since the function may loop forever.
 const TRIAL_STEPS_MAX: usize = 1000;
 
 /// A finished trial that has given a recorded result to a request.
 pub(super) struct Trial {
-    /// The function as the trial has left it. Its unclaimed steps are those that the trial has never asked for.
+    /// The function as the trial has left it. Its `unclaimed` steps are the recorded steps that it has never asked for.
     pub(super) function: Function,
     /// True if the function has asked for further new calls or commands after that result.
     pub(super) has_later_steps: bool,
@@ -27,12 +27,13 @@ impl Function {
         Self::new(self.catalog(), &self.stream, history, self.stand_ins.build())
     }
 
-    /// Runs a trial in which the unproven timers fire. True if the function then ends without asking for their recorded
-    /// times.
+    /// Runs a trial that fires the *unproven* timers. Such a timer is recorded for one time, but was matched to a
+    /// request for another. Returns true if the function then ends without asking for the recorded times. That proves
+    /// that the release has changed those timers rather than added new ones.
     pub(super) fn ends_after_timers(&self, history: &RunHistory) -> bool {
         let Ok(mut trial) = self.start_trial(history) else { return false };
 
-        // A request for one of the recorded times makes the delivery fail, which ends the loop.
+        // If the function asks for one of the recorded times, `deliver_results` fails, which ends the loop.
         while let Ok(answer) = trial.deliver_results(history) {
             if trial.has_ended(answer.as_ref()) {
                 return true;
@@ -41,7 +42,8 @@ impl Function {
                 .stand_ins
                 .unproven_timers(history)
                 .find_map(|number| trial.open.remove(&number));
-            // Without such a timer, the function waits for another step, and may still ask for the time afterwards.
+            // Give up if no unproven timer is left to fire. The function is waiting for some other step, and may still
+            // ask for the recorded time after that step.
             let Some(timer) = timer else { break };
             trial.driver.deliver(timer.id, fired_timer(), history.began_at);
         }
@@ -50,7 +52,7 @@ impl Function {
 
     /// Runs a trial in which `request` gets `result`, and lets the function go on as far as possible.
     ///
-    /// None if the trial does not reach `request`, or if the function fails on `result`. That happens if `result` has
+    /// `None` if the trial does not reach `request`, or if the function fails on `result`. That happens if `result` has
     /// another type, and so belongs to another step.
     pub(super) fn try_result(
         &self,
@@ -66,8 +68,8 @@ impl Function {
                 && other.digest == request.digest
                 && other.name == request.name
         };
-        // The request may have claimed an open step, and is then treated as new. Only a request with a name is looked
-        // for there, since names are unique and inputs are not.
+        // If the request was matched to an open step, move it to `new`, where the code below looks for it. Do that only
+        // for a named request: a name identifies one open step, whereas several may have the same input.
         if request.name.is_some()
             && let Some((&number, _)) =
                 trial.open.iter().find(|(_, open)| is_request(&open.request))
@@ -97,20 +99,21 @@ impl Function {
         history: &RunHistory,
     ) -> bool {
         let is_event = matches!(sample, StepResult::Event(_));
-        // An event cannot serve as a reply, so calls and commands then get the most common reply.
+        // Calls and commands get `sample` as their reply. If `sample` is an event, they get `()`, the most common
+        // reply.
         let reply = if is_event { unit_reply() } else { sample.clone() };
         let mut held_events = Vec::new();
         let mut has_later_steps = false;
 
         for _ in 0..TRIAL_STEPS_MAX {
-            // The function has answered, or has failed, for example on a made-up result of the wrong type.
+            // Stop if the function has answered or has failed, for example on a made-up result of the wrong type.
             if !matches!(self.deliver_results(history), Ok(None)) {
                 break;
             }
 
             let Some((id, next)) = self.take_request_or_timer() else {
-                // Made-up events are delivered only when nothing else is left, so that they win no `select`. Without
-                // one, nothing can drive the function further.
+                // Made-up events are delivered only when nothing else is left, so that they never win a `select`. If
+                // there is no such event either, the trial is over.
                 let Some((id, event)) = held_events.pop() else { break };
                 self.driver.deliver(id, event, history.began_at);
                 continue;

@@ -1,7 +1,8 @@
 //! Decides which events a saga gets if a job calls it. Here a job is the code of a subscriber, a send or a step.
 //!
-//! Suppose a subscriber of `Placed` calls two sagas in turn, and each waits for a payment. Both get the events since
-//! `Placed`, which is the [`Cause`] of the job. But the second must not get the payment that the first has received.
+//! Suppose a subscriber of `Placed` calls two sagas in turn, and each waits for a payment. `Placed` is the job's
+//! [`Cause`], the event that led to it, so both sagas get the events recorded since `Placed`. But the second saga must
+//! not get the payment that the first has received.
 
 use catga_core::{Fault, MessageId, Outcome};
 use catga_journal::Journal;
@@ -10,7 +11,8 @@ use crate::command::sends::{Cause, CurrentJob};
 use crate::sagas::SagaId;
 use crate::sagas::records::instance::Instance;
 
-/// The cause of the saga that the call `call_id` of `command` begins; none unless a `job` makes the call.
+/// The call `call_id` begins a saga of `command`. Returns the cause to record for that saga; `None` unless a `job`
+/// makes the call.
 pub(super) async fn cause(
     job: Option<&CurrentJob>,
     journal: &dyn Journal,
@@ -20,7 +22,8 @@ pub(super) async fn cause(
     let Some(job) = job else { return Ok(None) };
     let mut cause = Box::pin(job.cause(journal, command, call_id)).await?;
 
-    // A command that recurs in its chain is repeated work, so it begins a round.
+    // If `command` already occurs in the chain of calls that led here, the work is repeating itself. Begin a new
+    // *round*, whose sagas skip the events that the chain's earlier sagas have received.
     let is_repeated = !cause.add(command);
     if is_repeated {
         cause.begin_again(None);
@@ -28,8 +31,8 @@ pub(super) async fn cause(
     Ok(Some(cause))
 }
 
-/// Makes the next sagas that `job` calls skip the events that the answered saga `id` has received. Otherwise one
-/// payment would count for all of those sagas.
+/// Called once the saga `id` has answered. Makes the sagas that `job` calls later skip the events which this saga has
+/// received. Otherwise one payment would count for all of them.
 pub(super) async fn note_answer(
     job: &CurrentJob,
     journal: &dyn Journal,
@@ -43,7 +46,8 @@ pub(super) async fn note_answer(
             let cursors = saga.history.began.cursors.into_iter();
             cause.skip(cursors.map(|(name, cursor)| (name, cursor.version)));
         }
-        // The received events are not known, so each of the next sagas begins a round at its own start.
+        // It is not certain which events the saga has received. Begin a new round instead: a later saga then gets an
+        // event from before its own start only if no other saga of the chain has received that event.
         None => cause.begin_again(None),
     });
     Ok(())

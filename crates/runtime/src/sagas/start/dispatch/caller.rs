@@ -2,7 +2,7 @@
 //!
 //! | phase | what happens | the call ends here if |
 //! |---|---|---|
-//! | admit | the key and the load of the node are checked | the key is too long, or the node is overloaded or stops |
+//! | admit | the key and the node's load are checked | the key is too long, or the node is overloaded or stopping |
 //! | begin | the first effect is committed, unless the saga exists | the key was used with another payload or tenant |
 //! | wait | the call waits for the recorded answer | the deadline passes or the node drains: `saga-running` |
 //! | show | the call waits briefly until the views have the saga's effects | always, with the answer |
@@ -42,9 +42,9 @@ pub(super) struct Caller<'a> {
     /// The views that should show the saga's effects when the call returns.
     views: &'a Views,
     pub(super) context: &'a Context,
-    /// Where the call leaves its id and, once it has the answer, the position of that answer.
+    /// An output: the call stores its id here and, once it has the answer, that answer's position.
     report: &'a mut Option<Report>,
-    /// The schemas of the caller's command. The catalog of this node may lack them.
+    /// The schemas of the caller's command. They are passed in because this node's catalog may not know the command.
     pub(super) schemas: CommandSchemas,
 }
 
@@ -58,7 +58,8 @@ impl<'a> Caller<'a> {
         Self { sagas, views, context, report, schemas: CommandSchemas::of::<M>() }
     }
 
-    /// Begins or joins the saga of `command`, and waits for its answer. `order` is described at [`Input::order`].
+    /// Begins or joins the saga of `command`, and waits for its answer. `order` is a hash of the order within the
+    /// command's tuples and lists.
     ///
     /// The future is boxed, so that it is compiled once in this crate and not in each program.
     pub(super) fn call(
@@ -72,12 +73,14 @@ impl<'a> Caller<'a> {
             let digest = (self.schemas.digest)(&command.payload);
             let input = Input { payload: &command.payload, digest, order };
             self.check_context()?;
-            // If an attempt of a job makes this call, the guard keeps sagas running during a drain.
+            // If a delivery, a send or a step makes this call, the guard keeps sagas running while the node drains.
             let _awaited = self.sagas.scheduler.admit_caller()?;
 
-            // The saga's own stream detects a repeated call. So the effect has no idempotency key and no payload hash.
+            // The effect needs no idempotency key and no payload hash, since the saga's own stream reveals a repeated
+            // call.
             let hashes = PayloadHashes::default();
-            // A call that only joins a saga is not rejected for overload, since the saga may have run already.
+            // Under overload, reject only a call that would begin a saga. If the call joins a saga, that saga may have
+            // run already.
             if let Some(overload) =
                 commands.admission.reason_to_shed_call(&command.name, hashes, context)
                 && self.would_begin_saga(&command.name, input).await?
@@ -88,8 +91,9 @@ impl<'a> Caller<'a> {
                 commands.admission.admit(&command.name, &command.payload, hashes, context).await?;
             let key = call.key.take();
             if is_job(context) && !Failpoint::SagaWithoutJobKey.is_active() {
-                // The job of another application is the exception. Its withdrawal has the same key, so the engine
-                // commits either the start of the saga or the withdrawal.
+                // Put the key back into the effect if the caller is a job (a send or a step) of another application. If
+                // that application withdraws the job, the withdrawal has the same key, so the engine commits either the
+                // saga's start or the withdrawal, but never both.
                 call.key = key.clone();
                 call.hashes = JobMark::SagaBegun.hashes();
             }
@@ -102,24 +106,27 @@ impl<'a> Caller<'a> {
             let job = CurrentJob::of_call(journal, context);
             let mut offer = None;
             let cause = called_by_job::cause(job.as_ref(), journal, &command.name, call.id).await?;
-            // A call with neither a key nor a given id cannot be a retry, which saves a read.
+            // A call with neither a key nor a caller-supplied id cannot be a retry, so skip the read of the saga.
             let is_first_call = context.key.is_none() && context.message_id.is_none();
             if is_first_call || matches!(self.progress(&id, input).await?, Progress::Absent) {
                 offer = self.begin(&id, key.as_ref(), &command, input, cause, &mut call).await?;
             }
-            // If a handler makes this call, it has had a side effect: the steps run even if the call fails from here.
+            // Count a side effect for the calling handler, if any: from here on, the steps run even if this call fails.
             catga_core::count_side_effects(1);
 
-            // Without an offer, another call may have begun the saga, and that call may have had another tenant.
+            // `begin` returns an offer only if this call began the saga. Without one, another tenant's call may have
+            // begun it.
             let may_be_foreign = offer.is_none() && tenant_outside_key_scope(context).is_some();
             if may_be_foreign {
                 Box::pin(self.check_tenant(&id)).await?;
             }
 
-            // A waiting caller must not count against `limits.in_flight`, since the steps of its saga need those slots.
+            // Free the admission slot before waiting. The saga's steps need those slots of `limits.in_flight`
+            // themselves.
             drop(call);
             let answered = self.wait_for_answer(&id, input, until, offer).await;
-            // In a cluster, a node of another release may have run the same key as a transaction at the same moment.
+            // In another release, this command's handler may take a `Tx` instead of being a saga. Warn if a node of
+            // that release has committed the same key just as the saga began: the command has then run twice.
             if let Some(key) = &key
                 && commands.node.peers.is_some()
                 && !is_job(context)
@@ -128,7 +135,7 @@ impl<'a> Caller<'a> {
             }
             let AnswerWithOffset { answer, offset } = answered?;
             if may_be_foreign {
-                // At the first check, this node may not have applied the start of the saga yet.
+                // Check again: at the first check, this node may not have applied the saga's start yet.
                 Box::pin(self.check_tenant(&id)).await?;
             }
             if let Some(job) = &job {
@@ -159,7 +166,7 @@ impl<'a> Caller<'a> {
         after.map_or(Ok(()), |seen| check_incarnation(self.sagas.scheduler.journal(), seen))
     }
 
-    /// True unless this call of `command` repeats a call whose saga is running or has ended.
+    /// True if this call would begin a new saga, false if it repeats a call whose saga is running or has ended.
     async fn would_begin_saga(&self, command: &str, input: Input<'_>) -> Result<bool, Fault> {
         let Context { key, message_id, .. } = self.context;
         if key.is_none() && message_id.is_none() {
@@ -176,7 +183,8 @@ impl<'a> Caller<'a> {
         let generated = || SagaId::key_of_call(journal.incarnation(), call_id).into();
         let key = context.key.clone().unwrap_or_else(generated);
         if SagaId::has_empty_principal(context) {
-            // An earlier build may have stored such a saga under another id, which takes a read to find out.
+            // An earlier build may have stored such a saga under another id. Read the journal to find out which id
+            // applies.
             return Box::pin(SagaId::of_empty_principal(command, &key).stored(journal)).await;
         }
         Ok(SagaId::new(command, &key, context.owner_of_key()))
@@ -194,7 +202,7 @@ impl<'a> Caller<'a> {
 
     /// Commits the effect that begins the saga `id`. It is no error if another call has begun the saga first.
     ///
-    /// Returns an offer if this call has begun the saga, and has left it in memory for a worker on this node.
+    /// Returns an `Offer` if this call began the saga and left its state in memory for a worker on this node to take.
     async fn begin<'i>(
         &'i self,
         id: &'i SagaId,
@@ -205,10 +213,10 @@ impl<'a> Caller<'a> {
         call: &mut AdmittedCommand<'_>,
     ) -> Result<Option<Offer<'i>>, Fault> {
         let commands = &self.sagas.scheduler.commands;
-        // A cluster records no job before all its members can run jobs.
+        // A cluster records no saga until all its members support jobs, so wait for that.
         commands.node.wait_for(Feature::Jobs, call.until).await;
         commands.node.check_jobs()?;
-        // A release in which the handler took a `Tx` may have used the key already.
+        // Check that the key was not already used under a release in which this command's handler took a `Tx`.
         let writes_for_key = match key {
             Some(key) => Some(saga_keys::admit_saga(&*commands.node.journal, key).await?),
             None => None,
@@ -257,13 +265,14 @@ impl<'a> Caller<'a> {
         let mut machine = Machine::new(self.sagas, saga);
         machine.advance();
         if machine.run.saga.record.block.is_some() {
-            // The saga is recorded as running. Its worker then runs into the same blocker, and reports it.
+            // Record the saga as running even though it is blocked. Its worker then hits the same problem, and reports
+            // it.
             machine.run.saga.unblock(Now::of(commands));
         }
         let writes = machine.run.saga.take_writes();
 
-        // A call with a given id may be a retry. It makes no offer, since the first call may have committed an effect
-        // with the same id, and started a worker.
+        // Make no offer if the caller supplied the call's id. Such a call may be a retry, and the first call may
+        // already have committed an effect with that id and started a worker.
         let can_offer = self.context.message_id.is_none()
             && machine.function.is_some()
             && machine.run.saga.record.is_running();
@@ -273,7 +282,8 @@ impl<'a> Caller<'a> {
         (writes, self.sagas.local_starts.offer(id, call_id, machine))
     }
 
-    /// Waits for the answer of the saga `id`. Fails with `saga-running` at `until`, or when callers are released.
+    /// Waits for the answer of the saga `id`. Fails with `saga-running` at `until`, or earlier if the node drains and
+    /// tells its callers to stop waiting.
     async fn wait_for_answer(
         &self,
         id: &SagaId,
@@ -283,7 +293,8 @@ impl<'a> Caller<'a> {
     ) -> Result<AnswerWithOffset, Fault> {
         let commands = &self.sagas.scheduler.commands;
         let answered = async {
-            // A worker that has taken the offer passes the answer in memory. If it stops first, the journal is watched.
+            // A worker that took the offer passes the answer back in memory. If that worker stops first, fall back on
+            // watching the journal.
             if let Some(mut offer) = offer
                 && let Some(Some(answer)) =
                     unless(self.sagas.scheduler.callers_released(), offer.answer()).await
@@ -313,7 +324,7 @@ impl<'a> Caller<'a> {
             return answer_or_fault;
         }
 
-        // The state only adds to the message, so a failed read is ignored.
+        // The state is needed only for the error message, so ignore a failed read.
         let record = read::<SagaRecord>(&*commands.node.journal, id.stream()).await.ok().flatten();
         let state = record.map_or("running", |(_, record)| record.state().as_str());
         let message =

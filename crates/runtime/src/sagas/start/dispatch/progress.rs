@@ -1,4 +1,4 @@
-//! Reads how far the saga of a call has got, and checks that the saga has begun with the same input as the call.
+//! Reads how far a call's saga has progressed, and checks that the saga began with the same input as the call.
 //!
 //! For example, a retry of `PlaceOrder` with the key `o-17` finds its saga open or answered. A call with that key and
 //! another order fails with `payload-mismatch`.
@@ -42,7 +42,8 @@ impl Caller<'_> {
         let journal = self.sagas.scheduler.journal();
         let unknown = |fault: Fault| fault.with_outcome(Outcome::Unknown);
 
-        // The record alone shows that a saga is still open. Only the other cases need the history.
+        // Fast path: the record alone can show that the saga has the same input and no answer yet. Otherwise load its
+        // history.
         let record = read::<SagaRecord>(journal, id.stream()).await.map_err(unknown)?;
         let is_open = record.is_some_and(|(_, record)| {
             !record.is_compensating && self.has_hashes(input, record.digest, record.tuple_order)
@@ -89,9 +90,9 @@ impl Caller<'_> {
         })
     }
 
-    /// True if `input` has the `digest` and the hash of the `order` that a saga has recorded.
+    /// True if `input` matches the two hashes that a saga has recorded for its own input, `digest` and `order`.
     fn has_hashes(&self, input: Input<'_>, digest: u64, order: u64) -> bool {
-        // An earlier build has recorded a hash of the order within tuples alone, without lists.
+        // Also accept the order hash of an earlier build, which covered only tuples, not lists.
         let has_order_of_tuples =
             || (self.schemas.order)(input.payload).is_some_and(|hashes| hashes.tuples == order);
         digest == input.digest && (!tuples_differ(order, input.order) || has_order_of_tuples())

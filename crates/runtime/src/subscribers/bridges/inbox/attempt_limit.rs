@@ -1,4 +1,5 @@
-//! Limits how many rows of a table an inbox runs at once, and adapts the limit to how long their commands take.
+//! Limits how many commands an inbox runs at once, when it reads them from a table in the program's own database. The
+//! limit adapts to how long the commands take.
 //!
 //! Quick commands need a high limit, so that many of them share each sync of the journal. Slow commands may all be
 //! waiting for one stream or one connection pool, and running more of them would only cause conflicts or timeouts.
@@ -13,8 +14,8 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 const LIMIT_MIN: usize = 8;
 const LIMIT_MAX: usize = 256;
 
-/// An attempt that takes this long counts as slow. It is the time after which commands that queue for one stream stop
-/// waiting for each other.
+/// An attempt that takes this long counts as slow. The value equals `STALL_TIMEOUT`, after which commands stop waiting
+/// in a stream's queue that does not move.
 const SLOW_ATTEMPT: Duration = Duration::from_millis(100);
 
 /// A semaphore whose size adapts. Each slow attempt lowers the limit by one. Each quick attempt raises it by one, if

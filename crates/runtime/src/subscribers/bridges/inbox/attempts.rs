@@ -44,7 +44,8 @@ use crate::command::catalog::Handler;
 use crate::command::commit::Writes;
 use crate::command::sends::ids::OF_MESSAGE;
 
-/// How often a paused inbox checks whether it may go on, and a waiting message whether an operator has skipped it.
+/// How often to check whether a paused inbox may go on, and whether an operator has skipped a message that waits for
+/// its retry.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The error of a message without an id, in an inbox that needs ids.
@@ -61,12 +62,12 @@ const NO_KEYS: &str = "all idempotency keys are in use; the inbox waits until so
 
 /// What the reader of a source knows about a message, apart from its content.
 pub(super) struct Arrival<'a> {
-    /// The supervised work of the queue, the table or the partition.
+    /// Reports the progress and the outages of this queue, table or partition to the supervisor.
     pub(super) work: &'a Work,
-    /// Names the message in errors, and is the same in each delivery. If the message of a topic has no idempotency key,
-    /// the ids of its sends derive from this name.
+    /// Names the message in errors, and is the same in each delivery. If the message comes from a topic and has no
+    /// idempotency key, the ids of the commands that its handler sends derive from this name.
     pub(super) name: String,
-    /// None unless the message comes from a topic.
+    /// `None` unless the message comes from a topic.
     pub(super) partition: Option<PartitionFence<'a>>,
     /// Writes to commit with the effect of the message, such as the next offset of the partition.
     pub(super) writes: Writes,
@@ -76,14 +77,16 @@ pub(super) struct Arrival<'a> {
     pub(super) limit: Option<&'a AttemptLimit>,
 }
 
-/// The record of a partition as its reader last saw it. A message can take effect only while that record is unchanged.
+/// Identifies the record that stores the inbox's position in a partition, as the reader last saw it. A message can take
+/// effect only while that record is unchanged.
 #[derive(Clone, Copy)]
 pub(super) struct PartitionFence<'a> {
     pub(super) key: &'a StreamName,
-    /// The offset in the journal of the record's last write; none if there is no record yet.
+    /// The offset in the journal of the record's last write; `None` if there is no record yet.
     pub(super) written_at: Option<Offset>,
-    /// How often the partition was halted. After a halt an offset may belong to another message than before, and this
-    /// number keeps the ids of their sends apart.
+    /// How often the partition was halted because its messages had changed, as when a topic is created again. The same
+    /// offset may then belong to a different message. The ids of sends include this count, so that the two messages do
+    /// not get the same ids.
     pub(super) halts: u32,
 }
 
@@ -99,12 +102,12 @@ pub(super) enum MessageOutcome {
 
 /// A message that is mapped, and not recorded yet.
 struct PendingMessage {
-    /// The command while the message is running, and the error once it is failed.
+    /// The command to run, or, once the message is given up, the error to record.
     command: Result<EncodedCommand, String>,
-    /// None if the message has no id, or the inbox does not deduplicate.
+    /// `None` if the message has no id, or the inbox does not deduplicate.
     key: Option<MessageKey>,
     context: Context,
-    /// The seed for the ids of the command's sends.
+    /// The text from which the ids of the command's sends derive; see `Intake::origin_of`.
     origin: String,
 }
 
@@ -115,16 +118,16 @@ impl<'a> Arrival<'a> {
         Self { work, name, partition: None, writes, is_looping: false, limit: None }
     }
 
-    /// Identifies one `stage` of `message` to the supervisor, which notices if the same item keeps crashing the
-    /// process.
+    /// Identifies one `stage` of `message` ("map" or "run") to the supervisor, which notices if the same item keeps
+    /// crashing the process.
     fn supervised_item(&self, stage: &'static str, message: &BrokerMessage) -> impl Hash {
         (stage, &self.name, &message.body[..])
     }
 }
 
 impl Intake<'_> {
-    /// Runs the command of the message `received`, or records the message as failed. Waits as long as the journal
-    /// accepts neither.
+    /// Runs the command of the message `received`, or records the message as failed. Keeps retrying until the journal
+    /// has recorded one or the other.
     pub(super) async fn take(
         &self,
         received: &BrokerMessage,
@@ -134,7 +137,8 @@ impl Intake<'_> {
         let journal = &*node.journal;
         let work = arrival.work;
 
-        // A CloudEvent may have its attributes in the body, or in headers with the prefix for another kind of broker.
+        // Normalize the message first. A CloudEvent may carry its attributes in the body, or in headers whose prefix is
+        // meant for another kind of broker.
         let unpacked = received.to_binary_mode().map_or(Cow::Borrowed(received), Cow::Owned);
         let completed = unpacked.with_attributes_of_other_bindings();
         let message = completed.as_ref().unwrap_or(&unpacked);
@@ -161,7 +165,8 @@ impl Intake<'_> {
                 }
                 match key.look_up(journal).await? {
                     Seen::Before => return Ok(MessageOutcome::Duplicate),
-                    // `key` has become the key of this message's dead letter, which must be looked up too.
+                    // Another message has used this id, so this one fails. `look_up` has changed `key` to the key for
+                    // its dead letter. Look that up too, in case the dead letter already exists.
                     Seen::WithOtherContent => {
                         pending.command = Err(OTHER_CONTENT.to_owned());
                         continue;
@@ -207,21 +212,21 @@ impl Intake<'_> {
         }
     }
 
-    /// Maps `message` to its command. Returns none if the inbox ignores the message.
+    /// Maps `message` to its command. Returns `None` if the inbox ignores the message.
     fn map(
         &self,
         message: &BrokerMessage,
         arrival: &Arrival<'_>,
     ) -> Result<Option<EncodedCommand>, String> {
-        // A mapping is code of the program, so the supervisor must count the attempt.
+        // Tell the supervisor about the attempt first: a mapping is the program's code, and may crash the process.
         match arrival.work.begin(arrival.supervised_item("map", message)) {
             Ok(_attempt) => self.target.inbox.command_of(&self.handlers.commands.node, message),
             Err(crashed) => Err(crashed.to_string()),
         }
     }
 
-    /// Leaves a message with a password at its source until an operator skips it. By skipping, the operator accepts
-    /// that a dead letter stores the password.
+    /// Holds a message whose command contains a password, until an operator skips it. Meanwhile the message stays at
+    /// its source. By skipping, the operator accepts that a dead letter stores the password.
     async fn hold_until_skipped(&self, work: &Work) -> Result<(), Interruption> {
         let retried = self.target.monitor.begin_retries();
         while !retried.is_skipped() {
@@ -256,7 +261,7 @@ impl Intake<'_> {
         PendingMessage { command, key, context, origin }
     }
 
-    /// The seed for the ids of the sends of a message.
+    /// Returns the *origin* of a message: the text from which the ids of its command's sends derive.
     ///
     /// It derives from the key or the offset of the message, so that a message which runs again after a restore gives
     /// its sends the same ids. For a message that has neither, it is random.
@@ -291,14 +296,15 @@ impl Intake<'_> {
         }
     }
 
-    /// Waits until the limit of the source admits an attempt at `command`. Returns none at once if no limit applies.
+    /// Waits until the limit of the source admits an attempt at `command`. Returns `None` at once if no limit applies.
     async fn wait_for_permit<'a>(
         &'a self,
         arrival: &Arrival<'a>,
         command: &EncodedCommand,
     ) -> Result<Option<AttemptPermit<'a>>, Interruption> {
         let Some(limit) = arrival.limit else { return Ok(None) };
-        // Only a handler with a `Tx` runs within the attempt. Any other command is just recorded as a send.
+        // Only a handler with a `Tx` needs a permit, since it runs within the attempt. Any other command is just
+        // recorded as a send, and runs later.
         if !matches!(self.handlers.catalog.handler(&command.name), Some(Handler::Durable)) {
             return Ok(None);
         }
@@ -316,7 +322,8 @@ impl Intake<'_> {
     ) -> Result<Offset, Fault> {
         let commands = &self.handlers.commands;
         let message = Some(message.clone());
-        // If an earlier message had the same id, the origin belongs to that message, and a retry must not use it.
+        // Store the origin for an operator's retry, unless an earlier message had the same id. That message had the
+        // same origin, so the retry's sends would get ids that are already used.
         let origin = (error != OTHER_CONTENT).then(|| effect.origin.to_owned());
         let mut failed = FailedMessage { message, attempts, origin, ..FailedMessage::default() };
 
@@ -333,8 +340,9 @@ impl Intake<'_> {
         effect.commit(None).await
     }
 
-    /// Fails if the record of the message's partition has changed, since no further attempt could then count. Another
-    /// owner may have written the record, or an earlier attempt whose outcome was unknown.
+    /// Fails if the record of the message's partition has changed, since no further attempt could then count. The
+    /// change may come from another node that has taken over the inbox, or from an earlier attempt that was committed
+    /// although it reported an error.
     async fn check_fence(&self, arrival: &Arrival<'_>) -> Result<(), Interruption> {
         let Some(fence) = &arrival.partition else { return Ok(()) };
         let record = self.handlers.commands.node.journal.record(fence.key).await?;

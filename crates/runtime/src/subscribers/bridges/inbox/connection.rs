@@ -18,7 +18,7 @@ use crate::subscribers::bridges::with_call_timeout;
 /// How long a new connection without messages must stay open to end an outage.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
-/// A connection that fails within this time may never have worked. It is the timeout of a call, plus a margin.
+/// A connection that fails within this time may never have worked. The value is `CALL_TIMEOUT` plus a margin.
 const EARLY_FAILURE_MAX: Duration = Duration::from_secs(20);
 
 /// Tracks the successive connections of an inbox to one queue, table or partition. The caller holds the stream of the
@@ -35,13 +35,13 @@ pub(super) struct Connection<'a> {
 }
 
 impl<'a> Connection<'a> {
-    /// `partition` is none for a queue or a table.
+    /// `partition` is `None` for a queue or a table.
     pub(super) fn new(intake: &'a Intake<'a>, partition: Option<&str>) -> Self {
         let lane = intake.lane(partition);
         Self { intake, lane, opened_at: Duration::ZERO, early_failure_after: Duration::ZERO }
     }
 
-    /// Runs `open`, a call that connects to the source, within the timeout of a call.
+    /// Runs `open`, a call that connects to the source, with the timeout `CALL_TIMEOUT`.
     pub(super) async fn open<T>(
         &mut self,
         open: impl Future<Output = Result<T, Unavailable>>,
@@ -59,7 +59,8 @@ impl<'a> Connection<'a> {
     ) -> Result<T, Interruption> {
         let work = &self.lane.work;
         let next_item = async {
-            // A quiet connection ends the outage, unless messages are known to wait: those should have arrived.
+            // End the outage if the connection stays open and silent for a while. Silence does not count if the source
+            // is known to have a backlog: a working connection would deliver it.
             if work.outage().is_some() && self.lane.behind() == 0 {
                 let quiet_period = self.early_failure_after + QUIET_PERIOD;
                 match timeout(self.intake.host(), quiet_period, items.next()).await {
@@ -77,7 +78,7 @@ impl<'a> Connection<'a> {
     }
 
     /// Reports that the connection has failed with `error`, and waits until the next one may be opened. Fails only if
-    /// this node no longer owns the inbox.
+    /// this node no longer runs the inbox.
     pub(super) async fn back_off(&mut self, error: &Unavailable) -> Result<(), Interruption> {
         let lasted = self.intake.host().now().saturating_sub(self.opened_at);
         self.early_failure_after = if lasted < EARLY_FAILURE_MAX { lasted } else { Duration::ZERO };

@@ -1,8 +1,10 @@
-//! The event that keeps a message which an inbox could not run, so that an operator can read it and retry it.
+//! If an inbox cannot run a message, it stores the message in the event that this file defines, so that an operator can
+//! read it and retry it. The same event also carries notices about a partition, such as that unread messages were
+//! removed.
 //!
-//! The message may have personal data, and the inbox cannot know whose. So a node with root keys makes up a person for
-//! this one message, and encrypts the body with that person's key. The key is erased once the dead letter is retried
-//! with success, or discarded.
+//! The message may have personal data, and the inbox cannot know whose. So a node that encrypts personal data (it has
+//! *root keys*) makes up a person for this one message, and encrypts the body with that person's key. The key is erased
+//! once the dead letter is retried with success, or discarded.
 
 use std::collections::BTreeMap;
 
@@ -30,11 +32,11 @@ const SCHEMA: u32 = 1;
 /// `limits.answer_bytes`.
 const BYTES_MAX: usize = 4 << 20;
 
-/// The decoded event: a message that an inbox could not run, or a notice about a partition. The owner of the inbox
-/// makes each such event a dead letter.
+/// The decoded event: a message that an inbox could not run, or a notice about a partition. The node that runs the
+/// inbox makes each such event a dead letter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FailedMessage {
-    /// None if the message was too large to keep, or if this is a notice about a partition.
+    /// `None` if the message was too large to keep, or if this is a notice about a partition.
     pub(crate) message: Option<BrokerMessage>,
     /// How many attempts at the message have failed.
     pub(crate) attempts: u32,
@@ -42,21 +44,23 @@ pub(crate) struct FailedMessage {
     pub(crate) error: String,
     /// Set if this is a notice about a partition.
     pub(crate) partition: Option<PartitionNotice>,
-    /// The id of the made-up person with whose key the body is encrypted; none if the body is plain.
+    /// The id of the made-up person with whose key the body is encrypted; `None` if the body is plain.
     pub(crate) person: Option<String>,
-    /// The seed for the ids of the command's sends, which a retry uses again. None if an earlier message with the same
-    /// id has used that seed, or if an earlier build has written the event.
+    /// The text from which the ids of the command's sends derive. A retry reuses it, and so gets the same ids. `None`
+    /// if an earlier message with the same id has used that text, or if an earlier build has written the event.
     pub(crate) origin: Option<String>,
 }
 
-/// Tells operators that the broker has removed unread messages of a partition, or that the partition has other messages
-/// than before. In the second case the partition is halted until the notice is retried or discarded.
+/// Tells operators of one of two problems with a partition:
+/// - The broker has removed unread messages.
+/// - The messages are no longer those that the inbox has read, as when a topic is created again. The partition is then
+///   halted until the notice is retried or discarded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PartitionNotice {
     /// The name of the partition.
     pub(crate) name: String,
-    /// The offset from which the inbox reads after a retry of this notice; none if the notice halts nothing.
+    /// The offset from which the inbox reads after a retry of this notice; `None` if the notice halts nothing.
     pub(crate) retry_from: Option<u64>,
     /// How often the partition was halted, including by this notice.
     pub(crate) halts: u32,
@@ -95,7 +99,8 @@ enum Body {
     Text(String),
     /// Any other plain body.
     Bytes(Vec<u8>),
-    /// An earlier build cannot decode this variant. Its retry therefore fails, and the dead letter stays.
+    /// A body that is encrypted with the key of `person`. An earlier build cannot decode this variant, so a retry on
+    /// such a build fails, and the dead letter stays.
     Encrypted { person: String, base64: String },
 }
 
@@ -138,7 +143,8 @@ impl FailedMessage {
         Ok(())
     }
 
-    /// The write that erases the key of the failed message in `event` when a retry succeeds; none if it has no key.
+    /// The write that erases the encryption key of the failed message in `event`, to be committed with a successful
+    /// retry. `None` if the message is not encrypted.
     ///
     /// Restoring an earlier backup brings the key back. That is intended: the restore has lost the effect of the retry,
     /// so the message must be retried again.
@@ -147,14 +153,16 @@ impl FailedMessage {
         Some(key_record(&id, Bytes::new()))
     }
 
-    /// The writes that erase the key of the failed message in `event` for good; empty if it has no key.
+    /// The writes that erase the encryption key of the failed message in `event` for good; empty if it is not
+    /// encrypted.
     ///
     /// Unlike [`erasure_after_retry`](Self::erasure_after_retry), they include an event that makes a restore erase the
     /// key again.
     pub(super) fn erasure_after_discard(event: &RecordedEvent) -> Writes {
         let mut writes = Writes::default();
         if let Ok(Self { person: Some(id), .. }) = Self::of(event) {
-            // The records for the erasure of a real person are not used, since they also erase all stored error texts.
+            // Take only the event from `person_erased`. Its records would also erase all stored error texts, which only
+            // the erasure of a real person requires.
             let (erased, _records) = person_erased(&id, "the message was discarded");
             writes.events.push(erased);
             writes.records.push(key_record(&id, Bytes::new()));
@@ -217,7 +225,7 @@ impl StoredMessage {
         Self { id, key, route, content_type, attributes, headers, body }
     }
 
-    /// Returns the message and, if its body is encrypted, the id of the person who has the key.
+    /// Returns the message and, if its body is encrypted, the id of the made-up person whose key decrypts it.
     fn into_message(self) -> Result<(BrokerMessage, Option<String>), String> {
         let mut message = BrokerMessage::default();
         message.id = self.id;

@@ -1,8 +1,8 @@
-//! Remembers the positions in a partition that an inbox had to leave, in case their messages come back.
+//! Remembers an inbox's earlier positions (*bookmarks*) in a partition, in case it has to return to one of them.
 //!
 //! Suppose that an inbox has read up to offset 100, and is then started with the address of the wrong brokers. Their
-//! partition has other messages, so the inbox leaves its bookmark. Once the address is corrected, the inbox must return
-//! to that *former bookmark*, or the first 100 messages would take effect again.
+//! partition has different messages, so the inbox gives up its bookmark at 100. Once the address is corrected, the
+//! inbox must return to that *former bookmark*, or the first 100 messages would take effect again.
 
 use std::cmp::Reverse;
 
@@ -11,8 +11,8 @@ use catga_core::sorted::sort_by_key;
 
 use super::partition_record::PartitionRecord;
 
-/// The most former bookmarks of one partition. The number is small, since the effect of each message writes all of
-/// them.
+/// At most this many former bookmarks are kept for one partition. The number is small, since the effect of each message
+/// writes all of them.
 const BOOKMARKS_MAX: usize = 4;
 
 /// The former bookmarks of one partition, the oldest first.
@@ -32,8 +32,8 @@ impl FormerBookmarks {
         PartitionRecord { former_offsets, former_proofs, ..PartitionRecord::default() }
     }
 
-    /// Adds `bookmark` as the newest, and forgets the oldest one if there are too many. A bookmark without a proof is
-    /// not added, since it could never be recognized.
+    /// Adds `bookmark` as the newest, and forgets the oldest one if there are too many. A bookmark that is not
+    /// [proven](is_proven) is left out, since the adapter could never tell whether a partition matches it.
     pub(super) fn keep(&mut self, bookmark: Bookmark) {
         if !is_proven(bookmark) {
             return;
@@ -58,8 +58,8 @@ impl FormerBookmarks {
     }
 }
 
-/// True if there is a message before `bookmark`, and the bookmark has the proof by which an adapter recognizes that
-/// message.
+/// True if an adapter can check `bookmark` against a partition. That needs a message before the bookmark, and a
+/// *proof*: a number by which the adapter recognizes that message.
 pub(super) fn is_proven(bookmark: Bookmark) -> bool {
     bookmark.offset > 0 && bookmark.proof != 0
 }

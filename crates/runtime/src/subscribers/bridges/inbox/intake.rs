@@ -1,8 +1,9 @@
-//! The *intake* is the part of an inbox that takes messages from the source. It runs only on the node that owns the
-//! inbox.
+//! The *intake* is the part of an inbox that takes messages from the source. It runs on one node at a time, which is
+//! said to *own* the inbox.
 //!
-//! This file starts the reader for a queue, a topic or a table, and has what all readers share: waits that end when the
-//! node loses the inbox, and the reports of outages. A reader passes each message to [`Intake::take`].
+//! This file starts the reader for a queue, a topic or a table, and has the helpers that all readers share: they report
+//! outages, and wait in a way that ends when the node no longer owns the inbox. A reader passes each message to
+//! [`Intake::take`].
 
 use std::fmt;
 use std::sync::Arc;
@@ -62,8 +63,8 @@ impl Intake<'_> {
     /// Takes messages until this node no longer owns the inbox. `take_table` is called if the source is the program's
     /// own database.
     pub(crate) async fn run(&self, take_table: TakeTable) {
-        // While jobs are held, no command would run. The inbox does not even connect, because a queue would count a
-        // message that waits here as delivered.
+        // Do nothing if the node was started with its jobs on hold, since no command would run. Do not even connect: a
+        // queue would count a message as delivered while it only waits here.
         if self.handlers.commands.node.supervisor.is_held() {
             return;
         }
@@ -77,8 +78,8 @@ impl Intake<'_> {
         }
     }
 
-    /// The lane that tracks the progress of one `part` of the inbox, such as a partition. Without a part, it is the
-    /// lane of the source as a whole.
+    /// The [`Lane`] that tracks the outages and the backlog of one `part` of the inbox, such as a partition. With
+    /// `None`, it tracks the source as a whole.
     pub(super) fn lane(&self, part: Option<&str>) -> Lane {
         let inbox = self.target.inbox.name;
         let name = match part {

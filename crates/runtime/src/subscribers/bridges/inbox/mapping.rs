@@ -28,7 +28,7 @@ const NO_BODY: &str = "it has no type and no body, like a tombstone; take it wit
 pub(super) const HAS_PASSWORD: &str = "the command of the next message has a `Password`, which an inbox cannot keep off the \
                                        disk; the producer of the message must send a hash of the password";
 
-/// [`HAS_PASSWORD`] as a type, so that it can be told from the program's errors in a [`MapError`].
+/// [`HAS_PASSWORD`] as a type, so that it can be distinguished from the program's own errors inside a [`MapError`].
 #[derive(Debug, thiserror::Error)]
 #[error("{HAS_PASSWORD}")]
 struct HasPassword;
@@ -51,7 +51,7 @@ enum MappingKind {
     Custom,
 }
 
-/// Reads the command of a message, and encodes it. Returns none if the message is not for this mapping.
+/// Reads the command of a message, and encodes it. Returns `None` if the message is not for this mapping.
 type MapMessage = dyn Fn(&Inbox, &NodeContext, &BrokerMessage) -> Result<Option<EncodedCommand>, MapError>
     + Send
     + Sync;
@@ -100,7 +100,8 @@ impl CommandMapping {
         matches!(self.kind, MappingKind::Custom)
     }
 
-    /// Runs the mapping on `message`. An error or a panic of the program becomes the text for a dead letter.
+    /// Runs the mapping on `message`. An error or a panic in the program's function becomes the error text of a dead
+    /// letter.
     fn apply(
         &self,
         inbox: &Inbox,
@@ -111,7 +112,7 @@ impl CommandMapping {
             .unwrap_or_else(|panic| Err(format!("panicked: {}", panic_message(&*panic)).into()));
 
         mapped.map_err(|error| {
-            // The intake recognizes this error by its exact text, so it gets no prefix.
+            // `Intake::take` recognizes this error by its exact text, so it gets no prefix.
             if error.is::<HasPassword>() {
                 return error.to_string();
             }
@@ -123,23 +124,25 @@ impl CommandMapping {
 }
 
 impl Inbox {
-    /// Maps `message` to its command. Returns none if the inbox ignores the message. An error is the text for the dead
-    /// letter of the message.
+    /// Maps `message` to its command. Returns `None` if the inbox ignores the message. An error is the text for the
+    /// dead letter of the message.
     pub(super) fn command_of(
         &self,
         node: &NodeContext,
         message: &BrokerMessage,
     ) -> Result<Option<EncodedCommand>, String> {
-        // A CloudEvent in structured mode has its attributes in the body, and the intake has already unpacked each
-        // valid one. An invalid one fails even with `ignore_others`, since its type is unknown.
+        // A structured CloudEvent has its attributes in the body. `Intake::take` has already unpacked it if it is
+        // valid, so this one is invalid. Fail even with `ignore_others`: its type is unknown, so it might be a message
+        // that the inbox wants.
         if message.is_structured() {
             return Err(
                 "it is a structured CloudEvent, but not a single valid one in JSON".to_owned()
             );
         }
 
-        // A message without a type may be a structured CloudEvent that lacks its content type. If that were not
-        // unpacked, an inbox with a single command could decode the envelope of any event as this command.
+        // If the message has no type, try to unpack it as a structured CloudEvent that merely lacks its content type.
+        // Otherwise an inbox with a single command, which accepts untyped messages, could decode the envelope of any
+        // CloudEvent as that command.
         let unpacked =
             if type_of(message).is_none() { message.to_binary_mode_by_body() } else { None };
         let typed_message = unpacked.as_ref().unwrap_or(message);
@@ -188,7 +191,7 @@ impl Inbox {
         mapped
     }
 
-    /// The key for the saga that the command of `message` may begin; none if the saga gets a generated key.
+    /// The key for the saga that the command of `message` may begin; `None` if the saga gets a generated key.
     pub(super) fn saga_key_of<'m>(&self, message: &'m BrokerMessage) -> Option<&'m str> {
         if self.has_saga_keys { message.key.as_deref() } else { None }
     }
@@ -209,7 +212,8 @@ impl Inbox {
 /// Validates and encodes the command of a message.
 fn encode<C: Command>(command: &C) -> Result<EncodedCommand, MapError> {
     EncodedCommand::of(command).map_err(|fault| {
-        // Encoding again with blank passwords shows whether the command has a password.
+        // Find out whether a `Password` field has caused the failure: encode again with the passwords blanked, which
+        // reports whether there were any.
         let (_, fields) = with_blank_passwords(|| encoded::<C::Format, _>(command));
         if fields.has_password { HasPassword.into() } else { fault.message().into() }
     })
@@ -232,7 +236,7 @@ fn decode<C: Command>(message: &BrokerMessage) -> Result<C, MapError> {
         return Ok(message.json()?);
     };
 
-    // An upcaster reads the command's own format, which need not be JSON.
+    // Convert the JSON body to the command's own format, which need not be JSON, since the upcaster reads that.
     let body = message.json::<serde_json::Value>()?;
     let payload = encoded::<C::Format, _>(&body)?;
     Ok(upcast(&payload)?)

@@ -1,4 +1,5 @@
-//! Runs the command of an inbox's message, and commits it in one effect with the offset or the key of the message.
+//! Runs the command of an inbox's message. The same effect records that the message is done, by storing its idempotency
+//! key or the next offset of its partition.
 //!
 //! A handler with a `Tx` runs at once, and the writes of the inbox join the handler's effect. Any other command, such
 //! as a saga, is recorded as a send, which the scheduler runs later.
@@ -20,7 +21,7 @@ const LOG_TARGET: &str = "catga_runtime::read::bridge::execution";
 pub(super) struct MessageEffect<'a> {
     pub(super) handlers: &'a Handlers,
     pub(super) context: &'a Context,
-    /// The seed for the ids of the command's sends.
+    /// The text from which the ids of the command's sends derive.
     pub(super) origin: &'a str,
     /// The idempotency key of the message, and the hashes that are recorded with it.
     pub(super) key: Option<(IdempotencyKey, PayloadHashes)>,
@@ -40,7 +41,7 @@ impl MessageEffect<'_> {
 
         let Self { handlers, context, origin, key, writes, .. } = self;
         let writes_for_answer = |answer| {
-            // A rejection ends the message, as a reply does. No caller gets the answer, so it is logged.
+            // A rejected message is done, and is not retried. Log the rejection, since no caller receives it.
             if let StepResult::Rejection(error) = answer {
                 let command = &*command.name;
                 let rejection = (entry.rejection)(&error);
@@ -71,8 +72,8 @@ impl MessageEffect<'_> {
         let (key, hashes) = key.unzip();
         let hashes = hashes.unwrap_or_default();
 
-        // The call is marked as a job, because it is never retried under the same message id. A duplicate effect is
-        // rejected by the idempotency key, or by the conditions of the writes.
+        // Mark the call as a job: like a job, and unlike a caller's command, it is never retried under the same
+        // `MessageId`. A duplicate effect is rejected by the idempotency key, or by the conditions of the writes.
         let job = JoinedJob { origin, cause: None, writes: &|_| Ok(Writes::default()) };
         let mut call = commands.admission.admit("a message", &[], hashes, context).await?;
         call.key = key;
@@ -90,7 +91,8 @@ impl MessageEffect<'_> {
                 key: if is_saga { saga_key.map(str::to_owned) } else { None },
                 concurrency: None,
             }];
-            // The inbox remembers ids only for a limited time, so an earlier message may have had the same origin.
+            // Fail if the id of the send is already in use. The inbox remembers message ids only for a limited time, so
+            // an earlier message may have had the same id, and hence the same `origin`.
             check_unused(&*commands.node.journal, context, origin, &sends).await?;
 
             let sender = SendOrigin {

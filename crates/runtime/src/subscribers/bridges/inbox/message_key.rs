@@ -1,16 +1,18 @@
-//! Derives the idempotency key of a message, and tells a redelivery from another message with the same id.
+//! Derives the idempotency key of a message, and distinguishes a redelivery from a different message that reuses the
+//! id.
 //!
 //! The key derives from the id. With the key, an effect records two hashes of the message. If a later message has the
 //! same key and matching hashes, it is a duplicate and is skipped. If the hashes differ, it becomes a dead letter. The
 //! journal stores the keys and the hashes, so their derivation must never change.
 //!
-//! - The *payload hash* covers the body, and ignores all order in JSON. Earlier releases compare only this hash.
-//! - The *digest* covers the whole *content*: the type, the key and the body of the message.
+//! - The *payload hash* covers the body, and ignores the order of JSON fields and list elements. Earlier releases
+//!   compare only this hash.
+//! - The *digest* covers the whole *content*: the type, the key (`BrokerMessage::key`) and the body of the message.
 //!
-//! A function of [`Inbox::map`] may also read headers, so two messages with one content can have different commands.
-//! In such an inbox the digest has two halves: the content hashed with the headers, and the content hashed with the
-//! command. One equal half proves a duplicate. The other half may differ, since a producer may add headers to a retry,
-//! and the function may read a clock.
+//! A function of [`Inbox::map`] may also read headers, so two messages with the same content can map to different
+//! commands. In such an inbox the digest has two halves: the content hashed with the headers, and the content hashed
+//! with the command. A message is a duplicate if either half matches. The other half may differ: a producer may add
+//! headers when it retries, and the function may put the current time into the command.
 
 use catga_broker::{BrokerMessage, bytes_of};
 use catga_core::{EncodedCommand, Fault, MessageId};
@@ -50,7 +52,7 @@ const LOW_HALF: u64 = u32::MAX as u64;
 /// The idempotency key of a message, and the hashes of the message.
 pub(super) struct MessageKey {
     key: IdempotencyKey,
-    /// The hash of the body, without any order.
+    /// The hash of the body, which ignores the order of JSON fields and list elements.
     payload_hash: u64,
     content_hash: u64,
     /// The digest with two halves: the high half covers the headers, and the low half the command.
@@ -85,14 +87,14 @@ enum ListOrder {
 }
 
 impl Inbox {
-    /// The scope of this inbox's idempotency keys. It cannot collide with the scope of a caller, which always contains
-    /// a line break.
+    /// The scope of this inbox's idempotency keys. It cannot collide with the scope of a caller's key, which always
+    /// contains a line break while this one does not.
     pub(super) fn key_scope(&self) -> String {
         self.stream().to_string()
     }
 
-    /// The idempotency key of `message`; none if it has no id, or the inbox does not deduplicate. `command` is none if
-    /// the mapping of the message has failed.
+    /// The idempotency key of `message`; `None` if it has no id, or the inbox does not deduplicate. `command` is `None`
+    /// if the mapping of the message has failed.
     pub(super) fn message_key(
         &self,
         message: &BrokerMessage,
@@ -113,7 +115,7 @@ impl Inbox {
 }
 
 impl MessageKey {
-    /// Returns none if `message` has no id, or a blank one.
+    /// Returns `None` if `message` has no id, or a blank one.
     fn of(
         scope: String,
         message: &BrokerMessage,
@@ -134,8 +136,9 @@ impl MessageKey {
         let half = |hash: u64| xxh3_64_with_seed(&hash.to_le_bytes(), content_hash) & LOW_HALF;
         let split_digest = (half(headers_hash) << 32) | half(command_hash);
 
-        // Earlier builds compare a recorded digest with the content hash, and do not understand halves. So the digest
-        // is split only where headers can matter.
+        // Earlier builds compare a recorded digest with the content hash, and do not understand halves. So record the
+        // split digest only if headers may affect the command: the inbox has a custom mapping, and the message does not
+        // come from an outbox.
         let headers_matter = has_custom_mapping && !is_from_outbox(message);
         let digest = if headers_matter { split_digest } else { content_hash };
         Some(Self { key, payload_hash, content_hash, split_digest, digest })
@@ -143,8 +146,8 @@ impl MessageKey {
 
     /// True if an earlier release has recorded `message`, either as a command or as a dead letter.
     ///
-    /// Such a release replaced invalid UTF-8 in the source and the id, and so may have used another key. Of the content
-    /// it hashed only the body, without any order.
+    /// Such a release replaced invalid UTF-8 in the source and the id, and so may have used another key. It also hashed
+    /// only the body, ignoring the order of JSON fields and list elements.
     pub(super) async fn is_recorded_by_earlier_release(
         journal: &dyn Journal,
         scope: String,
@@ -160,7 +163,7 @@ impl MessageKey {
 
         let mut seen = earlier.look_up(journal).await?;
         if matches!(seen, Seen::WithOtherContent) {
-            // The first lookup has changed the key to that of the message's dead letter.
+            // The first lookup has changed `earlier` to the key for the message's dead letter. Look that up too.
             seen = earlier.look_up(journal).await?;
         }
         Ok(matches!(seen, Seen::Before))
@@ -184,7 +187,8 @@ impl MessageKey {
             return Ok(Seen::Before);
         }
 
-        // Those builds have also derived the key of a dead letter from the content hash.
+        // Check whether an earlier build has already made this message a dead letter. Some builds derived the dead
+        // letter's key from the content hash, and not from the payload hash.
         let former_dead_letter_key = IdempotencyKey {
             scope: self.key.scope.clone(),
             key: self.dead_letter_key(self.content_hash),
@@ -199,7 +203,8 @@ impl MessageKey {
 
     /// True if the digest `recorded` belongs to this message.
     fn matches_digest(&self, recorded: u64) -> bool {
-        // Zero means that an earlier release has recorded no digest.
+        // Zero means that an earlier release has recorded the message without a digest, which counts as a match.
+        // `for_effect` therefore records a digest of zero as 1.
         if recorded == 0 || recorded == self.content_hash.max(1) {
             return true;
         }
@@ -219,7 +224,7 @@ impl MessageKey {
         Ok(matches!(journal.lookup_key(key, self.content_hash)?, Lookup::Known { .. }))
     }
 
-    /// The key for the dead letter of a message with this `hash`, whose id another message has used.
+    /// The key for the dead letter of a message that reuses another message's id. `hash` is a hash of the new message.
     fn dead_letter_key(&self, hash: u64) -> String {
         derived_key(&format!("{}/{:x}", self.key.key, hash))
     }
@@ -231,7 +236,7 @@ impl MessageKey {
 
     /// The key and the hashes that the effect of the message records.
     pub(super) fn for_effect(&self) -> (IdempotencyKey, PayloadHashes) {
-        // A digest of zero would mean that there is none.
+        // Avoid zero, which stands for "no digest".
         let hashes = PayloadHashes { exact: self.payload_hash, digest: self.digest.max(1) };
         (self.key.clone(), hashes)
     }
@@ -246,8 +251,9 @@ fn idempotency_key(scope: String, source: &str, id: &str) -> IdempotencyKey {
 /// Hashes the type, the key and the body of `message`. If it has no type, its route and the name of its command stand
 /// in for the type.
 fn content_hash(message: &BrokerMessage, command_name: Option<&str>) -> u64 {
-    // After a failover, an outbox may publish an event again with the elements of a set in another order. Ignoring the
-    // order is safe there, since the id of such a message already proves its content.
+    // Ignore the order of lists in an outbox's message: after a failover, the outbox may publish an event again with
+    // the elements of a set in another order. That is safe, since the id of such a message is itself a hash of the
+    // event.
     let list_order = if is_from_outbox(message) { ListOrder::Ignored } else { ListOrder::Hashed };
     let mut hash =
         body_hash(&message.body, list_order).wrapping_add(long_numbers_hash(&message.body));

@@ -1,5 +1,5 @@
-//! Finds the partitions of a topic in which another inbox has read further, so that a renamed inbox runs no message
-//! again.
+//! Finds the partitions of a topic in which another inbox has read further, so that a renamed inbox does not run the
+//! same messages again.
 //!
 //! Offsets are stored under the name of the inbox. If `orders` is renamed to `orders-in`, the new name has no offsets,
 //! and would read the topic again. The node notices that `orders` is ahead, and pauses `orders-in`. An operator's
@@ -19,8 +19,8 @@ use crate::subscribers::is_settled;
 /// The maximum number of records in one read.
 const PAGE: usize = 128;
 
-/// The topic that an inbox reads, and the commands that it runs. The journal stores this, so that an inbox can tell
-/// whether another name may be its former one. Earlier builds have not stored it.
+/// The topic that an inbox reads, and the commands that it runs. The journal stores this for each inbox, so that a
+/// seemingly new inbox can tell whether it may be a renamed one. Earlier builds have not stored it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct TakenTopic {
     /// The name of the topic, without the addresses of its brokers.
@@ -34,8 +34,8 @@ pub(crate) struct TakenTopic {
 /// The result of [`Inbox::offsets_ahead`].
 #[derive(Default)]
 pub(crate) struct OffsetsAhead {
-    /// The writes that give this inbox the other inbox's position in each partition where the other one is ahead. They
-    /// are empty if there is no such partition.
+    /// The writes that copy the other inbox's positions to this inbox, for each partition in which the other is ahead.
+    /// Empty if there is no such partition.
     pub(crate) writes: Writes,
     /// True if this inbox has no offsets yet.
     pub(crate) is_new: bool,
@@ -56,7 +56,7 @@ impl TakenTopic {
 }
 
 impl Inbox {
-    /// Describes what this inbox takes from its topic; none if its source is a queue.
+    /// Describes what this inbox takes from its topic; `None` if its source is a queue.
     pub(crate) fn topic(&self) -> Option<TakenTopic> {
         let Source::Topic(topic) = &self.source else { return None };
         let mut name = topic.to_string();
@@ -92,8 +92,9 @@ impl Inbox {
                 continue;
             }
 
-            // A halt is copied only while its notice is open. The copy is written by another effect than the notice,
-            // so it must say where the notice is.
+            // A halted partition waits until an operator retries or discards its *notice*, a dead letter. Copy the halt
+            // only if that has not happened yet. Store the notice's offset too: by default the notice is looked for in
+            // the effect that wrote the record, and the copy is written by a later effect.
             let StoredPartition { written_at, mut record } = of_other;
             let notice_at = record.notice_at(written_at);
             record.is_halted = record.is_halted && !is_settled(journal, other, notice_at).await?;
@@ -112,7 +113,8 @@ impl StoredPartition {
         if self.record.halts == other.record.halts {
             self.record.offset > other.record.offset
         } else {
-            // Offsets from before and after a halt cannot be compared, so the later write wins.
+            // A halt means that the partition's messages have changed, so offsets from before and after it cannot be
+            // compared. The record that was written later counts as ahead.
             self.written_at > other.written_at
         }
     }
@@ -123,7 +125,7 @@ fn key_prefix(inbox: &str) -> String {
     format!("{}/", Inbox::stream_of(inbox).as_str())
 }
 
-/// Reads all partition records of `inbox`. Each is listed under the rest of its key, after the [`key_prefix`].
+/// Reads all partition records of `inbox`. The map's keys are the records' keys without the [`key_prefix`].
 async fn read_partitions(
     journal: &dyn Journal,
     inbox: &str,

@@ -1,8 +1,8 @@
 //! Reads one partition of a topic for an inbox, from the position that the journal has recorded.
 //!
-//! That position is a [`Bookmark`]: an offset, and a proof by which the adapter recognizes the message before it. The
-//! effect of each message also records the next bookmark, on condition that the partition's record is unchanged. So no
-//! message takes effect twice, even if two nodes act as the owner of the inbox.
+//! That position is a [`Bookmark`]: an offset, and a *proof*, which is a number by which the adapter recognizes the
+//! message before that offset. The effect of each message also records the next bookmark, on condition that the
+//! partition's record is unchanged. So no message takes effect twice, even if two nodes run the inbox at once.
 //!
 //! | from    | when                                                               | to                       |
 //! |---------|--------------------------------------------------------------------|--------------------------|
@@ -12,7 +12,8 @@
 //! | reading | the partition does not match the bookmark, several times in a row  | halted                   |
 //! | halted  | an operator retries or discards the dead letter about the mismatch | reading                  |
 //!
-//! The child module [`mismatches`] handles a partition that has lost messages, or has other messages than before.
+//! The child module [`mismatches`] handles a partition that has lost messages, or whose messages have changed. It
+//! reports both with a *notice*, which operators see as a dead letter.
 
 mod mismatches;
 
@@ -37,7 +38,8 @@ use crate::command::stored::read;
 use crate::subscribers::bridges::with_call_timeout;
 use crate::subscribers::is_settled;
 
-/// The least time between two commits that only pass ignored messages, so that not each of them costs an effect.
+/// An inbox may ignore messages for which it has no command. While it does, the bookmark is committed only at this
+/// interval, instead of once for each message.
 const IGNORED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often the broker is asked for the backlog while one message takes long.
@@ -55,10 +57,11 @@ pub(super) struct PartitionIntake<'a> {
     partition: String,
     /// The key of the partition's record.
     key: StreamName,
-    /// The offset in the journal of the record's last write; none if there is no record yet.
+    /// The offset in the journal of the record's last write; `None` if there is no record yet.
     written_at: Option<Offset>,
     /// Where reading goes on.
     bookmark: Bookmark,
+    /// Bookmarks that the inbox has given up, for example while its address led to the wrong brokers.
     former_bookmarks: FormerBookmarks,
     /// How often the partition was halted.
     halts: u32,
@@ -70,7 +73,7 @@ pub(super) struct PartitionIntake<'a> {
     removal_notice_at: Option<Offset>,
 }
 
-/// Whether a write of the partition's record lets the inbox read on.
+/// The state to store in the partition's record: whether the inbox reads on, or waits for an operator.
 #[derive(Clone, Copy)]
 enum PartitionState {
     Reading,
@@ -134,8 +137,9 @@ impl<'a> PartitionIntake<'a> {
             };
 
             match reading.transpose()? {
-                // If the bookmark has no proof, the adapter cannot notice that its address leads to the former brokers
-                // again. So this entry may be a message that has already taken effect.
+                // The address may lead back to brokers that the inbox has read before, so this entry may already have
+                // taken effect. The adapter cannot notice that if the bookmark has no proof. So check the former
+                // bookmarks first, and start over if one of them matches.
                 Some(Reading::Entry(..))
                     if !is_proven(self.bookmark) && self.return_to_former_bookmark().await? =>
                 {
@@ -150,8 +154,8 @@ impl<'a> PartitionIntake<'a> {
                 Some(Reading::Passed(after)) => self.record(after).await?,
                 // `Reading` is non-exhaustive.
                 Some(_) => {}
-                // Nothing has followed the ignored messages. The bookmark must be recorded all the same, or they would
-                // count as lost once the broker removes them.
+                // Timeout: nothing has followed the ignored messages. Record the bookmark now, or they would be
+                // reported as lost once the broker removes them.
                 None => self.record(self.bookmark).await?,
             }
         }
@@ -160,7 +164,7 @@ impl<'a> PartitionIntake<'a> {
     /// Loads the partition's record from the journal, and waits while the partition is halted.
     async fn load(&mut self) -> Result<(), Interruption> {
         let journal = &*self.intake.handlers.commands.node.journal;
-        // The last write of the record whose notice is known to be retried or discarded.
+        // Set once an operator has retried or discarded the notice: the record's `written_at` as last read.
         let mut settled_write = None;
         loop {
             let (written_at, record) = read::<PartitionRecord>(journal, &self.key).await?.unzip();
@@ -172,7 +176,8 @@ impl<'a> PartitionIntake<'a> {
             self.has_unrecorded_bookmark = false;
             self.topic.recorded(&self.partition, record.offset);
 
-            // A discard does not write the record. It stays marked as halted, and has the offset at which to go on.
+            // Tell a discard from a retry: only a retry rewrites the record. After a discard, the record still says
+            // "halted", but has the offset at which to go on.
             let is_discarded = settled_write == written_at;
             if !record.is_halted || is_discarded {
                 return Ok(());
@@ -210,7 +215,8 @@ impl<'a> PartitionIntake<'a> {
             MessageOutcome::Ignored if host.now() < self.no_commit_until => {
                 self.bookmark = after;
                 self.has_unrecorded_bookmark = true;
-                // Nothing else is awaited here, so a long run of ignored messages could starve other tasks.
+                // Yield, since nothing else is awaited here, and a long run of ignored messages could starve other
+                // tasks.
                 yield_now().await;
             }
             MessageOutcome::Ignored | MessageOutcome::Duplicate => {
@@ -286,7 +292,7 @@ impl<'a> PartitionIntake<'a> {
         record.writes(self.key.clone(), self.written_at)
     }
 
-    /// True if an operator has retried or discarded the notice that the journal has at `notice_at`, or if there is no
+    /// True if an operator has retried or discarded the notice at the journal offset `notice_at`, or if there is no
     /// notice.
     async fn is_notice_settled(&self, notice_at: Option<Offset>) -> Result<bool, Interruption> {
         let Some(notice_at) = notice_at else { return Ok(true) };

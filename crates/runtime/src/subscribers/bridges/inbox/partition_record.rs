@@ -1,7 +1,11 @@
 //! The record in which the journal stores how far an inbox has read in one partition of a topic.
 //!
-//! The record is always written on condition that it is unchanged. So of two nodes that both act as the owner of the
-//! inbox, only one can move the offset.
+//! The record is always written on condition that it is unchanged. So if two nodes run the inbox at once, only one can
+//! move the offset.
+//!
+//! A *notice* is a dead letter about a whole partition. It says that the broker has removed unread messages, or that
+//! the partition no longer has the messages that the inbox has read. The second kind *halts* the partition. This file
+//! also builds the writes for an operator's retry of a notice.
 
 use catga_broker::Unavailable;
 use catga_core::{Fault, Offset, StreamName};
@@ -28,14 +32,16 @@ pub(super) struct PartitionRecord {
     /// How often the partition was halted.
     #[prost(uint32, tag = "4")]
     pub(super) halts: u32,
-    /// The offset in the journal of the notice that halts the partition. Normally the effect that wrote this record has
-    /// the notice, and the field is none. It is set if a handover has copied the record from another inbox.
+    /// The offset in the journal of the notice that halts the partition. Normally `None`, which means that the notice
+    /// is in the effect that wrote this record. It is set if `subscribers hand-over` has copied the record from another
+    /// inbox.
     #[prost(uint64, optional, tag = "5")]
     pub(super) notice: Option<u64>,
-    /// The offsets of the [former bookmarks](super::former_bookmarks).
+    /// The offsets of the [former bookmarks](super::former_bookmarks): positions that the inbox gave up when it found
+    /// other messages in the partition. It may have to return to one, as after a wrong broker address is corrected.
     #[prost(uint64, repeated, packed = "false", tag = "6")]
     pub(super) former_offsets: Vec<u64>,
-    /// The proofs of the former bookmarks, in the same order.
+    /// The `proof` of each former bookmark, in the same order.
     #[prost(fixed64, repeated, packed = "false", tag = "7")]
     pub(super) former_proofs: Vec<u64>,
 }
@@ -48,7 +54,7 @@ impl PartitionRecord {
     }
 
     /// The writes that store this record under `key`, on condition that the key was last written at `written_at`. With
-    /// none, the condition is that the key has no record.
+    /// `None`, the condition is that the key has no record.
     pub(super) fn writes(&self, key: StreamName, written_at: Option<Offset>) -> Writes {
         let mut writes = Writes::default();
         writes.require(key.clone(), written_at);
@@ -73,7 +79,8 @@ impl PartitionNotice {
         let stored = read::<PartitionRecord>(journal, &key).await?;
         let halted_by_this_notice =
             stored.filter(|(written_at, record)| record.notice_at(*written_at) == notice_at);
-        // If the inbox has read on since the notice, the writes get an outdated condition, and the retry fails.
+        // If the inbox has read on since the notice, the retry must fail. To that end, require that the record was last
+        // written at `notice_at`, which is no longer true.
         let (written_at, mut record) =
             halted_by_this_notice.unwrap_or((notice_at, PartitionRecord::default()));
 

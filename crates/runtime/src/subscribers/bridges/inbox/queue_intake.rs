@@ -1,7 +1,8 @@
 //! Reads a queue for an inbox: takes one message at a time, and acknowledges it once its effect is recorded.
 //!
 //! If the acknowledgement is lost, the broker delivers the message again. The inbox then recognizes the id as a
-//! duplicate, and only acknowledges the message.
+//! duplicate, and only acknowledges the message. A message without an id takes effect again, and becomes a dead letter
+//! if it keeps coming back.
 
 use std::convert::Infallible;
 
@@ -29,7 +30,7 @@ impl Intake<'_> {
     /// Takes the messages of `queue`, and reconnects after each failure, until this node no longer owns the inbox.
     pub(super) async fn take_queue(&self, queue: &dyn Queue) {
         let mut connection = Connection::new(self, None);
-        // This outlives each connection, since an unacknowledged message comes again on the next one.
+        // Keep this across connections, since an unacknowledged message comes again on the next one.
         let mut unacknowledged = Unacknowledged::default();
         while let Err(Interruption::Failed(error)) =
             self.consume(queue, &mut connection, &mut unacknowledged).await
@@ -50,7 +51,8 @@ impl Intake<'_> {
         let mut deliveries = connection.open(queue.consume()).await?;
         let work = &connection.lane.work;
         loop {
-            // A queue does not report its backlog, so the inbox can count as stalled only while it has a message.
+            // Tell the supervisor that work is waiting only while a message is in progress, since a queue does not
+            // report its backlog. An idle inbox then does not count as stalled.
             work.set_waiting(false);
             let Delivery { message, acknowledge } = connection.next(&mut deliveries).await?;
             work.set_waiting(true);

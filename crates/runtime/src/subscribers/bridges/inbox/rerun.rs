@@ -1,8 +1,8 @@
 //! Runs the message of an inbox's dead letter again, when an operator retries it.
 //!
 //! The ids of a command's sends and sagas derive from a seed, its *origin*. A retry uses the origin that the message
-//! had at its first attempt. After a restore the source may deliver that message once more, and external systems must
-//! then get the same idempotency keys as from the retry.
+//! had at its first attempt. That matters if a restore loses the retry and the source delivers the message once more:
+//! both runs must give external systems the same idempotency keys.
 
 use catga_broker::{BrokerMessage, Source};
 use catga_core::{EncodedCommand, Fault, NO_CONTEXT, Offset, RecordedEvent};
@@ -25,7 +25,7 @@ pub(super) struct DeadLetterRerun<'a> {
     pub(super) handlers: &'a Handlers,
     /// The event that keeps the failed message.
     pub(super) event: &'a RecordedEvent,
-    /// The origin to use if that of the first attempt is unknown, or if another message has used it.
+    /// The origin to use if the first attempt's origin is unknown, or if another message has used it.
     pub(super) fallback_origin: &'a str,
 }
 
@@ -39,7 +39,8 @@ impl DeadLetterRerun<'_> {
 
         match (failed.message, failed.partition) {
             (Some(message), _) => {
-                // An earlier release has kept the message without the attributes that this call finds in its headers.
+                // Read CloudEvents attributes from headers whose prefix is meant for another kind of broker. The
+                // message may have been stored by an earlier release, which did not read them.
                 let message = message.with_attributes_of_other_bindings().unwrap_or(message);
                 let mapped =
                     inbox.command_of(&commands.node, &message).map_err(WorkError::plain)?;
@@ -50,7 +51,7 @@ impl DeadLetterRerun<'_> {
                         handlers: self.handlers,
                         context: &inbox.context_of(&message),
                         origin: self.fallback_origin,
-                        // The effect that kept the failed message has already recorded its key.
+                        // The idempotency key was already recorded with the failed message.
                         key: None,
                         saga_key: inbox.saga_key_of(&message),
                         writes,
@@ -80,10 +81,10 @@ impl DeadLetterRerun<'_> {
             .ok_or_else(|| WorkError::plain("the inbox has read on in the partition; discard this"))
     }
 
-    /// Derives the origin that `message` had at its first attempt, for the dead letter of an earlier build, which has
-    /// not stored it. `error` is the stored error of the message.
+    /// Reconstructs the origin that `message` had at its first attempt. This is for dead letters from earlier builds,
+    /// which did not store the origin. `error` is the stored error of the message.
     ///
-    /// Returns none if that origin was random, or belongs to another message with the same id.
+    /// Returns `None` if that origin was random, or belongs to another message with the same id.
     async fn derive_first_origin(
         &self,
         message: &BrokerMessage,
@@ -100,8 +101,9 @@ impl DeadLetterRerun<'_> {
             return Ok(Some(origin(key.as_str())));
         }
 
-        // Without a key, only the message of a topic has a stable origin. Its error begins with its partition and
-        // offset.
+        // Without an idempotency key, the origin is reproducible only for a message from a topic. It derives from the
+        // message's partition and offset, and from the number of earlier halts. The stored error begins with that
+        // partition and offset.
         if !matches!(self.inbox.source, Source::Topic(_)) {
             return Ok(None);
         }
@@ -135,10 +137,12 @@ async fn run_with_first_origin(
     effect.run(command).await
 }
 
-/// How often `partition` had been halted when `event` recorded its failed message.
+/// How often `partition` had been halted when `event` recorded its failed message. An inbox *halts* a partition that no
+/// longer has the messages that the inbox has read.
 ///
-/// The notices of earlier halts may be forgotten, but those after an open dead letter are not. So this finds the next
-/// halt, and subtracts one from its number.
+/// Each halt records a numbered notice in the stream of `event`. Earlier notices may be forgotten, but retention keeps
+/// those after an open dead letter. So this finds the first halt after `event`, and subtracts one from its number. If
+/// there is no such halt, the current count is the answer.
 async fn halts_before(
     journal: &dyn Journal,
     event: &RecordedEvent,

@@ -1,9 +1,9 @@
-//! Stops an inbox after the program's own database has gone back in time, until an operator runs `resume`.
+//! *Holds* (stops) an inbox after the program's own database has gone back in time, until an operator runs `resume`.
 //!
 //! This concerns a database that also stores the journal. If it is restored or loses commits, the running nodes write
 //! the lost records of the journal back. That is a *write-back*, and the database keeps a note of the last one. The
-//! program's own tables stay as they were restored, so their sequences repeat numbers. A new `order-11` would then join
-//! the ended saga of a lost `order-11`.
+//! program's own tables stay as they were restored, so their sequences repeat numbers. A new row could then get the key
+//! `order-11` of a lost row. It would be taken for a retry of that row's ended saga, and begin no saga of its own.
 //!
 //! | from      | when                                                      | to       |
 //! |-----------|-----------------------------------------------------------|----------|
@@ -35,7 +35,7 @@ struct HoldRecord {
     /// The note of the last [write-back](CommandTable::last_write_back) that the inbox has seen.
     #[prost(string, tag = "1")]
     write_back: String,
-    /// True if the inbox is held until the journal has a `resume` that is later than this record.
+    /// True if this record has stopped the inbox. The hold ends with the first `resume` after the record was written.
     #[prost(bool, tag = "2")]
     is_held: bool,
 }
@@ -45,9 +45,9 @@ struct HoldRecord {
 pub(super) struct RestoreHold<'a> {
     commands: &'a Commands,
     key: StreamName,
-    /// The offset in the journal of the record's last write; none until the inbox has first connected.
+    /// The offset in the journal of the record's last write; `None` until the inbox has first connected.
     written_at: Option<Offset>,
-    /// The note that the record has; none until the inbox has first connected.
+    /// The `write_back` of the stored record; `None` until the inbox has first connected.
     seen_write_back: Option<String>,
 }
 
@@ -90,8 +90,9 @@ impl<'a> RestoreHold<'a> {
         // A new inbox has lost no rows in an earlier restore, so it treats the current note as seen.
         let seen = self.seen_write_back.take().unwrap_or(current);
 
-        // Just after a restore, perhaps no node has noticed the loss yet, and the note is still the old one. A write to
-        // the journal counts only after the write-back, so the note that is read after this write is up to date.
+        // Write to the journal, and then read the note again. Just after a restore, the note may still be the old one,
+        // because no node has noticed the loss yet. A write to the journal counts only after the write-back, so the
+        // second read is up to date.
         self.write(HoldRecord { write_back: seen.clone(), is_held: false }).await?;
         let last = table.last_write_back(consumer).await?.unwrap_or_default();
 
@@ -104,7 +105,7 @@ impl<'a> RestoreHold<'a> {
         Err(Unavailable::new(HELD))
     }
 
-    /// Writes `record`. Fails if another owner of the inbox has changed the stored record.
+    /// Writes `record`. Fails if another node that runs the inbox has changed the stored record.
     async fn write(&mut self, record: HoldRecord) -> Result<(), Unavailable> {
         let mut writes = Writes::default();
         writes.require(self.key.clone(), self.written_at);

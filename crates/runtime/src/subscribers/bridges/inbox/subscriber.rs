@@ -1,8 +1,9 @@
-//! The side of an inbox that is a subscriber: it runs the intake, and manages the dead letters of failed messages.
+//! The side of an inbox that is a subscriber: it runs the *intake*, which reads the source, and manages the dead
+//! letters of failed messages.
 //!
 //! The dead letters of subscribers are events, but an inbox fails on messages. So the intake records each message that
-//! it cannot run as a [`FailedMessage`] event, in one effect with the offset or the key of the message. The inbox
-//! subscribes to these events, and makes each one a dead letter. Operators then retry or discard it like any other.
+//! it cannot run as a [`FailedMessage`] event, in the effect that marks the message as done. The inbox subscribes to
+//! these events, and makes each one a dead letter. Operators then retry or discard it like any other.
 //!
 //! A failed message is *settled* once it is retried with success, or discarded. When all failed messages in the inbox's
 //! stream are settled, the journal may forget them.
@@ -35,8 +36,8 @@ use crate::subscribers::{PAGE, SIGNALLED};
 /// The name of the event that marks all earlier failed messages of its stream as settled, so that they are forgotten.
 const SETTLED: &str = "catga.inbox.settled";
 
-/// Runs the intake of an inbox beside `epoch`, the future that runs the subscriber while this node owns it. Returns why
-/// the epoch has ended, once the intake has stopped too.
+/// Runs the intake of an inbox concurrently with `epoch`, the subscriber's main loop. The epoch lasts for as long as
+/// this node runs (*owns*) the inbox. Returns why the epoch has ended, once the intake has stopped too.
 ///
 /// The epoch signals `names_checked` when it has a cursor, and has checked the inbox against its possible former names.
 pub(crate) async fn run_with_intake(
@@ -50,8 +51,9 @@ pub(crate) async fn run_with_intake(
 
     let intake = async {
         let ready = async {
-            // An earlier start could record a failed message before the point at which the cursor begins. It could also
-            // run messages again that the inbox has already taken under a former name.
+            // Wait for the signal. Before the cursor exists, the intake could record a failed message that the cursor
+            // would then skip. Before the names are checked, it could repeat messages that the inbox has already taken
+            // under a former name.
             names_checked.reach(SIGNALLED).await;
             target.handlers.wait().await
         };
@@ -80,7 +82,7 @@ pub(crate) async fn dead_letter_failed_message(
     event: &RecordedEvent,
 ) -> Result<(), StopReason> {
     let next = recorder.progress.after(EventPosition::of(event));
-    // The failed messages of all inboxes have the same event name. Those of other inboxes are passed.
+    // The failed messages of all inboxes have the same event name. Skip those of other inboxes.
     if event.meta.stream != target.inbox.stream() {
         recorder.advance(next);
         return Ok(());
@@ -114,13 +116,14 @@ pub(crate) async fn retry_failed_message(
     let run = Box::pin(rerun.run(writes));
     let attempt = owner.work.attempt(dead_letter_id, node.limits.attempt_timeout, run);
 
-    // An attempt with an unknown outcome can be treated as failed. Its effect and the next effect of this owner have
-    // the same condition on the cursor, so only one of them counts.
+    // Treat an attempt with an unknown outcome as failed. That is safe: its effect and this node's next effect both
+    // require that the cursor is unchanged, so only one of them counts.
     match race(owner.stopped(), attempt).await?.unwrap_or_else(|why| Err(why.into())) {
         Ok(offset) => recorder.adopt(offset, next),
         Err(error) => {
             let error = error.cleaned(&node.error_texts, watch);
-            // Only an unavailable journal or view is worth another attempt without a new request of an operator.
+            // Retry automatically only if the journal or a view was unavailable. After any other error, an operator
+            // must request the next retry.
             let error = if error.hints.is_node_outage() {
                 DeliveryError::Failed(error)
             } else {
@@ -181,7 +184,7 @@ pub(crate) async fn forget_settled(
 
 /// Returns the last failed message in `stream`, and the writes that let the journal forget it and all before it.
 ///
-/// Returns none if the journal cannot forget events, or if `stream` does not end with a failed message.
+/// Returns `None` if the journal cannot forget events, or if `stream` does not end with a failed message.
 async fn forgetting_writes(
     commands: &Commands,
     stream: &StreamName,
@@ -204,8 +207,8 @@ async fn forgetting_writes(
     Ok(Some((last_failed, writes)))
 }
 
-/// The writes that discard all failed messages of `inbox`, when an operator removes it. No node may be running the
-/// inbox. If the name belongs to another kind of subscriber, the writes are empty.
+/// The writes that discard all failed messages of `inbox`, when an operator removes it. Call this only while no node
+/// runs the inbox. If `inbox` names another kind of subscriber, the writes are empty.
 pub(crate) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writes, Fault> {
     let journal = &*commands.node.journal;
     let progress = match read_progress(journal, inbox).await {
@@ -216,7 +219,8 @@ pub(crate) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writ
     };
 
     let mut writes = Writes::default();
-    // After a handover, some dead letters are in the stream of the inbox's former name.
+    // Collect the streams to forget. If the inbox was renamed, some of its dead letters are in the stream of its former
+    // name.
     let mut streams = vec![Inbox::stream_of(inbox)];
     let dead_letters = progress.queue().failed().filter(|failed| failed.event_name == FAILED);
     let positions: Vec<_> = dead_letters.map(|failed| failed.position).collect();
@@ -238,8 +242,8 @@ pub(crate) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writ
     Ok(writes)
 }
 
-/// The dead letters that `inbox` has yet to make, of its failed messages after `cursor`. In a handover, the successor
-/// of the inbox adds them to its own queue.
+/// Builds dead letters for the failed messages after `cursor`, which `inbox` has not turned into dead letters yet. When
+/// `inbox` is handed over to a new name, the new inbox adds them to its own queue.
 pub(crate) async fn pending_dead_letters(
     journal: &dyn Journal,
     inbox: &str,
@@ -293,6 +297,7 @@ pub(crate) async fn is_settled(
         return Ok(false);
     };
     let position = EventPosition { offset, index: 0 };
-    // Until the cursor passes the event, the queue lacks it only because it is not a dead letter yet.
+    // Check the cursor too: an event after the cursor is also missing from the queue of dead letters, but only because
+    // it has not been added yet.
     Ok(progress.cursor.is_past(position) && progress.queue().get(position).is_none())
 }

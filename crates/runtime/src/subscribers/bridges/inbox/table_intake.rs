@@ -48,7 +48,8 @@ pub(crate) type TakeTable = for<'a> fn(&'a Intake<'a>, &'a dyn CommandTable) -> 
 pub(crate) struct TableIntake<'a> {
     pub(crate) intake: &'a Intake<'a>,
     pub(crate) table: &'a dyn CommandTable,
-    /// Finds the age of the oldest open saga, send or dead letter. Cleaning keeps the rows that such work may need.
+    /// Finds the age of the oldest open saga, send or dead letter. The deletion of old rows spares the rows that such
+    /// work may need.
     pub(crate) open_for: fn(&NodeContext) -> BoxFuture<'_, Result<Duration, Fault>>,
 }
 
@@ -94,13 +95,15 @@ impl TableIntake<'_> {
             return Err(error.into());
         }
 
-        // With the list of restores, the table can redeliver the acknowledged rows that a backup lacks.
+        // Tell the table from which backups the journal was restored. It can then deliver rows again that were
+        // acknowledged after a backup, and whose effects the restore has lost.
         let mut consumer = self.intake.target.inbox.consumer();
         consumer.incarnation = journal.incarnation();
         consumer.restores =
             restores.iter().map(|backup| (backup.incarnation, backup.offset.0)).collect();
 
-        // The hold is checked after connecting, so that no restore of the database is missed in between.
+        // A `RestoreHold` stops the inbox after a restore of the database. Check for a new restore only after
+        // connecting, so that none is missed between the check and the connection.
         let hold = RestoreHold::read(commands, consumer.inbox).await?;
         let rows = connection.open(self.table.rows(&consumer)).await?;
         connection.open(Box::pin(hold.check(self.table, &consumer))).await?;
@@ -183,8 +186,8 @@ impl TableIntake<'_> {
 
             let offset = match self.intake.take(&row.message, arrival).await? {
                 MessageOutcome::Recorded(offset) => offset,
-                // The acknowledgement needs an offset at or after the earlier effect of the row. The engine may know an
-                // id before `applied` includes its effect, so the node catches up first.
+                // The acknowledgement needs an offset at or after the effect that first recorded the row, so use the
+                // applied offset. Catch up first, since the engine may know an id before `applied` includes its effect.
                 MessageOutcome::Duplicate => {
                     let node = &self.intake.handlers.commands.node;
                     node.current_journal().await?.applied().get()

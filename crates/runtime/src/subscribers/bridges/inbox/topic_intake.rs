@@ -1,7 +1,8 @@
 //! Reads a topic for an inbox: lists its partitions, and runs a [`PartitionIntake`] for each of them.
 //!
 //! The partitions are read concurrently, and each in order. The list is fetched again from time to time, since a topic
-//! may get more partitions.
+//! may get more partitions. If a new inbox is not to begin at the oldest messages, this file also records its first
+//! offsets.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -29,8 +30,8 @@ impl Intake<'_> {
     /// Reads all partitions of `topic`, until this node no longer owns the inbox.
     pub(super) async fn take_topic(&self, topic: &dyn Topic) {
         let mut known_partitions = VecSet::new();
-        // A reader never fails. It returns a `Result` because the tasks of jobs do, so that both share one compiled
-        // copy of `FuturesUnordered`.
+        // A reader never fails. It returns a `Result` only to have the same type as the tasks of jobs, so that the
+        // binary contains one copy of `FuturesUnordered` for both.
         let mut readers = FuturesUnordered::<BoxFuture<'_, Result<(), Fault>>>::new();
         loop {
             let wait =
@@ -90,13 +91,15 @@ impl Intake<'_> {
         for partition in &partitions {
             let key = inbox.partition_key(partition);
             let record = read::<PartitionRecord>(&*commands.node.journal, &key).await;
-            // The inbox is not new. A partition without a record was added later, and is read from its beginning.
+            // If any partition has a record, the inbox is not new, so record nothing. A partition without a record was
+            // then added later, and is read from its beginning.
             if record.map_err(Unavailable::new)?.is_some() {
                 return Ok(partitions);
             }
         }
 
-        // One effect has all offsets. Otherwise a crash in between would make the rest look like added partitions.
+        // Record all offsets in one effect. Otherwise, after a crash in between, the partitions without a record would
+        // look newly added, and would be read from their beginning.
         let mut writes = Writes::default();
         for (partition, offset) in with_call_timeout(self.host(), fetch_starts).await? {
             let record = PartitionRecord { offset, ..PartitionRecord::default() };

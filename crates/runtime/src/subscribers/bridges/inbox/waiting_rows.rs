@@ -1,8 +1,8 @@
 //! Reports rows in the program's own database that this release cannot read, once they have waited for too long.
 //!
-//! During a rollout, a new replica may send a command that the replica with the inbox does not know yet. Such a row
-//! stays in the table until a newer release has the inbox. If it waits for longer than a rollout takes, its name may be
-//! misspelt, so the node's health gets a finding.
+//! During a rollout, an upgraded node may add a row with a new command, while the inbox still runs on an older release.
+//! The row stays in the table until a newer release runs the inbox. If it waits for longer than a rollout takes, the
+//! name of its command may be misspelt, so the node's health gets a finding.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -19,8 +19,8 @@ const LOG_TARGET: &str = "catga_runtime::read::bridge::waiting_rows";
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
-/// How many checks in a row may find waiting rows without a report. The third check logs the rows, and the fourth one
-/// causes the finding. By default that is after two minutes.
+/// How many checks in a row may find waiting rows without a report. The third check reports them to the supervisor,
+/// which logs them. The fourth reports them again, which causes the finding. By default that is after two minutes.
 const QUIET_CHECKS: u32 = 2;
 
 /// Checks the table for waiting rows at intervals, and reports them to the supervisor as an outage.
@@ -29,8 +29,8 @@ pub(super) async fn report_waiting_rows(
     table: &dyn CommandTable,
     consumer: &Consumer,
 ) -> Infallible {
-    // This work is not a lane of the inbox's monitor. Otherwise the inbox would have the status `Retrying`, although it
-    // takes all other rows.
+    // Report directly to the supervisor, and not through the inbox's `BridgeMonitor`. Otherwise the inbox would have
+    // the status `Retrying`, although it takes all other rows.
     let work = node.supervisor.work(WorkKind::Inbox, &format!("{}/waiting", consumer.inbox));
     let interval = node.limits.stall_wait.clamp(INTERVAL_MIN, INTERVAL_MAX);
 

@@ -18,7 +18,11 @@
 //! | `Unconfirmed` | the broker rejects the message                    | `Failed`      |
 //! | `Unconfirmed` | the broker is unavailable; the outbox reconnects  | `Unconfirmed` |
 //!
-//! Events leave the window at its front, so the cursor moves in the order of the journal.
+//! Events leave the window at its front, so the cursor moves in the order of the journal. For a confirmed event,
+//! `publish_window` calls `Recorder::advance`, which moves the cursor only in memory. `Recorder::commit` stores it in
+//! the journal, in the record `catga.subscriber/NAME/cursor`, where `NAME` is the outbox's name. The [`Recorder`]
+//! commits from time to time, and at once with a dead letter. After a failover, the next node continues at the stored
+//! cursor, and may repeat some messages.
 
 use std::collections::VecDeque;
 
@@ -41,16 +45,16 @@ use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::delivery::run::permanent;
 use crate::subscribers::delivery::target::{DeliveryError, SubscriptionTarget};
 
-/// Publishes the events of an outbox while this node owns it, and keeps the connection to the broker.
+/// Publishes the events of an outbox while this node is the one that runs it, and keeps the connection to the broker.
 pub(crate) struct Publishing<'o> {
     owner: &'o Owner,
     outbox: &'o OutboxTarget,
     /// Set if [`publish_page`](Self::publish_page) has stopped at an event that this release cannot decode: that event,
     /// and the error. The caller takes both, and pauses the outbox.
     pub(crate) unreadable: Option<(RecordedEvent, String)>,
-    /// The connection to the broker; none before the first connection, and after an outage.
+    /// The connection to the broker; `None` before the first connection, and after an outage.
     publisher: Option<Box<dyn Publisher>>,
-    /// The most events that the next round may have; none until the first outage.
+    /// The size limit of the next round, in events; `None` until the first outage.
     ///
     /// A broker may store a message without confirming it, as RabbitMQ does if one of two queues is full. Each attempt
     /// then adds a copy of every message in the round. So an outage lowers the limit to one event, and each round
@@ -77,12 +81,13 @@ enum PublishState {
     Failed(String),
     /// This release cannot decode the event, so the outbox pauses at it.
     Unreadable(String),
-    /// The event's stream has a dead letter, behind which the event is parked.
+    /// The event's stream has a dead letter. The event is *parked*: it waits until the dead letter is published or
+    /// discarded.
     Blocked,
 }
 
 impl<'o> Publishing<'o> {
-    /// Returns none if the subscriber of `owner` is not an outbox.
+    /// Returns `None` if the subscriber of `owner` is not an outbox.
     pub(crate) fn of(owner: &'o Owner) -> Option<Self> {
         let SubscriptionTarget::Outbox(outbox) = &owner.subscription.target else { return None };
         Some(Self { owner, outbox, unreadable: None, publisher: None, round_max: None })
@@ -174,7 +179,7 @@ impl<'o> Publishing<'o> {
         watch: ErrorWatch,
     ) -> Result<bool, StopReason> {
         while let Some(WindowEntry { event, state }) = window.front() {
-            // The event may need a place in the queue of dead letters.
+            // Stop if the queue of dead letters is full, since this event may need a place in it.
             if recorder.full_reason().is_some() {
                 return Ok(false);
             }
@@ -230,7 +235,8 @@ impl<'o> Publishing<'o> {
             let is_first_of_stream = busy_streams.insert(stream);
 
             let PublishState::Unconfirmed(message) = state else { continue };
-            // A dead letter blocks only its stream. An event that will be parked does not hold back its key.
+            // Leave out an event that will be parked, without marking its key as busy: a dead letter blocks only its
+            // own stream, and not other streams that use the same message key.
             if recorder.progress.queue().blocks(stream) {
                 continue;
             }

@@ -51,7 +51,7 @@ impl OutboxTarget {
         work.failed(&format_args!("{}: {error}", self.outbox.destination))
     }
 
-    /// Maps `event` to its message. Returns none if the outbox does not publish the event.
+    /// Maps `event` to its message. Returns `None` if the outbox does not publish the event.
     pub(super) async fn message_of(
         &self,
         work: &Work,
@@ -71,7 +71,8 @@ impl OutboxTarget {
         });
         let mut message = attempt.await.map_err(Unpublishable::of_interruption)??;
 
-        // Receivers recognize a repeated message by its id, so the program's function may not change the id.
+        // Restore the id, in case the program's function has changed it. Receivers recognize a repeated message by its
+        // id.
         message.id = id;
         Ok(Some(message))
     }
@@ -123,7 +124,8 @@ impl Unpublishable {
         Self::cannot_map(chain.text)
     }
 
-    /// The error for a function of the program that has not returned. Such a call is never retried.
+    /// The error for a mapping function that has timed out, panicked or crashed the process. Such a call is never
+    /// retried.
     fn of_interruption(why: Interrupted) -> Self {
         Self::cannot_map(match why {
             Interrupted::TimedOut(limit) => format!("it took more than {limit:?}"),

@@ -84,8 +84,10 @@ impl SubscriberProgress {
         }
     }
 
-    /// Notes that this owner will pass over already processed events up to `end`. No range of parked events grows over
-    /// that part of the journal, since it might then include a delivered event.
+    /// Notes that this node will skip events up to `end` that are already processed.
+    ///
+    /// Events that wait behind a dead letter are *parked*, and stored as ranges. `park` must not extend such a range
+    /// across the skipped part, since the range might then include a delivered event.
     pub(crate) fn note_skipped_until(&mut self, end: Cursor) {
         self.unbroken_from = self.unbroken_from.max(end);
     }
@@ -98,13 +100,14 @@ impl SubscriberProgress {
         }
     }
 
-    /// Exchanges the cursor and the coverage with `other`. Each progress keeps its queue.
+    /// Exchanges the cursor, the beginning and the ranges ahead with `other`. Each keeps its queue of dead letters.
     pub(crate) fn swap_position(&mut self, other: &mut Self) {
         mem::swap(&mut self.cursor, &mut other.cursor);
         mem::swap(&mut self.coverage, &mut other.coverage);
     }
 
-    /// Takes over the position of a predecessor. An event counts as processed if either subscriber has processed it.
+    /// Takes over the position of `predecessor`, the subscriber's former name. An event counts as processed if either
+    /// subscriber has processed it.
     ///
     /// The cursor moves to the first event that neither has processed, which may be a move backwards.
     pub(crate) fn inherit(&mut self, predecessor: &Self) {

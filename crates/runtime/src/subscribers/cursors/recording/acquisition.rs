@@ -1,4 +1,5 @@
-//! Creates the [`Recorder`] of a new owner: reads the subscriber's progress, and adapts it to the running release.
+//! Creates the [`Recorder`] when this node becomes a subscriber's *owner* (the node that delivers its events): reads
+//! the subscriber's progress, and adapts it to the running release.
 //!
 //! The last owner may have run another release, in which the subscriber took other events or had other names.
 
@@ -33,15 +34,17 @@ impl<'o> Recorder<'o> {
             return Err(StopReason::JournalClosed);
         }
 
-        // The lineage from the start may lack a restore, if this node has joined before that restore was recorded.
+        // Read the lineage (the list of the journal's restores) again. The copy from the node's start may lack a
+        // restore, if this node joined the cluster before that restore was recorded.
         let lineage = Lineage::read(journal).await?;
         *subscription.lineage.lock() = lineage;
 
         let recorded = loop {
             match read_progress(journal, subscription.name).await {
-                // A newer build may have written the records. They are read again each time an operator resumes.
+                // The records are unreadable, perhaps because a newer build wrote them. Pause, and read them again when
+                // an operator resumes the subscriber.
                 Err(fault) if fault.code() == FaultCode::Unreadable => {
-                    // The start of the node must not wait for the end of this pause.
+                    // The node's start waits for this signal. Give it now, so that the pause does not block the start.
                     subscription.cursor_recorded.advance(SIGNALLED);
                     let why = fault.message().to_owned();
                     race(owner.stopped(), subscription.pause(work, why)).await?;
@@ -68,7 +71,8 @@ impl<'o> Recorder<'o> {
             record_at: None,
         };
 
-        // Methods with a `past_name` bring the cursors of those names. If the option seems forgotten, the check pauses.
+        // Load the cursors of the methods' `past_name`s. Then pause if a method seems to have moved here from another
+        // subscriber without declaring a `past_name`.
         let stored_names = EventNames::read(journal, subscription.name).await?;
         if let Some(join) = subscription.methods().iter().find_map(|method| method.join) {
             join(&mut recorder, &stored_names).await?;
@@ -76,7 +80,8 @@ impl<'o> Recorder<'o> {
         if subscription.methods().len() > 1 {
             Box::pin(undeclared_join::check(&mut recorder, &stored_names)).await?;
         }
-        // Events that only the former release took are still owed to the subscriber, if they are recorded by now.
+        // If this release no longer takes some type of event, the events of that type up to `head` are still owed to
+        // the subscriber. Keep those types, so that the events are not skipped unnoticed.
         if !is_first_owner {
             recorder.names.inherit(&stored_names, head.offset);
         }

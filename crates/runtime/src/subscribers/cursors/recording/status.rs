@@ -1,11 +1,12 @@
-//! Copies the progress of an owner to the status of its subscriber, which operators and health checks read.
+//! Copies the progress in the [`Recorder`] to the subscriber's status, which operators and health checks read.
 
 use super::Recorder;
 use crate::SubscriberState;
 use crate::subscribers::SIGNALLED;
 
 impl Recorder<'_> {
-    /// Shows in the status that this node delivers the events. The start of the node then stops waiting for the cursor.
+    /// Shows in the status that this node delivers the events. Also signals that the subscriber's cursor is recorded,
+    /// which a starting node waits for.
     pub(crate) fn announce(&self) {
         let subscription = &self.owner.subscription;
         subscription.cursor_recorded.advance(SIGNALLED);
@@ -18,7 +19,8 @@ impl Recorder<'_> {
         self.update_status();
     }
 
-    /// Copies the cursor and the counts of the queue to the status.
+    /// Copies the cursor and the counts of failed events to the status. Also shares the queue of those events, so that
+    /// operators' requests need not read it from the journal.
     pub(super) fn update_status(&self) {
         let subscription = &self.owner.subscription;
         *subscription.queue.lock() = self.progress.shared_queue();

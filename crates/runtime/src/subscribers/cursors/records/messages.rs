@@ -26,7 +26,7 @@ pub(super) struct CursorRecord {
     pub(super) began: Option<u64>,
     #[prost(message, repeated, tag = "6")]
     pub(super) ahead: Vec<RangeRecord>,
-    /// The number of records of changes that follow the record of the queue.
+    /// How many `ChangesRecord`s to apply on top of the `QueueRecord`.
     #[prost(uint32, tag = "7")]
     pub(super) changes: u32,
 }
@@ -77,8 +77,8 @@ pub(super) struct EntryRecord {
 
 /// The stored form of a [`FailedEvent`].
 ///
-/// An earlier build knows only the fields up to `at_ms`. It skips the others, and so takes a deferred event for a dead
-/// letter.
+/// An earlier build knows only the fields up to `at_ms`. It skips the others, and so treats a deferred event (one that
+/// is still being retried) as a dead letter.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct FailedEventRecord {
     #[prost(message, optional, tag = "1")]
@@ -97,7 +97,7 @@ pub(super) struct FailedEventRecord {
     is_deferred: bool,
     #[prost(bool, tag = "13")]
     is_doubtful: bool,
-    /// None if an earlier build has written the record. The hints are then read from the text of `last_error`.
+    /// `None` if an earlier build has written the record. The hints are then read from the text of `last_error`.
     #[prost(message, optional, boxed, tag = "12")]
     hints: Option<Box<RetryHintsRecord>>,
 }
@@ -111,14 +111,14 @@ pub(super) struct PositionRecord {
     index: u32,
 }
 
-/// The stored form of a [`ParkedRange`]. A single event has the same bytes as a [`PositionRecord`].
+/// The stored form of a [`ParkedRange`]. A range of one event has the same bytes as a [`PositionRecord`].
 #[derive(Clone, Copy, PartialEq, Message)]
 struct ParkedRecord {
     #[prost(uint64, tag = "1")]
     offset: u64,
     #[prost(uint32, tag = "2")]
     index: u32,
-    /// None for a single event.
+    /// `None` for a single event.
     #[prost(message, optional, tag = "3")]
     last: Option<PositionRecord>,
     /// The number of events after the first.
@@ -144,7 +144,7 @@ impl EntryRecord {
         record
     }
 
-    /// The change that this record holds; none if its fields fit no known kind of change.
+    /// The change that this record holds; `None` if its fields fit no known kind of change.
     pub(super) fn into_change(self) -> Option<QueueChange> {
         let Self { stream, parks, dead_letter, parked, removed } = self;
         let stream = StreamName::from_stored(stream);
@@ -198,7 +198,8 @@ impl From<ParkedRange> for ParkedRecord {
 impl From<ParkedRecord> for ParkedRange {
     fn from(record: ParkedRecord) -> Self {
         let first = EventPosition { offset: Offset(record.offset), index: record.index };
-        // Whatever the record says, a range in memory ends after its beginning, and counts at least two events.
+        // The record may be inconsistent. If `last` is after `first`, count at least two events, whatever `more` says.
+        // In all other cases, count one.
         match record.last.map(EventPosition::from) {
             Some(last) if last > first => {
                 Self { first, last, count: record.more.saturating_add(1).max(2) }

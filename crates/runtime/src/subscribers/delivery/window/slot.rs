@@ -1,6 +1,8 @@
 //! One event in the [window](super) of a concurrent subscriber, and the task that makes the first attempts at it.
 //!
-//! A slot begins as `Ready`, or as `Waiting` if it must wait for an earlier event of its stream.
+//! A slot begins as `Ready`, or as `Waiting` if it must wait for an earlier event of its stream. "The owner" below is
+//! the subscriber's main loop, which processes the tasks' results one at a time. Jobs are *held* on a node that was
+//! started with `CATGA_HOLD_JOBS`.
 //!
 //! | state     | what happens                                                                    | next state |
 //! |-----------|---------------------------------------------------------------------------------|------------|
@@ -44,7 +46,8 @@ pub(super) enum SlotState {
     Running { result: oneshot::Receiver<Box<Attempted>>, _task: AbortOnDrop },
     /// The task has ended, and its result waits for the owner.
     Ended(Box<Attempted>),
-    /// The event gets no task. The owner will park it, make it a dead letter, or pause at it.
+    /// The event gets no task. The owner will park it behind a failed event of its stream, make it a dead letter, or
+    /// pause at it.
     Barred,
 }
 
@@ -99,9 +102,9 @@ impl Slot {
 }
 
 impl Attempted {
-    /// Converts the attempt to the form in which the owner takes it.
+    /// Converts the attempt to a `FinishedRun`, which the owner uses instead of running the subscriber itself.
     pub(super) fn into_finished_run(mut self, owner: &Owner) -> FinishedRun {
-        // The time that the result has spent in the window counts towards the wait of a postponed event.
+        // If the attempt was postponed, shorten its wait by the time that the result has already spent in the window.
         if let Err(Unhandled::Failed(DeliveryError::Postponed { wait, .. })) = &mut self.handled {
             *wait = wait.saturating_sub(owner.host().now() - self.ended);
         }
@@ -113,7 +116,7 @@ impl Attempted {
 async fn first_attempts(owner: Owner, event: RecordedEvent) -> Attempted {
     let started = owner.host().now();
 
-    // An earlier window may have delivered the event without being able to record that.
+    // Report success without an attempt if an earlier window has delivered the event, but could not record that.
     let position = EventPosition::of(&event);
     if let Some(concurrency) = &owner.subscription.concurrency
         && concurrency.unrecorded.lock().contains(&position)
@@ -123,7 +126,7 @@ async fn first_attempts(owner: Owner, event: RecordedEvent) -> Attempted {
 
     let mut counted = 0;
     loop {
-        // The owner counts the last attempt itself, so it gets the count from before that attempt.
+        // `failures` leaves out the attempt that begins now. If it is the last one, the owner counts it.
         let failures = counted;
         let began = owner.host().now();
         let handled = handle(&owner, &event, failures + 1, Rerun::default()).await;
@@ -132,7 +135,7 @@ async fn first_attempts(owner: Owner, event: RecordedEvent) -> Attempted {
             && let Some(wait) = count_early_failure(&owner, error, &mut counted, started)
         {
             owner.subscription.retrying(&event, failures + 1, &error.text);
-            // The sleep fails if the epoch ends. The failure is then the result.
+            // The sleep fails if the owner must stop. The failed attempt is then returned as the result.
             if owner.sleep(wait).await.is_ok() {
                 continue;
             }

@@ -1,4 +1,6 @@
-//! Makes a checkpoint without locking the live state, so that the projection goes on folding.
+//! Makes a checkpoint without locking the *live* state (the one that the program reads), so that the projection goes on
+//! folding. This takes longer and doubles the use of memory, so it is done only for large states and for forced
+//! checkpoints.
 //!
 //! For example, the last checkpoint is at offset 500 and the live state at 900. The checkpoint is restored into a
 //! second state, the copy. The copy folds the events from 501 to 900, and is then written as the new checkpoint.
@@ -15,14 +17,17 @@ use crate::views::projections::PAGE;
 use crate::views::projections::erased::ErasedProjection;
 
 impl Checkpointer {
-    /// Writes a checkpoint from a copy, and then releases the write `lock`. Blocks.
+    /// Writes a checkpoint from a copy, and then releases the write `lock`. Although it is `async`, this blocks its
+    /// thread while it folds, encodes and writes. So it must run on a thread of its own.
     ///
-    /// If the last checkpoint or the later events cannot be read, this writes the live state instead. The live state
-    /// may have folded those events before they were lost.
+    /// No copy can be made if the last checkpoint or a later event cannot be read. This then writes the live state
+    /// instead, which is in memory and so needs neither.
     pub(super) async fn write_from_copy(self: Arc<Self>, lock: OwnedMutexGuard<()>) {
-        // This runs at most twice: if a streamed draft cannot be read back, the second one is encoded in memory.
+        // The loop runs at most twice. `write` fails only if the state was encoded straight into its file and cannot be
+        // read back. In that case `write` also clears `can_stream`, so the second pass encodes in memory.
         while let Some(draft) = self.draft_from_copy().await {
-            // The copy continues the last checkpoint, so it is inherited if that checkpoint is.
+            // A state is *inherited* if another executable has folded some of its events. The copy was restored from
+            // the last checkpoint, so it takes over that checkpoint's flag.
             let is_inherited = self.is_checkpoint_inherited.load(Ordering::Relaxed);
             if self.write(draft, is_inherited).await.is_ok() {
                 return;
@@ -31,8 +36,8 @@ impl Checkpointer {
         self.write_from_live(lock, None).await;
     }
 
-    /// Makes a copy, brings it up to the offset of the live state, and encodes it. Returns none if the file of the last
-    /// checkpoint or one of the later events cannot be read.
+    /// Makes a copy, brings it up to the offset of the live state, and encodes it. Returns `None` if the file of the
+    /// last checkpoint or one of the later events cannot be read.
     async fn draft_from_copy(&self) -> Option<DraftResult> {
         let live_offset = self.cell.offset();
         let restored = match self.checkpointed() {
@@ -41,7 +46,7 @@ impl Checkpointer {
         };
         let copy = match restored {
             Ok(Some(copy)) => copy,
-            // The projection has no checkpoints.
+            // The projection does not support checkpoints.
             Ok(None) => return Some(Ok(None)),
             // The file is intact, but the program cannot decode the state.
             Err(error) => {

@@ -1,8 +1,10 @@
-//! The steps from a state in memory to a checkpoint on disk, and the record of their failures.
+//! Turns a state in memory into a checkpoint on disk, and keeps track of failed attempts.
 //!
-//! 1. [`Checkpointer::draft`] encodes the state: a small one in memory, a large one straight into a new file.
+//! 1. [`Checkpointer::draft`] encodes the state: a small one in memory, a large one straight into a new file (it is
+//!    *streamed*).
 //! 2. [`Checkpointer::finish_draft`] completes that file, and checks that the state can be read back.
-//! 3. [`Checkpointer::replace_last`] makes the file the checkpoint, and stores the proof of its origin.
+//! 3. [`Checkpointer::replace_last`] makes the file the checkpoint, and stores its *proof*: a record of which journal
+//!    and which code made the checkpoint.
 //!
 //! All steps block, and run while the checkpointer's write lock is held. A failure does not stop the node: the next
 //! start only has more events to fold.
@@ -27,15 +29,16 @@ use crate::views::provenance::{Doubt, Proof};
 
 const LOG_TARGET: &str = "catga_runtime::read::projector::checkpointer";
 
-/// The result of encoding a state. It is `Ok(None)` if the projection has no checkpoints.
+/// The result of encoding a state. It is `Ok(None)` if the projection does not support checkpoints.
 pub(super) type DraftResult = Result<Option<Draft>, String>;
 
 /// A streamed state could not be read back. The caller must make a new draft, which will be encoded in memory.
 pub(super) struct NotStreamable;
 
 impl Checkpointer {
-    /// Writes a checkpoint of the live state, and then releases the write `lock`. Signals `encoded_tx` as soon as the
-    /// state is encoded, so that the projector can fold again while the file is synced.
+    /// Writes a checkpoint of the *live* state (the one that the program reads), and then releases the write `lock`.
+    /// Signals `encoded_tx` as soon as the state is encoded, so that the projector can fold again while the file is
+    /// synced.
     pub(super) async fn write_from_live(
         self: Arc<Self>,
         lock: OwnedMutexGuard<()>,
@@ -65,7 +68,7 @@ impl Checkpointer {
         }
     }
 
-    /// Encodes the state of `copy`, or the live state if `copy` is none.
+    /// Encodes the state of `copy`, or the live state if `copy` is `None`.
     pub(in crate::views::projections) async fn draft(
         &self,
         copy: Option<&dyn ErasedProjection>,
@@ -75,7 +78,8 @@ impl Checkpointer {
             *self.state_error.lock() = None;
             let mut file = self.store.create(&self.key).await.map_err(|error| error.to_string())?;
             if copy.is_none() {
-                // The live state is locked while it is streamed, so the writer must not wait for syncs meanwhile.
+                // Put off all syncs until the file is finished. The live state is locked while it is streamed, and
+                // waiting for the disk would keep it locked for longer.
                 file.defer_syncs();
             }
             let streamed = Draft::stream(cell, file).await.map_err(|error| error.to_string())?;
@@ -96,8 +100,8 @@ impl Checkpointer {
         counted_bytes >= Some(large_state_bytes())
     }
 
-    /// Encodes the state of `cell` in memory, and records a failure for the finding. Returns none if the projection has
-    /// no checkpoints.
+    /// Encodes the state of `cell` in memory. An error is also stored in `state_error`, which the node reports as a
+    /// finding. Returns `None` if the projection does not support checkpoints.
     pub(in crate::views::projections) fn encode(
         &self,
         cell: &dyn ErasedProjection,
@@ -153,7 +157,8 @@ impl Checkpointer {
         let FinishedFile { file, is_lossy, shows_loss } = finished;
         let offset = Offset(proof.offset);
         let bytes = file.written();
-        // Until this engine version is active, the node may be rolled back to a release that reads only smaller files.
+        // Refuse a file above `PAYLOAD_MAX` until the engine version `COMPACT_STORAGE` is active. Before that, the node
+        // may be rolled back to a release that cannot read such a file.
         if bytes > PAYLOAD_MAX && self.journal.engine().active < COMPACT_STORAGE {
             self.note_failure(
                 &"an earlier release cannot read more than 256 MiB: complete the upgrade",
@@ -163,9 +168,12 @@ impl Checkpointer {
 
         self.is_lossy.store(is_lossy, Ordering::Relaxed);
         proof.build = if is_inherited { Some(SEVERAL_BUILDS) } else { self.build };
-        // A lossy checkpoint does not make the live view wrong. So the doubt goes only into the stored proof, where the
-        // next start finds it. It is left out if the bytes show the missing field: the start then raises a doubt about
-        // that field, which the program may have accepted.
+        // A *lossy* checkpoint decodes to a different state than was written. Record this as a doubt (a reason why a
+        // view may be wrong) in the stored proof, for the next start. The running view is still correct, so it gets no
+        // doubt.
+        //
+        // Skip this if `shows_loss`: the next start can tell from the bytes alone that a field was not saved. It then
+        // raises a more specific doubt about that field, which the program may have accepted with `accept = "…"`.
         if is_lossy && proof.doubt.is_none() && !shows_loss {
             proof.doubt = Some(Doubt::LossyCheckpoint.key());
         }
@@ -196,7 +204,8 @@ impl Checkpointer {
         }
     }
 
-    /// Records a failed attempt, and schedules a retry if one can help. Only the first failure in a row is a warning.
+    /// Records a failed attempt, and schedules a retry if one can help. Of several failures in a row, only the first is
+    /// logged as a warning.
     fn note_failure(&self, error: &dyn fmt::Display) {
         let pause = retry_pause(self.schedule.lock().state_bytes());
         let can_retry_help = self.state_error.lock().is_none();

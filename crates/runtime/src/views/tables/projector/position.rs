@@ -1,4 +1,4 @@
-//! Continues a table from the position in its database, after checking that the rows come from this journal.
+//! Continues a table from the position in its database, after checking which journal and which folds made its rows.
 //!
 //! The projector *resumes* once, when the node starts. Later it *follows* the database whenever the position has moved
 //! without this node: forward if another node has folded, or back if the database has lost its newest transactions.
@@ -19,7 +19,8 @@ use crate::views::tables::stop::Setback;
 
 const LOG_TARGET: &str = "catga_runtime::read::tables::projector";
 
-/// How long the database may be ahead of this node's journal before the leader is asked for the head of the journal.
+/// If the database is ahead of this node's journal, how long to wait for the journal to catch up before asking the
+/// leader for the journal's head.
 const AHEAD_WAIT: Duration = Duration::from_millis(200);
 
 impl TableProjector {
@@ -28,7 +29,8 @@ impl TableProjector {
     /// The journal must have applied everything that was committed when the database was opened.
     ///
     /// # Errors
-    /// If a fold was added or removed without a new version, and the table has already passed such an event.
+    /// If the fold for some event type was added or removed without raising the table's version, and the journal has an
+    /// event of that type at or before the table's position.
     pub(crate) async fn resume(&mut self, journal: &dyn Journal) -> Result<(), StartFault> {
         let mut notes = std::mem::take(&mut self.opened);
         let provenance = &self.table.provenance;
@@ -40,9 +42,11 @@ impl TableProjector {
             Origin::OtherCode(doubt) => {
                 is_proof_current = false;
                 if let Some(proof) = &mut notes.proof {
-                    // The digest of the statements begins anew, or the audit would report the same change again.
+                    // The stored proof (the record of which journal and code produced the rows) names other code. Drop
+                    // its digest of the SQL statements, or the audit of that digest would report the same change again.
                     proof.statements = None;
-                    // `move_to` adopts the proof below. A doubt that stayed in the proof would replace the new one.
+                    // Apply the proof's old doubt (a reason why the rows may be wrong) now, and take it out of the
+                    // proof. Otherwise `move_to` below would apply it last, and overwrite the new doubt.
                     if let Some(former_doubt) = proof.doubt.take() {
                         provenance.set_doubt(former_doubt);
                     }
@@ -62,7 +66,7 @@ impl TableProjector {
         }
 
         if !is_proof_current && notes.position > Offset::ZERO && self.store.keeps_notes() {
-            // The next batch then stores a new proof, even if it changes no rows.
+            // Make the next batch commit even if it changes no rows, so that it stores a new proof.
             self.table.require_position(notes.position.next());
         }
         self.move_to(notes);
@@ -80,14 +84,16 @@ impl TableProjector {
         let journal = &*commands.node.journal;
         let mut notes = Notes::read(&*self.store, position, &self.table.dead_letters()).await?;
 
-        // The node that has written may have applied more than this node. The rows can be compared with the journal
-        // only after this node has caught up. The proof is read after the position, so it may be further ahead.
+        // Wait until this node's journal has caught up with the rows, since only then can the two be compared. The node
+        // that wrote the rows may have applied more effects than this one. The proof was read after the position, so
+        // its offset may be even higher.
         let proof_offset = notes.proof.as_ref().map_or(0, |proof| proof.offset);
         let needed = position.max(Offset(proof_offset));
         match timeout(host, AHEAD_WAIT, journal.applied().reach(needed)).await {
             Ok(true) => {}
             Ok(false) => return Err(Setback::Closed),
-            // Either this node lags, or the journal does not have those effects. The leader's head decides that.
+            // Either this node lags, or the journal does not have those effects at all. To tell which, catch up with
+            // the leader's head; the check below then fails if the effects are still missing.
             Err(_) => {
                 let head = journal.head(ReadLevel::Linearizable);
                 let head = timeout(host, commands.node.limits.deadline, head).await;
@@ -108,8 +114,8 @@ impl TableProjector {
             self.table.provenance.check_writer(journal, (stored, position), proof).await?;
         }
         if position <= stored {
-            // The database may lack the transactions in which this node has handled requests early. So those requests
-            // must be considered again.
+            // When the list of dead letters is full, the table makes room by handling later retries and discards early.
+            // The database may have lost that work, so let those requests be handled again.
             self.progress.looked_ahead = Offset::ZERO;
         }
         if position < stored {
@@ -127,10 +133,12 @@ impl TableProjector {
         Ok(())
     }
 
-    /// Advances the table's watermark on a node that reaches no leader, so that the node goes on serving local reads.
+    /// Advances the table's `folded` watermark while no leader can be reached, so that the node goes on serving local
+    /// reads.
     ///
-    /// The node does not take over the unchecked `notes`. So if they have other dead letters than the node knows, the
-    /// watermark stays before the first of those.
+    /// `notes` could not be checked against the journal, so the node does not take over their dead letters. If those
+    /// differ from its own, the watermark stops before the first of them. Otherwise the node would serve rows without
+    /// knowing that they lack that effect.
     fn advance_while_cut_off(&self, notes: &Notes, journal: &dyn Journal) {
         let complete_upto = notes.dead_letters.as_ref().and_then(|letters| letters.complete_upto());
         let upto = complete_upto.map_or(notes.position, |complete| complete.min(notes.position));
@@ -156,7 +164,7 @@ impl TableProjector {
     }
 }
 
-/// Says why a table stops whose rows up to `position` come from another journal.
+/// The reason for stopping a table when its rows up to `position` come from another journal.
 ///
 /// The rows are not removed automatically, since they may be the last trace of acknowledged commands.
 fn other_journal_reason(position: Offset) -> String {

@@ -1,4 +1,5 @@
-//! Writes one batch of events to a table's database, together with the table's proof and its dead letters.
+//! Writes one batch of events to a table's database, together with the table's *proof* (the record of which journal and
+//! which code produced the rows) and its *dead letters* (the effects that have failed).
 //!
 //! If the database rejects a statement, the batch is folded again, and the effect at fault becomes a dead letter. If
 //! another node has written first, this node becomes a *standby*: it leaves the writing to that node for as long as the
@@ -24,7 +25,8 @@ use crate::views::tables::transaction::Transaction;
 
 const LOG_TARGET: &str = "catga_runtime::read::tables::projector";
 
-/// After this many effects that change no rows, the position is stored anyway. That bounds what a start reads again.
+/// After this many effects that change no rows, the position is stored anyway. That limits how much of the journal the
+/// table has to read again after a restart.
 const POSITION_GAP: u64 = 10_000;
 
 /// How often a standby reads the position in the database.
@@ -73,12 +75,14 @@ impl TableProjector {
             }
             self.is_standby = false;
 
-            // The database is about to store an offset of the journal. If the journal loses that effect later, the next
-            // start must be able to detect the loss.
+            // Record durably how far this node has applied, before the database stores an offset of the journal. If the
+            // journal later loses the effect at that offset, the next start can then detect the loss.
             let synced = journal.sync_applied().await;
             synced.map_err(|fault| Setback::Outage(fault.to_string()))?;
 
-            // The audit comes before the proof, which must include the doubt of an audit that has just ended.
+            // The audit checks in the background whether this executable's folds make the stored statements. Ask it
+            // before building the proof: if it has just found a difference, the proof must record that the rows may be
+            // wrong.
             let audited = self.audit.statements_with(&transaction, host.executable_hash());
             let mut proof = self.table.provenance.proof(journal, transaction.upto).await;
             complete_proof(&mut proof, audited, &transaction);
@@ -107,8 +111,9 @@ impl TableProjector {
                 TableError::Fenced => {
                     self.is_standby = true;
                     let position = self.store.position().await?;
-                    // With unlisted effects, another node can change the dead letters without moving the position.
-                    // Otherwise an unmoved position leaves nothing to continue from, so the fence counts as an outage.
+                    // Being fenced normally means that the position has moved. If it has not, there is nothing new to
+                    // continue from, so treat the error as an outage. The exception is a list of dead letters that has
+                    // overflowed (`has_unlisted`): another node can then change the list without moving the position.
                     if position == stored && !known.has_unlisted {
                         return Err(TableError::Fenced.into());
                     }
@@ -120,13 +125,14 @@ impl TableProjector {
 
         let Transaction { upto, change, stop_reason, progress, .. } = transaction;
         if !change.is_empty() {
-            // Without this snapshot, the dead letters can usually be changed in place instead of being cloned.
+            // Drop this reference first, so that `Arc::make_mut` can usually change the list in place instead of
+            // cloning it.
             drop(known);
             self.change_dead_letters(change);
         }
         self.folded = upto;
         self.progress = progress;
-        // This comes last, so that a caller that has waited for the offset sees the dead letters up to it.
+        // Advance the watermark last, so that a caller that it wakes already sees all dead letters up to `upto`.
         self.table.folded.advance(upto);
         stop_reason.map_or(Ok(WriteOutcome::Folded), |why| Err(Setback::Full(why)))
     }
@@ -150,7 +156,7 @@ impl TableProjector {
         Arc::make_mut(&mut self.table.dead_letters.lock()).apply(change);
     }
 
-    /// Waits until the position in the database changes, and returns the new position. Returns none if this node must
+    /// Waits until the position in the database changes, and returns the new position. Returns `None` if this node must
     /// take over the writing.
     async fn wait_as_standby(&self, host: &dyn Host) -> Option<Offset> {
         let since = host.now();
@@ -173,7 +179,8 @@ impl TableProjector {
     }
 }
 
-/// Adds the fields to `proof` that describe the table's statements, including those of `transaction`.
+/// Fills in the table-specific fields of `proof`. They describe all statements stored so far, including those of
+/// `transaction`.
 fn complete_proof(proof: &mut Proof, audited: AuditedStatements, transaction: &Transaction<'_>) {
     proof.statements = Some(audited.digest.whole());
     proof.statement_ranges = audited.digest.digests().to_vec();

@@ -1,18 +1,26 @@
-//! Retries or discards a dead letter of a table, and folds the effects that were parked behind it.
+//! Retries or discards a dead letter of a table, and folds the effects that were parked behind it. A *dead letter* is
+//! an effect that has failed, and the *parked* effects wait behind it because they share a stream. Both kinds are
+//! *held*: their rows are not written yet.
 //!
 //! This *unparking* builds a new list of held effects. It goes through the formerly held effects, oldest first, and
 //! discards each, stores it or holds it again. For example, after a dead letter on the stream `order/7` is discarded,
 //! the later effects on `order/7` are stored, while those behind other dead letters stay parked.
 //!
+//! A held effect is *listed* if it has an entry in the table's list. Once that list is full, most parked effects are
+//! *unlisted*, and have to be found in the history.
+//!
+//! An operator's *request* to retry or discard is itself an event in the journal. Any number of effects may be
+//! unlisted, so one request may need several transactions. A full transaction marks the next effect as the *resume
+//! point*, and leaves the table's position just before the request. Each transaction goes through these phases:
+//!
 //! | phase | the effects that it goes through | the phase ends |
 //! |---|---|---|
 //! | 1 | those that earlier transactions of the same request have held again | at the resume point |
-//! | 2 | the listed effects | at the first effect that unlisted ones may follow |
+//! | 2 | the listed effects | at the first entry marked `precedes_unlisted` |
 //! | 3 | the listed and the unlisted effects, from the history | at the request, or when the transaction is full |
 //! | 4 | the listed effects that the history lacks, since they are forgotten | at the end of the list |
 //!
-//! Any number of effects may be unlisted, so one request may need several transactions. A full transaction marks the
-//! next effect as the *resume point* and ends before the request. Only the transactions after it have a phase 1.
+//! The first transaction of a request has no phase 1.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +34,7 @@ use crate::views::tables::held_effect::HeldEffect;
 use crate::views::tables::projector::PAGE;
 use crate::views::tables::requests::Request;
 
-/// How much of the formerly held effects a transaction has folded.
+/// Counts the formerly held effects that a transaction has folded, in order to limit the transaction's size.
 #[derive(Default)]
 pub(super) struct Unparked {
     effects: usize,
@@ -77,7 +85,8 @@ impl Transaction<'_> {
         self.check_for_forgotten_events(request, at).await?;
         self.change = Change { at: at.0, replaces: true, ..Change::default() };
         let mut listed = former_list.iter().cloned().peekable();
-        // The streams of the formerly held effects so far. Every later effect on one of these streams was held too.
+        // The streams of the formerly held effects that have been visited so far. Every later effect on one of these
+        // streams was held too.
         let mut former_streams = BTreeSet::new();
 
         // Phase 1: keep what earlier transactions have held again.
@@ -93,7 +102,8 @@ impl Transaction<'_> {
             self.reconsider(effect, request, at).await?;
         }
 
-        // Phase 3: from here on, only the history has all held effects. If the list has ended, nothing is read.
+        // Phase 3: from here on the list has gaps, so read the held effects from the history. If phase 2 has used up
+        // the list, there are no unlisted effects, and the loop below does not run.
         let mut after = listed.peek().map_or(at, |effect| Offset(effect.offset.saturating_sub(1)));
         let commands = self.commands;
         let journal = &*commands.node.journal;
@@ -104,7 +114,8 @@ impl Transaction<'_> {
             page.events.retain(|event| offset_of(event) < at);
             for events in page.events.chunk_by(is_same_effect) {
                 let offset = offset_of(&events[0]).0;
-                // The history skips a listed effect whose events are forgotten.
+                // First handle the listed effects before `offset` that the page has left out because their events are
+                // forgotten.
                 let is_skipped =
                     |effect: &HeldEffect| effect.offset < offset && may_be_forgotten(effect);
                 while let Some(effect) = listed.next_if(is_skipped) {
@@ -116,7 +127,8 @@ impl Transaction<'_> {
                 let Some(effect) = formerly_held(events, entry, &mut former_streams) else {
                     continue;
                 };
-                // The next transaction resumes without the request, so this one must get past the requested effect.
+                // Do not end the transaction until it has handled the dead letter that the request names: the next
+                // transaction resumes without knowing the request.
                 let is_past_request = request.is_none_or(|request| request.effect.0 < offset);
                 if self.is_full() && is_past_request {
                     self.change.added.push(effect.into_resume_point(former_streams, &former_list));
@@ -144,10 +156,11 @@ impl Transaction<'_> {
         }
     }
 
-    /// Marks the table as incomplete if held events are forgotten, except for those that `request` discards anyway.
+    /// Marks the table as incomplete if retention has forgotten events of held effects. The events that `request`
+    /// discards do not count.
     ///
-    /// The dead letters of a running table keep their events from being forgotten. So this happens only if no node has
-    /// run the table for a while.
+    /// A running table keeps retention from forgetting such events, so this happens only if no node has run the table
+    /// for a while.
     async fn check_for_forgotten_events(
         &self,
         request: Option<Request>,
@@ -167,8 +180,8 @@ impl Transaction<'_> {
 
     /// True if the transaction has unparked as much as one transaction should.
     ///
-    /// There is no such limit unless the stored dead letters have unlisted effects. Without those, each held effect is
-    /// either listed or in the batch, and both of these are limited already.
+    /// Always false if the table has no unlisted effects. Each held effect is then in the stored list, or in the batch
+    /// of events that this transaction folds. Both already have a size limit.
     fn is_full(&self) -> bool {
         let Unparked { effects, events, bytes } = self.unparked;
         let effects_max = self.commands.node.limits.parked.max(1);
@@ -195,8 +208,8 @@ impl Transaction<'_> {
         let is_unblocked =
             effect.failure.is_none() && !effect.streams.iter().any(|stream| self.is_held(stream));
         if is_retried || is_unblocked {
-            // A page never splits an effect, so a limit of one event reads the whole effect. If the effect is
-            // forgotten, the page has a later one.
+            // Read the effect's events. A page never splits an effect, so a limit of one event returns them all. If the
+            // effect is forgotten, the page has a later effect instead, which `retain` drops.
             let filter = self.fold_runner.table.provenance.filter();
             let before = Offset(effect.offset.saturating_sub(1));
             let mut events = self.commands.node.journal.page(before, &filter, 1).await?.events;
@@ -208,8 +221,8 @@ impl Transaction<'_> {
                     self.unparked.add(&events);
                     return Ok(());
                 }
-                // A failed effect does not count as unparked. The following transactions may retry it again, and it
-                // could then fill each of them too.
+                // Do not count a failed effect towards the transaction's size. The following transactions may retry it
+                // again, and if it counted, it alone could fill each of them.
                 Err(failure) => effect.failure = Some(failure),
             }
         }
@@ -218,7 +231,8 @@ impl Transaction<'_> {
     }
 }
 
-/// Returns the entry for the effect with these `events` from the history, or none if the effect was not held.
+/// Given the `events` of one effect read from the history, returns a new entry for that effect, or `None` if the effect
+/// was not held.
 ///
 /// The effect was held if it has an `entry` in the former list, or if it is on one of the `former_streams`. Its own
 /// streams are then added to that set.
@@ -236,7 +250,7 @@ fn formerly_held(
     let entry = entry.unwrap_or_default();
     let effect = HeldEffect::new(offset_of(&events[0]), events, entry.failure);
     former_streams.extend(effect.streams.iter().cloned());
-    // The entry of a resume point has more streams than its own events.
+    // Add the old entry's streams too: a resume point also carries the streams of the held effects before it.
     former_streams.extend(entry.streams.iter().cloned());
     Some(effect)
 }

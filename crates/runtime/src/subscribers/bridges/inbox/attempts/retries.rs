@@ -18,7 +18,7 @@ const LOG_TARGET: &str = "catga_runtime::read::bridge::intake";
 
 /// Why an attempt at a message has failed.
 pub(super) enum AttemptError {
-    /// A retryable fault, which any other message might get too. It does not count as an attempt.
+    /// A retryable fault, such as an overload, which could hit any message. It does not count as an attempt.
     Outage(WorkError),
     /// An ordinary error, which counts against `limits.delivery_attempts`.
     Failed(WorkError),
@@ -31,7 +31,7 @@ pub(super) enum AttemptError {
 pub(super) struct MessageRetries {
     /// The failures that count against `limits.delivery_attempts`.
     failed_attempts: u32,
-    /// When the retryable faults began that count against `limits.retry_period`.
+    /// When the current series of retryable faults began. `limits.retry_period` is measured from here.
     outage_since: Option<Duration>,
     /// Lets the supervisor see how long this message has been failing. Set only if other messages run concurrently,
     /// since their progress would hide the stall.
@@ -60,7 +60,7 @@ impl MessageRetries {
 
     /// Notes that an attempt has failed with `error`, and returns the wait before the next attempt.
     ///
-    /// Returns none if the command is given up. The error then replaces the command in `pending`, so the next attempt
+    /// Returns `None` if the command is given up. The error then replaces the command in `pending`, so the next attempt
     /// records the message as failed.
     pub(super) fn after_failure(
         &mut self,
@@ -72,7 +72,7 @@ impl MessageRetries {
         let limits = &intake.handlers.commands.node.limits;
         let now = intake.host().now();
         let is_skipped = self.is_skipped();
-        // If only the record of the failed message is left to commit, there is nothing to give up.
+        // A message that is already given up cannot be given up again: recording its failure is retried for ever.
         let can_give_up = pending.command.is_ok();
 
         self.retried.get_or_insert_with(|| intake.target.monitor.begin_retries());
@@ -136,7 +136,7 @@ impl From<JoinedError> for AttemptError {
     fn from(error: JoinedError) -> Self {
         let JoinedError::Fault(fault) = error else { return Self::Failed(error.into()) };
         match (fault.code(), fault.kind()) {
-            // A handler that misses its deadline is not an outage.
+            // A missed deadline counts as a failed attempt, and not as an outage.
             (FaultCode::DeadlineBeforeStart, _) => Self::Failed(fault.into()),
             (code, _) if code == FaultCode::Expired || fault.is_retryable() => {
                 Self::Outage(fault.into())
@@ -153,7 +153,7 @@ impl From<JoinedError> for AttemptError {
 impl From<Interrupted> for AttemptError {
     fn from(why: Interrupted) -> Self {
         match why {
-            // Earlier attempts have ended the process, so only an operator should repeat this one.
+            // Earlier attempts at this message have crashed the process, so leave any further retry to an operator.
             Interrupted::Crashed(_) => Self::Permanent(why.into()),
             _ => Self::Failed(why.into()),
         }

@@ -1,9 +1,10 @@
-//! Handles a partition that does not match the bookmark of its inbox. There are three cases:
+//! Handles a partition that does not match the inbox's stored position, its *bookmark*. There are three cases:
 //!
 //! - The broker has removed messages before the inbox read them. The inbox goes on with the oldest message that is
 //!   left.
-//! - The partition has other messages than before, for example because it was created again. The inbox halts until an
-//!   operator has chosen where to go on.
+//! - The partition's messages are not those that the inbox has read, for example because it was created again. After
+//!   eight such mismatches in a row (`DIVERGENCES_MAX`), the inbox halts the partition until an operator has chosen
+//!   where to go on.
 //! - The partition has its former messages again, for example because a wrong address was corrected. The inbox returns
 //!   to the [former bookmark](crate::subscribers::bridges::inbox::former_bookmarks).
 //!
@@ -36,7 +37,8 @@ impl PartitionIntake<'_> {
             return self.record(next).await;
         }
 
-        // Perhaps nothing was removed: the address may lead to wrong brokers, whose topic begins beyond the bookmark.
+        // Keep the current bookmark as a former one, so that the inbox can return to it. Perhaps nothing was removed:
+        // the address may lead to the wrong brokers, whose topic begins beyond the bookmark.
         self.former_bookmarks.keep(self.bookmark);
         let retry_from = None;
         self.record_with_notice(next, error, retry_from).await?;
@@ -44,10 +46,13 @@ impl PartitionIntake<'_> {
         Ok(())
     }
 
-    /// Halts a partition that has other messages than before, until an operator has chosen where to go on.
+    /// Halts a partition whose messages are not those that the inbox has read, until an operator has chosen where to go
+    /// on.
     ///
-    /// The inbox cannot choose: reading from the start could repeat commands, and reading on could skip some. So the
-    /// operator retries the notice to read from the first offset that may be unread, or discards it to read on.
+    /// The inbox cannot choose by itself: going back could repeat commands, and going on could skip some. So it records
+    /// a notice, which the operator sees as a dead letter:
+    /// - A retry reads from the first offset that may be unread.
+    /// - A discard reads from `divergence.resume_at`, and skips any unread messages before that offset.
     pub(super) async fn halt(
         &mut self,
         why: &Unavailable,
@@ -72,7 +77,7 @@ impl PartitionIntake<'_> {
         self.record_with_notice(after_discard, error, Some(unread_from)).await
     }
 
-    /// Moves forward to a former bookmark if the partition has its messages again. Returns true if it has done so.
+    /// Moves forward to a former bookmark if the partition matches that bookmark again. Returns true if it has done so.
     ///
     /// This overrides the offset that an operator has chosen after a halt, since the messages before a former bookmark
     /// have already taken effect.
@@ -81,7 +86,7 @@ impl PartitionIntake<'_> {
             return Ok(false);
         };
 
-        // The two bookmarks change places, since the address may change once more.
+        // Swap the two bookmarks: the current one becomes a former one, in case the address changes once more.
         self.former_bookmarks.remove(former);
         if self.bookmark != former {
             self.former_bookmarks.keep(self.bookmark);
