@@ -35,8 +35,7 @@ const READERS: &[&str] = &["history", "views", "subscribers"];
 
 /// The modules of the runtime that may import `node`, because they use a whole node as a program does. For example,
 /// an export sends the commands of another application to its node, and a singleton is given a `Node`.
-const USERS_OF_NODE: &[&str] =
-    &["applications", "history/event_lines", "leases/singleton", "views/tables/watch"];
+const USERS_OF_NODE: &[&str] = &["applications", "history/event_lines", "leases/singleton"];
 
 const HTTP: &str = "crates/http/src/";
 const HTTP_LAYERS: &[&str] = &[
