@@ -156,7 +156,11 @@ impl Request {
                 match paid.map_err(Failure::into_fault) {
                     Ok(()) => Some(Response::Done(None)),
                     Err(fault) => {
-                        (fault.code() == FaultCode::Unreadable).then_some(Response::Unreadable)
+                        // `unreadable` usually means that the command has run, and that this release cannot read its
+                        // answer. A node whose log was trimmed away stops with the same code, so that is no answer.
+                        let has_stopped = fault.message().contains("was cut beyond the state");
+                        let has_run = fault.code() == FaultCode::Unreadable && !has_stopped;
+                        has_run.then_some(Response::Unreadable)
                     }
                 }
             }
