@@ -330,7 +330,8 @@ impl TestApp {
 
 /// Writes a file durably on the simulated disk, in place of any former one.
 pub async fn replace(app: &TestApp, path: &Path, content: &[u8]) {
-    let (files, dir) = (app.host.files(), path.parent().expect("a directory"));
+    let files = app.host.files();
+    let dir = path.parent().expect("a directory");
     app.pass(SECOND).await;
     files.create_dir(dir).await.expect("created");
     let _ = files.remove(path);
