@@ -115,6 +115,8 @@ failpoints! {
     ForgetsBeforeSubscribers = "forgets-before-subscribers",
     /// Events are forgotten although a projection or a table has not stored them.
     ForgetsBeforeViews = "forgets-before-views",
+    /// An index keeps the entries of a value that an aggregate no longer has.
+    IndexKeepsFormerEntries = "index-keeps-former-entries",
     /// A view that has missed forgotten events is no finding.
     IncompleteViewUnreported = "incomplete-view-unreported",
     /// A paused saga is no finding.

@@ -59,6 +59,8 @@ pub use storage::checkpoint::{
     Backup, BackupError, Backups, DumpedEffect, ErasedPeople, FileReport, ParseWhichError,
     RebuildGap, RestorePoint, Which, WholeBackup, dump_history, verify_history,
 };
+#[doc(hidden)]
+pub use storage::index::store;
 pub use storage::locked_files::LockedFiles;
 pub use storage::objects::DirectoryObjects;
 pub use storage::segment;

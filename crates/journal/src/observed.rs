@@ -48,6 +48,8 @@ pub enum Probe {
     ReadSeveralFrames,
     RestoredView,
     FetchedView,
+    SavedIndexes,
+    ResumedIndexes,
 }
 
 impl Probe {
@@ -60,12 +62,13 @@ impl Probe {
     }
 }
 
-/// A size at which the checkpoint of a projection takes another form.
+/// A size at which the checkpoint of a projection takes another form, or the indexes of an aggregate are saved.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Threshold {
     LargeState,
     Frame,
+    UnsavedIndexes,
 }
 
 impl Threshold {

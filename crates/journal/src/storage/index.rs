@@ -7,6 +7,8 @@
 //!
 //! An index is an immutable value: a change returns a new one, and the old one stays readable while
 //! it is held. The checkpoint that lists its tables decides which one is current.
+//!
+//! The journal keeps its records in one index. [`store`] adds a memtable and a manifest, for the indexes of aggregates.
 
 mod block;
 pub(crate) mod bloom_filter;
@@ -18,6 +20,7 @@ mod merge;
 mod older;
 mod range;
 mod scrub;
+pub mod store;
 mod table;
 pub(crate) mod table_check;
 mod table_dir;
@@ -76,7 +79,7 @@ pub(crate) type KeyChange = (Bytes, Option<Bytes>);
 /// the key, which must have expired too.
 pub(crate) type IsExpired<'a> = &'a (dyn Fn(&[u8], &[u8]) -> bool + Sync);
 
-/// The limits on the work of compactions.
+/// The form of the tables, and the limits on the work of compactions.
 #[derive(Clone, Copy, Debug)]
 struct Options {
     /// The minimum merge budget of a change, in bytes.
@@ -85,6 +88,19 @@ struct Options {
     merge_factor: u64,
     /// The upper bound of the lowest tier.
     tier_bytes: u64,
+    /// A block ends once it reaches this size: small enough to be read for one key, and large enough that the first keys
+    /// of all blocks fit into memory.
+    block_bytes: usize,
+    /// True if each table has the [tallies](store#counting) by which ranges are counted.
+    has_tallies: bool,
+}
+
+impl Options {
+    /// The options of an [`OrderedStore`](store::OrderedStore). A page of 20 entries reads about 40 blocks, so they are
+    /// smaller than those of the journal.
+    fn of_store() -> Self {
+        Self { block_bytes: 8 << 10, has_tallies: true, ..Self::default() }
+    }
 }
 
 impl Default for Options {
@@ -93,7 +109,13 @@ impl Default for Options {
         // of a usual batch.
         //
         // Each third checkpoint rewrites the lowest tier, and a backup then stores it again. So that tier is small.
-        Self { merge_bytes_min: 32 << 20, merge_factor: 8, tier_bytes: 256 << 10 }
+        Self {
+            merge_bytes_min: 32 << 20,
+            merge_factor: 8,
+            tier_bytes: 256 << 10,
+            block_bytes: 16 << 10,
+            has_tallies: false,
+        }
     }
 }
 

@@ -26,6 +26,10 @@ impl ChangeRange {
         self.value.as_ref().map(|value| &block[value.clone()])
     }
 
+    pub(super) fn is_deletion(&self) -> bool {
+        self.value.is_none()
+    }
+
     /// The size of key and value.
     pub(super) fn len(&self) -> usize {
         self.end() - self.key.start

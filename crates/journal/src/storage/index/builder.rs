@@ -2,20 +2,17 @@ use std::sync::Arc;
 
 use super::bloom_filter::{self, BloomFilter};
 use super::footer::FooterBuilder;
-use super::table::{BLOCK, FILTER, FILTER_PART_BYTES, FOOTER, TRAILER, Table};
+use super::table::{BLOCK, FILTER, FILTER_PART_BYTES, FOOTER, TALLIES, TRAILER, Table};
 use super::table_dir::TableDir;
-use super::{TableName, block};
+use super::{Options, TableName, block};
 use crate::storage::rolling_hash::extend_hash;
 use crate::storage::segment::{
     FileKind, Head, SYNC_BYTES, SegmentError, SegmentWriter, frame_bytes,
 };
 
-/// A block ends once it reaches this size: small enough to be read for one key, and large enough that the first keys
-/// of all blocks fit into memory.
-const BLOCK_BYTES: usize = 16 << 10;
-
 /// The smallest size that can be allocated for a new file.
 const HEADER_BYTES: u64 = 64;
+
 #[derive(Debug)]
 pub(super) struct TableBuilder {
     pub(super) name: TableName,
@@ -29,6 +26,11 @@ pub(super) struct TableBuilder {
     hash: u64,
     filter: BloomFilter,
     count: u64,
+    pub(super) options: Options,
+    /// The number of values so far, less the number of deletions.
+    tally: i64,
+    /// That number at the beginning of each block; empty unless the options ask for it.
+    tallies: Vec<i64>,
 }
 
 impl TableBuilder {
@@ -56,6 +58,9 @@ impl TableBuilder {
             hash: 0,
             filter: BloomFilter::with_capacity(keys),
             count: 0,
+            options: dir.options,
+            tally: 0,
+            tallies: Vec::new(),
         })
     }
 
@@ -64,11 +69,15 @@ impl TableBuilder {
         if self.block.is_empty() {
             self.first_key.clear();
             self.first_key.extend_from_slice(key);
+            if self.options.has_tallies {
+                self.tallies.push(self.tally);
+            }
         }
         block::put(&mut self.block, key, value);
         self.filter.put(bloom_filter::hash(key));
         self.count += 1;
-        if self.block.len() >= BLOCK_BYTES {
+        self.tally += if value.is_some() { 1 } else { -1 };
+        if self.block.len() >= self.options.block_bytes {
             self.end_block();
         }
     }
@@ -115,6 +124,11 @@ impl TableBuilder {
             self.writer.push(FILTER, number, &[part]);
             self.writer.commit().await?;
         }
+        let tallies = std::mem::take(&mut self.tallies);
+        if self.options.has_tallies {
+            let encoded: Vec<u8> = tallies.iter().flat_map(|tally| tally.to_le_bytes()).collect();
+            self.writer.push(TALLIES, 0, &[&encoded]);
+        }
         let filter_bytes = self.filter.as_bytes().len() as u64;
         let footer =
             self.footer_builder.footer(self.count, self.blocks_end, filter_bytes, self.hash);
@@ -124,7 +138,15 @@ impl TableBuilder {
         self.writer.commit().await?;
         let (reader, bytes) = (self.writer.reader().clone(), self.writer.end());
         let filter = std::mem::replace(&mut self.filter, BloomFilter::with_capacity(0));
-        Ok(Table { name: self.name, reader, bytes, footer, filter, is_corrupt: false.into() })
+        Ok(Table {
+            name: self.name,
+            reader,
+            bytes,
+            footer,
+            filter,
+            tallies,
+            is_corrupt: false.into(),
+        })
     }
 
     pub(super) fn discard(&self, dir: &TableDir) {

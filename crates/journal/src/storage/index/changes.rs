@@ -6,7 +6,7 @@ use super::block::{self, ChangeRange};
 
 /// Changes of the index, in any order. Of several changes of a key, the one that was added first counts.
 #[derive(Debug, Default)]
-pub(crate) struct Changes {
+pub struct Changes {
     /// Encoded as in a [block].
     bytes: Vec<u8>,
     /// The beginning of each key, which decides most comparisons without a read of `bytes`, and its place there.
@@ -15,7 +15,7 @@ pub(crate) struct Changes {
 
 impl Changes {
     /// Adds a change. Without a value it deletes the key.
-    pub(crate) fn push(&mut self, key: &[u8], value: Option<&[u8]>) {
+    pub fn push(&mut self, key: &[u8], value: Option<&[u8]>) {
         let mut padded = [0; 16];
         (&mut padded[..]).put_slice(&key[..key.len().min(16)]);
         let beginning = u128::from_be_bytes(padded);

@@ -58,6 +58,7 @@ async fn table_of(
 ) -> Result<Option<Arc<Table>>, SegmentError> {
     let mut older = OlderTables::new(older);
     changes.sort(|key, value| value.is_some() || older.may_have_value(key));
+    older.check_exact(dir.options)?;
     let count = changes.iter().len() as u64;
     if count == 0 {
         return Ok(None);

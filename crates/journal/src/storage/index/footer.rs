@@ -1,5 +1,5 @@
-//! The end of a table: after the blocks follow the frames of the filter, the footer, a small frame
-//! with the position of the footer, and the seal.
+//! The end of a table: after the blocks follow the frames of the filter, the tallies if the table has any, the footer,
+//! a small frame with the position of the footer, and the seal.
 //!
 //! The footer: the number of changes, the end of the blocks, the size of the filter and the hash
 //! over the blocks, all 64-bit little-endian; the number of blocks; for each block its position, in

@@ -52,6 +52,7 @@ impl Merge {
         let (mut merged, mut older) = (0, OlderTables::new(older));
         loop {
             let is_done = self.merge(&mut older, &mut merged, bytes, is_expired)?;
+            older.check_exact(self.output.options)?;
             self.output.sync().await?;
             if is_done || merged >= bytes {
                 return Ok(is_done);

@@ -8,23 +8,26 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::table::Table;
-use super::{block, bloom_filter};
+use super::{Options, block, bloom_filter};
+use crate::storage::segment::SegmentError;
 
 /// The tables below a new one, newest first.
 pub(super) struct OlderTables<'a> {
     tables: &'a [Arc<Table>],
     /// The last block that was read of each table. Lookups in ascending key order therefore read each block once.
     blocks: Vec<Option<(usize, Bytes)>>,
+    /// Why a block could not be read, if one could not.
+    failure: Option<SegmentError>,
 }
 
 impl<'a> OlderTables<'a> {
     pub(super) fn new(tables: &'a [Arc<Table>]) -> Self {
-        Self { tables, blocks: vec![None; tables.len()] }
+        Self { tables, blocks: vec![None; tables.len()], failure: None }
     }
 
     /// False if a lookup in these tables finds no value of `key`.
     ///
-    /// True also if a block cannot be read: an extra tombstone is harmless.
+    /// True also if a block cannot be read: an extra tombstone hides nothing.
     pub(super) fn may_have_value(&mut self, key: &[u8]) -> bool {
         let hash = bloom_filter::hash(key);
         for (table, last) in self.tables.iter().zip(&mut self.blocks) {
@@ -33,7 +36,8 @@ impl<'a> OlderTables<'a> {
             }
             let Some(number) = table.footer.block_with(key) else { continue };
             if last.as_ref().is_none_or(|(read, _)| *read != number) {
-                *last = table.block(number).ok().map(|bytes| (number, bytes));
+                let read = table.block(number).map_err(|error| self.failure = Some(error));
+                *last = read.ok().map(|bytes| (number, bytes));
             }
             match last.as_ref().map(|(_, bytes)| block::find(bytes, key)) {
                 Some(Ok(None)) => {}
@@ -42,5 +46,13 @@ impl<'a> OlderTables<'a> {
             }
         }
         false
+    }
+
+    /// Fails if a block could not be read and the tables have tallies, which an extra tombstone would falsify.
+    pub(super) fn check_exact(&mut self, options: Options) -> Result<(), SegmentError> {
+        match self.failure.take() {
+            Some(error) if options.has_tallies => Err(error),
+            _ => Ok(()),
+        }
     }
 }

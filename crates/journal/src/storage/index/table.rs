@@ -6,7 +6,9 @@ use super::bloom_filter::BloomFilter;
 use super::footer::Footer;
 use super::table_dir::TableDir;
 use super::{TableFingerprint, TableName, block};
-use crate::storage::segment::{FileKind, FrameKind, SegmentError, SegmentReader, frame_bytes};
+use crate::storage::segment::{
+    FileKind, FrameKind, Scan, SegmentError, SegmentReader, frame_bytes,
+};
 
 /// A frame with a block; its position is the block's number.
 pub(super) const BLOCK: FrameKind = FrameKind::OWNER;
@@ -19,6 +21,10 @@ pub(super) const FOOTER: FrameKind = FrameKind(FrameKind::OWNER.0 + 2);
 /// The frame with the position of the footer, followed only by the seal.
 pub(super) const TRAILER: FrameKind = FrameKind(FrameKind::OWNER.0 + 3);
 
+/// The frame between the filter and the footer that has the tallies, each 64-bit little-endian. The tables of the
+/// journal lack it.
+pub(super) const TALLIES: FrameKind = FrameKind(FrameKind::OWNER.0 + 4);
+
 pub(super) const FILTER_PART_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
@@ -29,6 +35,8 @@ pub(super) struct Table {
     pub(super) bytes: u64,
     pub(super) footer: Footer,
     pub(super) filter: BloomFilter,
+    /// For each block, the number of values before it, less the number of deletions. Empty in the tables of the journal.
+    pub(super) tallies: Vec<i64>,
     /// Set once a part of the file was found corrupt or missing.
     pub(super) is_corrupt: AtomicBool,
 }
@@ -44,6 +52,9 @@ impl Table {
         if table.name != name {
             let what = "its header names another table";
             return Err(SegmentError::Foreign { path, what });
+        }
+        if dir.options.has_tallies && table.tallies.len() != table.footer.blocks {
+            return Err(SegmentError::Foreign { path, what: "it lacks its tallies" });
         }
         Ok(table)
     }
@@ -63,8 +74,18 @@ impl Table {
         let footer = (found.kind == FOOTER).then(|| Footer::decode(found.payload)).flatten();
         let footer = footer.filter(|footer| footer.blocks_end <= footer_at);
         let footer = footer.ok_or_else(|| reader.corrupt(footer_at, "invalid footer"))?;
-        let filter = filter(&reader, &footer, footer_at)?;
-        Ok(Self { name, reader, bytes, footer, filter, is_corrupt: AtomicBool::new(false) })
+        let mut scan = reader.scan_between(footer.blocks_end, footer_at);
+        let filter = filter(&reader, &footer, &mut scan)?;
+        let tallies = tallies(&mut scan)?;
+        Ok(Self {
+            name,
+            reader,
+            bytes,
+            footer,
+            filter,
+            tallies,
+            is_corrupt: AtomicBool::new(false),
+        })
     }
 
     /// Identifies the table for other nodes.
@@ -99,8 +120,11 @@ impl Table {
     }
 }
 
-fn filter(reader: &SegmentReader, footer: &Footer, end: u64) -> Result<BloomFilter, SegmentError> {
-    let mut scan = reader.scan_between(footer.blocks_end, end);
+fn filter(
+    reader: &SegmentReader,
+    footer: &Footer,
+    scan: &mut Scan,
+) -> Result<BloomFilter, SegmentError> {
     let mut bytes = Vec::new();
     while (bytes.len() as u64) < footer.filter_bytes {
         let frame = scan.expect_next()?;
@@ -112,4 +136,13 @@ fn filter(reader: &SegmentReader, footer: &Footer, end: u64) -> Result<BloomFilt
     let is_whole = bytes.len() as u64 == footer.filter_bytes;
     let filter = BloomFilter::from_bytes(bytes).filter(|_| is_whole);
     filter.ok_or_else(|| reader.corrupt(footer.blocks_end, "the filter has a wrong size"))
+}
+
+/// Reads the tallies, if they follow.
+fn tallies(scan: &mut Scan) -> Result<Vec<i64>, SegmentError> {
+    let Some(frame) = scan.next()?.filter(|frame| frame.kind == TALLIES) else {
+        return Ok(Vec::new());
+    };
+    let (numbers, _) = frame.payload.as_chunks();
+    Ok(numbers.iter().map(|number| i64::from_le_bytes(*number)).collect())
 }

@@ -15,7 +15,13 @@ use crate::storage::segment::SegmentError;
 use crate::tests::full_disk::FullDisk;
 
 /// Small, so that a few thousand keys trigger every kind of merge.
-const OPTIONS: Options = Options { merge_bytes_min: 20_000, merge_factor: 1, tier_bytes: 20_000 };
+const OPTIONS: Options = Options {
+    merge_bytes_min: 20_000,
+    merge_factor: 1,
+    tier_bytes: 20_000,
+    block_bytes: 16 << 10,
+    has_tallies: false,
+};
 
 type Model = BTreeMap<Bytes, Option<Bytes>>;
 
@@ -124,7 +130,8 @@ async fn index_equals_a_map_across_merges_and_restarts() {
 async fn compaction_bounds_tables_and_write_amplification() {
     let fixture = Fixture::new();
     // The ratio of a change to these limits is that of 100,000 keys to the default ones.
-    let options = Options { merge_bytes_min: 24_000, merge_factor: 8, tier_bytes: 6_000 };
+    let options =
+        Options { merge_bytes_min: 24_000, merge_factor: 8, tier_bytes: 6_000, ..OPTIONS };
     let mut index =
         Index::with_options(Arc::clone(&fixture.files), fixture.dir(), options).expect("empty");
     let (mut most, mut changed, mut written) = (0, 0, 0);
@@ -276,7 +283,8 @@ async fn tier_that_exceeds_the_size_of_a_table_is_merged_in_parts() {
             let (reader, footer) = (real.reader.clone(), real.footer.clone());
             let filter = BloomFilter::with_capacity(0);
             let (name, is_corrupt) = (real.name, false.into());
-            Arc::new(Table { name, reader, bytes: gib << 30, footer, filter, is_corrupt })
+            let tallies = Vec::new();
+            Arc::new(Table { name, reader, bytes: gib << 30, footer, filter, tallies, is_corrupt })
         };
         let tables: Vec<_> = gib.iter().map(table).collect();
         tiers::next_group(&tables, Options::default().tier_bytes, None)

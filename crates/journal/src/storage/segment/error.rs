@@ -103,7 +103,7 @@ impl SegmentError {
     }
 
     /// True if data is missing or corrupt, or the disk reports an unreadable sector (EIO).
-    pub(crate) fn is_loss(&self) -> bool {
+    pub fn is_loss(&self) -> bool {
         let is_of_the_disk = |source: &io::Error| source.raw_os_error() == Some(EIO);
         self.is_corruption() || matches!(self, Self::Io { source, .. } if is_of_the_disk(source))
     }

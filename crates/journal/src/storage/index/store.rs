@@ -1,0 +1,270 @@
+//! [`OrderedStore`]: a sorted map that takes changes in memory, and saves them as an `Index` from time to time.
+//!
+//! The runtime keeps the indexes of aggregates in such a store. Their contents can be rebuilt from the history, so a
+//! crash may lose the changes since the last save. In return, neither a write nor a read waits for a sync.
+//!
+//! The store is a list of *layers*, newest first: *runs* in memory, and then the tables of the index. A layer
+//! never changes, so a [`Snapshot`] is only a copy of that list.
+//!
+//! # Counting
+//! Each layer knows for each block how many more values than deletions precede that block: its *tally*. The number of
+//! keys in a range is the sum of the layers' tallies in that range, which takes at most two blocks of each layer. For
+//! example, a table with 900 values in the range and a run with 3 deletions make 897 keys.
+//!
+//! The sum is right only if each deletion cancels exactly one value. So a key in a range that is counted or scanned
+//! must be written at most once, and deleted at most once. Keys that are only looked up may be overwritten.
+//!
+//! - `layer` gives runs and tables one interface.
+//! - `run` builds and merges the layers in memory.
+//! - `snapshot` looks up keys, and counts ranges.
+//! - `merged` reads several layers in the order of their keys.
+//! - `scan` reads a range, and jumps over what is skipped or deleted.
+
+mod layer;
+mod merged;
+mod run;
+mod scan;
+mod snapshot;
+#[cfg(test)]
+mod tests;
+
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catga_core::Offset;
+use catga_host::Files;
+use parking_lot::Mutex;
+use prost::Message;
+
+use self::layer::Layer;
+use self::merged::Merged;
+pub use self::scan::{Direction, Entry, RangeScan};
+pub use self::snapshot::{KeyRange, Snapshot};
+pub use super::changes::Changes;
+use super::{Index, Options, TableName};
+use crate::storage::segment::{AtPath, FileKind, SegmentError, read_whole, write_whole};
+
+/// The name of the file that lists the tables.
+const MANIFEST: &str = "manifest";
+
+/// A sorted map of bytes. No key may begin with the byte 255.
+#[derive(Debug)]
+pub struct OrderedStore {
+    /// Locked only to copy or to replace the snapshot.
+    current: Mutex<Snapshot>,
+    /// How many of the newest layers a write may merge. The layers below them are being saved, or are tables. A write
+    /// holds this lock until it has replaced the snapshot.
+    open_runs: Mutex<usize>,
+    /// Locked for the time of a save. `None` if the store is only in memory.
+    disk: Option<tokio::sync::Mutex<Index>>,
+}
+
+/// A save that has begun. It covers the writes up to its [`offset`](Self::offset).
+#[derive(Debug)]
+pub struct Save<'a> {
+    store: &'a OrderedStore,
+    index: tokio::sync::MutexGuard<'a, Index>,
+    frozen: Snapshot,
+}
+
+/// The contents of the file [`MANIFEST`]. The position of its frame is the offset of the save.
+#[derive(Message)]
+struct Manifest {
+    /// The names of the tables, newest first.
+    #[prost(uint64, repeated, tag = "1")]
+    tables: Vec<u64>,
+    #[prost(bytes = "bytes", tag = "2")]
+    note: Bytes,
+}
+
+impl OrderedStore {
+    /// An empty store that is never saved.
+    pub fn in_memory() -> Self {
+        Self { current: Mutex::default(), open_runs: Mutex::new(0), disk: None }
+    }
+
+    /// Opens the store in `dir`, and returns it with the note of its last save. Blocks the thread.
+    ///
+    /// A store that was never saved is empty and has no note. So is one whose files are damaged or have another format.
+    ///
+    /// # Errors
+    /// When a file may be intact but cannot be read, as when too many files are open.
+    pub fn open(
+        files: Arc<dyn Files>,
+        dir: PathBuf,
+    ) -> Result<(Self, Option<Bytes>), SegmentError> {
+        Self::open_with(Index::with_options(files, dir, Options::of_store())?)
+    }
+
+    fn open_with(empty: Index) -> Result<(Self, Option<Bytes>), SegmentError> {
+        let saved = match read_saved(&empty) {
+            Err(error) if error.is_loss() || matches!(error, SegmentError::Format { .. }) => {
+                tracing::warn!(%error, "the files of an index are unusable; it is built again");
+                None
+            }
+            saved => saved?,
+        };
+        let Some(Saved { index, offset, note }) = saved else {
+            return Ok((Self::on_disk(empty, Offset::ZERO), None));
+        };
+        Ok((Self::on_disk(index, offset), Some(note)))
+    }
+
+    fn on_disk(index: Index, offset: Offset) -> Self {
+        let snapshot = Snapshot { layers: layers_of(&index).collect(), offset };
+        let disk = Some(tokio::sync::Mutex::new(index));
+        Self { current: Mutex::new(snapshot), open_runs: Mutex::new(0), disk }
+    }
+
+    /// The contents as they are now. Later writes do not change the snapshot.
+    pub fn snapshot(&self) -> Snapshot {
+        self.current.lock().clone()
+    }
+
+    /// Applies `changes` in memory, all at once, and sets the [offset](Snapshot::offset) of the store.
+    ///
+    /// # Errors
+    /// When a table cannot be read. The store is then unchanged.
+    pub fn write(&self, changes: Changes, offset: Offset) -> Result<(), SegmentError> {
+        let mut open_runs = self.open_runs.lock();
+        let Some(newest) = run::of_changes(changes) else {
+            self.current.lock().offset = offset;
+            return Ok(());
+        };
+        let (merged, replaced) = run::merge_due(newest, &self.snapshot().layers, *open_runs)?;
+
+        // A save may have replaced older layers meanwhile, but never one of the open runs.
+        let mut current = self.current.lock();
+        let kept = current.layers[replaced..].iter().cloned();
+        *current = Snapshot { layers: std::iter::once(merged).chain(kept).collect(), offset };
+        *open_runs = *open_runs + 1 - replaced;
+        Ok(())
+    }
+
+    /// Waits for a running save, and begins the next. `None` if the store is only in memory.
+    pub async fn begin_save(&self) -> Option<Save<'_>> {
+        let index = self.disk.as_ref()?.lock().await;
+        let mut open_runs = self.open_runs.lock();
+        *open_runs = 0;
+        Some(Save { store: self, index, frozen: self.snapshot() })
+    }
+
+    /// Waits until no save is running.
+    pub async fn wait_for_save(&self) {
+        if let Some(disk) = &self.disk {
+            drop(disk.lock().await);
+        }
+    }
+
+    /// Empties the store, and removes its files. Blocks the thread. No write may run meanwhile.
+    ///
+    /// # Errors
+    /// When a file cannot be removed.
+    pub async fn clear(&self) -> Result<(), SegmentError> {
+        let mut index = match &self.disk {
+            Some(disk) => Some(disk.lock().await),
+            None => None,
+        };
+        *self.open_runs.lock() = 0;
+        *self.current.lock() = Snapshot::default();
+        let Some(index) = &mut index else { return Ok(()) };
+        **index = index.new_empty();
+
+        // The manifest must be gone for good before another table gets a name that it lists.
+        let dir = &index.dir.path;
+        match index.dir.files.remove(&dir.join(MANIFEST)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => return Err(error).at(dir),
+            Ok(()) => index.dir.files.sync_dir(dir).await.at(dir)?,
+        }
+        match index.remove_others(&[]) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.at(dir),
+        }
+    }
+}
+
+impl Save<'_> {
+    /// The offset of the last write that is saved.
+    pub fn offset(&self) -> Offset {
+        self.frozen.offset
+    }
+
+    /// Writes the runs as a table, merges tables that are due, and stores `note`. All is durable on return. Blocks the
+    /// thread.
+    ///
+    /// # Errors
+    /// On an I/O error, such as a full disk. The store keeps its contents, and the next save covers them. After a
+    /// [loss](SegmentError::is_loss), the store must be [cleared](OrderedStore::clear).
+    pub async fn finish(mut self, note: Bytes) -> Result<(), SegmentError> {
+        let files = Arc::clone(&self.index.dir.files);
+        let dir = self.index.dir.path.clone();
+        files.create_dir(&dir).await.at(&dir)?;
+
+        let index = self.index.with_changes(self.changes()?).await?;
+        if index.is_corrupt() {
+            return Err(index.foreign("a merge has found a damaged table"));
+        }
+        self.replace_frozen(index);
+
+        let tables = self.index.tables();
+        let manifest = Manifest { tables: tables.iter().map(|name| name.0).collect(), note };
+        let manifest = manifest.encode_to_vec();
+        write_whole(&*files, &dir.join(MANIFEST), FileKind::View, self.offset().0, &manifest)
+            .await?;
+        self.index.remove_others(&tables).at(&dir)
+    }
+
+    /// The contents of the runs that are saved.
+    fn changes(&self) -> Result<Changes, SegmentError> {
+        let layers = &self.frozen.layers;
+        let runs = &layers[..layers.len() - self.index.tables.len()];
+        let mut merged = Merged::of_all(runs)?;
+        let mut changes = Changes::default();
+        while let Some(change) = merged.next()? {
+            changes.push(&change.key, change.value.as_deref());
+        }
+        Ok(changes)
+    }
+
+    /// Replaces the saved runs and the former tables by the tables of `index`.
+    fn replace_frozen(&mut self, index: Index) {
+        let mut current = self.store.current.lock();
+        let newer = &current.layers[..current.layers.len() - self.frozen.layers.len()];
+        current.layers = newer.iter().cloned().chain(layers_of(&index)).collect();
+        *self.index = index;
+    }
+}
+
+impl Drop for Save<'_> {
+    /// Lets writes merge the runs again that a failed save has left. Otherwise each retry on a full disk would add a layer.
+    fn drop(&mut self) {
+        let mut open_runs = self.store.open_runs.lock();
+        *open_runs = self.store.snapshot().layers.len() - self.index.tables.len();
+    }
+}
+
+/// What the last save has written.
+struct Saved {
+    index: Index,
+    offset: Offset,
+    note: Bytes,
+}
+
+/// Opens the tables that the manifest lists, in the directory of `empty`. `None` if there is no manifest.
+fn read_saved(empty: &Index) -> Result<Option<Saved>, SegmentError> {
+    let path = empty.dir.path.join(MANIFEST);
+    let Some((offset, bytes)) = read_whole(&*empty.dir.files, &path, FileKind::View)? else {
+        return Ok(None);
+    };
+    let manifest = Manifest::decode(bytes).map_err(|_| empty.foreign("invalid manifest"))?;
+    let names: Vec<_> = manifest.tables.into_iter().map(TableName).collect();
+    let index = empty.clone().with_tables(&names)?;
+    Ok(Some(Saved { index, offset: Offset(offset), note: manifest.note }))
+}
+
+fn layers_of(index: &Index) -> impl Iterator<Item = Layer> {
+    index.tables.iter().cloned().map(Layer::Table)
+}
